@@ -4,24 +4,30 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 
 use crate::page::{self, Profile};
 use crate::setup::{self, Wasm};
 use crate::{shell, workspace};
 
+#[derive(Args)]
+pub(crate) struct Passed {
+    /// Options of the benchmark, such as `--quick`; `-- --help` lists them.
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    options: Vec<String>,
+}
+
 /// The available benchmarks.
 #[derive(Subcommand)]
 pub(crate) enum Bench {
+    /// Backup, restore and recovery, compared with etcd.
+    Backup(Passed),
+    /// One node with this many gigabytes, far beyond its memory.
+    Capacity(Passed),
     /// The causal keyspace compared with the other two, on three nodes, and the size of its contexts.
-    Causal {
-        /// Take only about a minute, instead of six.
-        #[arg(long)]
-        quick: bool,
-        /// More options of the benchmark; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Causal(Passed),
+    /// The cost of viewers of the console, and of the recorder.
+    Console(Passed),
     /// Messages, syncs, bytes and allocations per operation in the simulator, compared with bench/counts.md.
     Counts {
         /// Write the results to that file.
@@ -29,92 +35,51 @@ pub(crate) enum Bench {
         update: bool,
     },
     /// The eventual keyspace compared with etcd and Redis, with three nodes each on this machine.
-    Eventual {
-        /// Take only about two minutes, instead of 20.
-        #[arg(long)]
-        quick: bool,
-        /// More options of the benchmark; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Eventual(Passed),
     /// Each keyspace, the proxy and etcd with up to ten times the clients that saturate them.
-    Overload {
-        /// Take only about eight minutes, instead of 17.
-        #[arg(long)]
-        quick: bool,
-        /// More options of the benchmark, such as `--memory 4096`; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Overload(Passed),
     /// The page: time until the first click works, per move of a slider, per frame and per seek, and memory.
     Page,
     /// The proxy: its processor time, the latency that it adds, and lists of keys compared with single keys.
-    Proxy {
-        /// Take only about two minutes, instead of ten.
-        #[arg(long)]
-        quick: bool,
-        /// More options of the benchmark; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Proxy(Passed),
     /// The Raft implementation compared with raft-rs, both in memory.
     Raft,
+    /// Anti-entropy with a million keys.
+    Repair(Passed),
     /// How costs grow from 1 to 100 nodes and up to 10 million keys: the tables of docs/scaling.md.
-    Scaling {
-        /// Measure only a part, such as `--nodes 100` or `--keys 1000,1000000`.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Scaling(Passed),
+    /// The cost of a cluster secret and TLS.
+    Secure(Passed),
     /// The simulator's events per second, natively and in WebAssembly, and the speed of the checkers.
     Sim,
     /// The strong keyspace compared with etcd, with three nodes each on this machine, and the cost of idle
     /// watchers.
-    Strong {
-        /// Take only about a minute, instead of ten.
-        #[arg(long)]
-        quick: bool,
-        /// Measure only the cost of a cluster secret and TLS.
-        #[arg(long)]
-        secure: bool,
-        /// More options of the benchmark; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Strong(Passed),
     /// The storage engine compared with fjall and RocksDB.
-    Storage {
-        /// Options of the benchmark; `-- --help` lists them.
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        options: Vec<String>,
-    },
+    Storage(Passed),
 }
 
 /// Builds and runs a benchmark.
 pub(crate) fn run(what: Bench) -> Result<()> {
     match what {
-        Bench::Causal { quick, options } => clusters("causal", quick, &options),
+        Bench::Backup(it) => clusters("backup", &it.options),
+        Bench::Capacity(it) => clusters("capacity", &it.options),
+        Bench::Causal(it) => clusters("causal", &it.options),
+        Bench::Console(it) => clusters("console", &it.options),
         Bench::Counts { update } => counts(update),
-        Bench::Eventual { quick, options } => clusters("eventual", quick, &options),
-        Bench::Overload { quick, mut options } => {
-            options.push("--overload".to_owned());
-            clusters("strong", quick, &options)
-        }
+        Bench::Eventual(it) => clusters("eventual", &it.options),
+        Bench::Overload(it) => clusters("overload", &it.options),
         Bench::Page => {
             page::drive("bench", "measure the page", "loading, sliders, frames and memory")
         }
-        Bench::Proxy { quick, mut options } => {
-            options.push("--proxy".to_owned());
-            clusters("eventual", quick, &options)
-        }
+        Bench::Proxy(it) => clusters("proxy", &it.options),
         Bench::Raft => raft(),
-        Bench::Scaling { options } => scaling(&options),
+        Bench::Repair(it) => clusters("repair", &it.options),
+        Bench::Scaling(it) => scaling(&it.options),
+        Bench::Secure(it) => clusters("secure", &it.options),
         Bench::Sim => simulator(),
-        Bench::Strong { quick, secure, mut options } => {
-            if secure {
-                options.push("--secure".to_owned());
-            }
-            clusters("strong", quick, &options)
-        }
-        Bench::Storage { options } => storage(&options),
+        Bench::Strong(it) => clusters("strong", &it.options),
+        Bench::Storage(it) => storage(&it.options),
     }
 }
 
@@ -140,10 +105,10 @@ fn raft() -> Result<()> {
 
 fn scaling(options: &[String]) -> Result<()> {
     if !options.is_empty() {
-        return clusters("eventual", false, options);
+        return clusters("scaling", options);
     }
     let all = ["--nodes=1,3,10,30,100", "--keys=1000,10000,100000,1000000,10000000"];
-    clusters("eventual", false, &all.map(String::from))?;
+    clusters("scaling", &all.map(String::from))?;
     shell::step("simulate clusters", "latency and recovery in simulated time", || {
         let mut cargo = workspace::cargo();
         cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
@@ -165,23 +130,21 @@ fn simulator() -> Result<()> {
     })
 }
 
-/// Compares a keyspace with other systems.
-fn clusters(keyspace: &str, quick: bool, options: &[String]) -> Result<()> {
+/// Runs a subcommand of the benchmark of clusters.
+fn clusters(name: &str, options: &[String]) -> Result<()> {
     // Of two such options, the benchmark takes the later one.
     let has_program = options.iter().any(|it| it.split('=').next() == Some("--kv"));
     let kv =
         if has_program { page::kv_path(Profile::Release)? } else { page::kv(Profile::Release)? };
-    let peers: &[&str] = match keyspace {
+    let peers: &[&str] = match name {
         "eventual" => &["etcd", "redis"],
-        "strong" => &["etcd"],
+        "strong" | "backup" | "overload" => &["etcd"],
         _ => &[],
     };
     let peers: Vec<String> = peers.iter().filter_map(|name| install_peer(name, options)).collect();
     shell::step("measure clusters", "all systems take turns", || {
-        let mut benchmark = clusters_command(&kv, keyspace)?;
-        shell::run(
-            benchmark.arg(keyspace).args(quick.then_some("--quick")).args(&peers).args(options),
-        )
+        let mut benchmark = clusters_command(&kv, name)?;
+        shell::run(benchmark.arg(name).args(&peers).args(options))
     })
 }
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::Options;
-use crate::capacity::{connect, patiently};
+use crate::capacity::{connect, with_retries};
 use crate::load::{self, Data, Load, Operation, key};
 use crate::measure::peak_mib;
 use crate::rounds::{self, Side};
@@ -53,7 +53,7 @@ async fn measure(system: System, options: &Options) -> Result<Costs> {
     println!("{name}: peak memory of a node {:.0} MiB", peak_of(&side.cluster)?);
 
     let mut cluster = side.cluster;
-    cluster.stop()?;
+    cluster.stop();
     let start = Instant::now();
     let restored = Cluster::restore(system, &saved, options)?;
     read_last(&restored).await?;
@@ -98,7 +98,7 @@ async fn recover(mut cluster: Cluster, program: &Path) -> Result<()> {
     let survivor = cluster.restart(program)?;
     read_last(&survivor).await?;
     let mut client = connect(&survivor).await?;
-    patiently(async || client.put("recovered", b"yes").await).await?;
+    with_retries(async || client.put("recovered", b"yes").await).await?;
     println!("kv: a lone survivor serves after {:.1?}, goal at most 10 s", start.elapsed());
     Ok(())
 }
@@ -127,7 +127,7 @@ pub(crate) fn timed(mut command: Command) -> Result<Duration> {
 
 async fn read_last(node: &Cluster) -> Result<()> {
     let mut client = connect(node).await?;
-    let value = patiently(async || client.value(&key(DATA.keys - 1)).await).await?;
+    let value = with_retries(async || client.value(&key(DATA.keys - 1)).await).await?;
     ensure!(value.len() == DATA.value_bytes, "the last key is missing");
     Ok(())
 }

@@ -42,11 +42,11 @@ pub(crate) async fn run(gigabytes: u64, options: &Options) -> Result<()> {
     let (start, mut revision) = (Instant::now(), 0);
     for first in (0..keys).step_by(DELETED_AT_ONCE) {
         let (from, to) = (key(first), key(first + DELETED_AT_ONCE as u64));
-        revision = patiently(async || client.delete(&from, &to).await).await?;
+        revision = with_retries(async || client.delete(&from, &to).await).await?;
     }
     println!("deleted all keys in {:.0?}", start.elapsed());
     let start = Instant::now();
-    patiently(async || client.compact(revision).await).await?;
+    with_retries(async || client.compact(revision).await).await?;
     while full / 10 < node.disk_bytes()? {
         ensure!(start.elapsed() < WAIT, "{} bytes are still in use", node.disk_bytes()?);
         sleep(Duration::from_secs(1)).await;
@@ -62,11 +62,11 @@ pub(crate) async fn connect(node: &Cluster) -> Result<etcd::Client> {
         let mut client = etcd::Client::new(channels(&node.addresses).await?.remove(0));
         client.value("any").await.map(|_| client)
     };
-    patiently(attempt).await
+    with_retries(attempt).await
 }
 
 /// Repeats a request, because the node refuses it while it starts, or while its disk is behind.
-pub(crate) async fn patiently<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+pub(crate) async fn with_retries<T>(mut attempt: impl AsyncFnMut() -> Result<T>) -> Result<T> {
     let start = Instant::now();
     loop {
         match attempt().await {
@@ -84,7 +84,7 @@ async fn fill(node: &Cluster, keys: u64) -> Result<()> {
             let (mut random, mut value) = (Random(seed << 48), vec![0; VALUE_BYTES]);
             while let Some(number) = Some(next.replace(next.get() + 1)).filter(|it| *it < keys) {
                 random.fill(&mut value);
-                patiently(async || client.put(&key(number), &value).await).await?;
+                with_retries(async || client.put(&key(number), &value).await).await?;
             }
             anyhow::Ok(())
         }));

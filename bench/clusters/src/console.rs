@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::{interval, sleep};
 
 use crate::backup::timed;
-use crate::capacity::patiently;
+use crate::capacity::with_retries;
 use crate::load::{self, Data, Load, Operation};
 use crate::servers::{Protection, System};
 use crate::{Options, rounds};
@@ -40,7 +40,7 @@ pub(crate) async fn run(options: &Options) -> Result<()> {
     ]);
     side.cluster.restart_under(&valgrind, &options.kv)?;
     let (address, processes) = (&side.cluster.addresses[0], side.cluster.processes());
-    patiently(async || get(address, "/ready").await).await.context("is Valgrind installed?")?;
+    with_retries(async || get(address, "/ready").await).await.context("is Valgrind installed?")?;
     // After a start, a node compares its copies with those of the others.
     sleep(TIME).await;
     let mut counter =

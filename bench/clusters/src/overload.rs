@@ -54,14 +54,15 @@ struct Results {
 }
 
 /// Runs the measurements, and prints the results as they come.
-pub(crate) async fn run(options: &Options, budget: u32) -> Result<()> {
+pub(crate) async fn run(targets: &[Target], size: Option<usize>, options: &Options) -> Result<()> {
+    let budget = options.memory;
     println!("kv's processes have a memory budget of {budget} MiB.\n");
     let mut missed = Vec::new();
     for (bytes, least) in
-        SIZES.into_iter().filter(|(bytes, _)| options.bytes.is_none_or(|only| only == *bytes))
+        SIZES.into_iter().filter(|(bytes, _)| size.is_none_or(|only| only == *bytes))
     {
         for &target in Target::value_variants() {
-            let is_chosen = options.target.is_empty() || options.target.contains(&target);
+            let is_chosen = targets.is_empty() || targets.contains(&target);
             if !is_chosen || target == Target::Etcd && !options.is_installed(System::Etcd) {
                 continue;
             }

@@ -34,12 +34,12 @@ const WRITE_PAUSE: Duration = Duration::from_millis(20);
 const STRIDE: u64 = 2_654_435_761;
 
 /// Runs the measurements, and prints each result as soon as it is known.
-pub(crate) async fn run(options: &Options) -> Result<()> {
-    for &count in &options.nodes {
+pub(crate) async fn run(nodes: &[u16], keys: &[u64], options: &Options) -> Result<()> {
+    for &count in nodes {
         measure_cluster(count, options).await?;
     }
-    if !options.keys.is_empty() {
-        measure_keys(options).await?;
+    if !keys.is_empty() {
+        measure_keys(keys, options).await?;
     }
     Ok(())
 }
@@ -117,10 +117,10 @@ async fn restart_under_load(nodes: &Nodes) -> Result<()> {
     Ok(())
 }
 
-async fn measure_keys(options: &Options) -> Result<()> {
+async fn measure_keys(counts: &[u64], options: &Options) -> Result<()> {
     let nodes = Nodes::start(1, options).await?;
     let (processes, port, mut stored) = (nodes.processes()?, nodes.ports.start, 0);
-    for &count in &options.keys {
+    for &count in counts {
         anyhow::ensure!(stored < count, "the numbers of keys must be positive and ascending");
         let fill = async {
             let mut client = connect(port).await?;

@@ -1,16 +1,17 @@
 //! Runs a cluster of three nodes as processes, in a new folder. The nodes end when the [`Cluster`] is dropped,
 //! and also when this process is killed.
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
-use crate::{Options, backup, delay, floor};
+use crate::{Benchmark, Options, backup, delay, floor};
 
 /// The number of nodes of each cluster.
 pub(crate) const NODES: usize = 3;
@@ -79,7 +80,7 @@ pub(crate) struct Cluster {
     folder: PathBuf,
     /// The addresses of the nodes for clients, as `HOST:PORT`.
     pub(crate) addresses: Vec<String>,
-    children: Vec<Child>,
+    children: Vec<Process>,
     /// The memory budget of each of kv's processes in MiB, unless they have the default.
     budget: Option<u32>,
     /// The time that is added to each round trip between nodes.
@@ -91,8 +92,10 @@ impl Cluster {
     pub(crate) fn start(system: System, protection: Protection, options: &Options) -> Result<Self> {
         let mut cluster =
             Self::prepare(options.folder.join(format!("{} {}", system.name(), protection.name())))?;
-        cluster.budget = (options.mixes || options.backup).then_some(options.memory);
-        cluster.round_trip = options.round_trip.map(Duration::from_millis);
+        let has_budget =
+            options.comparison().mixes || matches!(options.benchmark, Benchmark::Backup);
+        cluster.budget = has_budget.then_some(options.memory);
+        cluster.round_trip = options.comparison().round_trip.map(Duration::from_millis);
         cluster.launch(system, protection, options.program(system))
     }
 
@@ -163,29 +166,24 @@ impl Cluster {
 
     /// Kills the nodes of kv, and starts them again with their data.
     pub(crate) fn restart(mut self, program: &Path) -> Result<Self> {
-        self.stop()?;
+        self.stop();
         self.launch(System::Kv, Protection::None, program)
     }
 
     /// Kills kv's nodes, and starts each again as the arguments of another command.
     pub(crate) fn restart_under(&mut self, wrapper: &Command, program: &Path) -> Result<()> {
-        self.stop()?;
-        for (number, node) in (1..).zip(self.kv(program, Protection::None)?) {
+        self.stop();
+        for node in self.kv(program, Protection::None)? {
             let mut command = Command::new(wrapper.get_program());
             command.args(wrapper.get_args()).arg(program).args(node.get_args());
-            let log = File::create(self.folder.join(format!("{number}.log")))?;
-            self.children.push(spawn(&command, log)?);
+            self.spawn(&command)?;
         }
         Ok(())
     }
 
     /// Kills the nodes, and keeps their data.
-    pub(crate) fn stop(&mut self) -> Result<()> {
-        for mut child in std::mem::take(&mut self.children) {
-            child.kill()?;
-            child.wait()?;
-        }
-        Ok(())
+    pub(crate) fn stop(&mut self) {
+        self.children.clear();
     }
 
     /// A path in the folder of the cluster. The data folders are named after the numbers of the nodes.
@@ -223,9 +221,8 @@ impl Cluster {
     }
 
     fn run(mut self, commands: Vec<Command>) -> Result<Self> {
-        for (number, command) in (1..).zip(commands) {
-            let log = File::create(self.folder.join(format!("{number}.log")))?;
-            self.children.push(spawn(&command, log)?);
+        for command in commands {
+            self.spawn(&command)?;
         }
         Ok(self)
     }
@@ -242,14 +239,11 @@ impl Cluster {
             let made = Command::new(program).arg("secret").arg(&secret).output()?;
             anyhow::ensure!(made.status.success(), "`kv secret` failed");
         }
-        let dialled = self.as_dialled(&self.addresses)?;
-        let entries = (1..).zip(&dialled);
-        let list: Vec<String> =
-            entries.clone().map(|(number, address)| format!("n{number}@{address}")).collect();
+        let list = cluster_list(&self.as_dialled(&self.addresses)?);
         let node = |number: usize| {
             let mut command = Command::new(program);
-            command.args(["node", "--log", "warn", "--name", &format!("n{number}")]);
-            command.args(["--cluster", &list.join(","), "--listen", &self.addresses[number - 1]]);
+            command.args(["node", "--log", "warn", "--name", &name_at(number - 1)]);
+            command.args(["--cluster", &list, "--listen", &self.addresses[number - 1]]);
             command.args(self.budget.map(|mib| format!("--memory={mib}")));
             command.arg("--data").arg(self.folder.join(number.to_string()));
             if protection != Protection::None {
@@ -260,7 +254,7 @@ impl Cluster {
             }
             command
         };
-        Ok(entries.map(|(number, _)| node(number)).collect())
+        Ok((1..=self.addresses.len()).map(node).collect())
     }
 
     fn etcd(&self, program: &Path) -> Result<Vec<Command>> {
@@ -318,25 +312,37 @@ impl Cluster {
         let mut command = Command::new(program);
         command.args(["proxy", "--log", "warn", "--listen", &address]).args(&self.addresses);
         command.args(self.budget.map(|mib| format!("--memory={mib}")));
-        let proxy = spawn(&command, File::create(self.folder.join("proxy.log"))?)?;
-        let process = proxy.id();
-        self.children.push(proxy);
-        Ok((address, process))
+        Ok((address, self.spawn(&command)?))
+    }
+
+    /// Starts a command through `setpriv`, which makes the kernel kill it when this process ends for any reason.
+    /// Returns the id of its process.
+    fn spawn(&mut self, command: &Command) -> Result<u32> {
+        let (program, mut setpriv) = (command.get_program(), Command::new("setpriv"));
+        setpriv.args(["--pdeathsig", "KILL"]).arg(program).args(command.get_args());
+        self.log(self.children.len() + 1).capture(setpriv.stdin(Stdio::null()))?;
+        let process = Process::start(&mut setpriv)
+            .with_context(|| format!("cannot start {} with setpriv", program.display()))?;
+        let id = process.id();
+        self.children.push(process);
+        Ok(id)
+    }
+
+    fn log(&self, number: usize) -> Log {
+        Log(self.folder.join(format!("{number}.log")))
     }
 
     /// The ids of all processes.
     pub(crate) fn processes(&self) -> Vec<u32> {
-        self.children.iter().map(Child::id).collect()
+        self.children.iter().map(Process::id).collect()
     }
 
     /// Checks that all nodes are running. If one has ended, returns an error with the end of its log.
     pub(crate) fn check(&mut self) -> Result<()> {
         for (number, child) in (1..).zip(&mut self.children) {
-            if let Some(status) = child.try_wait()? {
-                let log = fs::read_to_string(self.folder.join(format!("{number}.log")))?;
-                let lines: Vec<&str> = log.lines().collect();
-                let end = lines[lines.len().saturating_sub(8)..].join("\n");
-                anyhow::bail!("node {number} has ended with {status}; its log:\n{end}");
+            if let Some(status) = child.ended() {
+                let end = self.log(number).tail(8);
+                anyhow::bail!("node {number} has ended with {status}; its log:{end}");
             }
         }
         Ok(())
@@ -346,29 +352,15 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         // A program that collects a profile for the compiler writes it only if it ends by itself.
-        let collects_profile = std::env::var_os("LLVM_PROFILE_FILE").is_some();
-        for child in &mut self.children {
-            match collects_profile {
-                true => drop(Command::new("kill").arg(child.id().to_string()).status()),
-                false => drop(child.kill()),
+        if std::env::var_os("LLVM_PROFILE_FILE").is_some() {
+            for child in &mut self.children {
+                child.signal(Signal::TERM);
+                let _ = retry(Duration::from_secs(60), || child.ended().ok_or(()));
             }
-            let _ = child.wait();
         }
+        self.stop();
         let _ = fs::remove_dir_all(&self.folder);
     }
-}
-
-/// Starts a command through `setpriv`, which makes the kernel kill it when this process ends for any reason.
-fn spawn(command: &Command, log: File) -> Result<Child> {
-    Command::new("setpriv")
-        .args(["--pdeathsig", "KILL"])
-        .arg(command.get_program())
-        .args(command.get_args())
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()
-        .with_context(|| format!("cannot start {} with setpriv", command.get_program().display()))
 }
 
 /// Finds addresses that no program listens on. All stay bound until the last one is found, so they differ.

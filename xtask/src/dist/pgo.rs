@@ -17,7 +17,7 @@ const TRAINING: [&str; 5] = [
     "eventual --clients=64 --mixes --operation=mix-e",
     "strong --clients=1,64",
     "strong --clients=64 --via=http --operation=put",
-    "eventual --proxy",
+    "proxy",
 ];
 
 /// Builds `kv` with this page, and returns its path.

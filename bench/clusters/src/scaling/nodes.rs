@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use kv_native::local::processes_using;
 use tokio::time::sleep;
 
 use crate::client::http::Client;
@@ -54,13 +55,7 @@ impl Nodes {
 
     /// The ids of the processes, found by the data folders in their command lines.
     pub(super) fn processes(&self) -> Result<Vec<u32>> {
-        let data = self.home.join("data").display().to_string();
-        let all = fs::read_dir("/proc")?
-            .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-        let is_node = |id: &u32| {
-            fs::read_to_string(format!("/proc/{id}/cmdline")).is_ok_and(|line| line.contains(&data))
-        };
-        let found: Vec<u32> = all.filter(is_node).collect();
+        let found = processes_using(&self.home.join("data"))?;
         ensure!(
             found.len() == self.ports.len(),
             "{} of {} nodes run",

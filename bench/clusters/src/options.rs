@@ -1,0 +1,277 @@
+//! The command line: a subcommand for each benchmark, and the options that they share.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use clap::{Args, Parser, Subcommand, ValueEnum};
+
+use crate::load::{Data, Operation};
+use crate::servers::System;
+use crate::{backup, console, mixes, overload};
+
+/// A keyspace of kv.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Keyspace {
+    /// Compared with etcd and Redis.
+    Eventual,
+    /// Compared with etcd.
+    Strong,
+    /// Compared with the other two keyspaces.
+    Causal,
+    /// `eventual` with quorums of one.
+    #[value(skip)]
+    EventualOfOne,
+}
+
+impl Keyspace {
+    /// The name in kv's API.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Eventual | Self::EventualOfOne => "eventual",
+            Self::Causal => "causal",
+            Self::Strong => "strong",
+        }
+    }
+}
+
+/// How clients connect to kv.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Via {
+    /// HTTP, with one connection for each client.
+    Http,
+    /// HTTP with TLS, which requires nodes with a certificate.
+    #[value(skip)]
+    Https,
+    /// gRPC, with one connection to each node that all clients share, as for etcd.
+    Grpc,
+    /// The API of etcd, with the very same client.
+    Etcd,
+}
+
+#[derive(Clone, Parser)]
+#[command(about = "Compares kv with etcd and Redis", args_override_self = true)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    pub(crate) benchmark: Benchmark,
+    /// The keyspace that clients use, which follows from the benchmark.
+    #[arg(skip = Keyspace::Strong)]
+    pub(crate) keyspace: Keyspace,
+    /// Path of the program kv
+    #[arg(long, global = true, default_value = "kv")]
+    pub(crate) kv: PathBuf,
+    /// Path of the program etcd, or its name on the PATH
+    #[arg(long, global = true, default_value = "etcd")]
+    pub(crate) etcd: PathBuf,
+    /// Path of the program redis-server, or its name on the PATH
+    #[arg(long, global = true, default_value = "redis-server")]
+    pub(crate) redis: PathBuf,
+    /// Also measure this other build of kv
+    #[arg(long, global = true, value_name = "PATH")]
+    pub(crate) baseline: Option<PathBuf>,
+    /// Also measure servers that only answer: the most that these clients can reach
+    #[arg(long, global = true)]
+    pub(crate) floor: bool,
+    /// Folder for the data of the nodes
+    #[arg(long, global = true, default_value = "target/bench/clusters")]
+    pub(crate) folder: PathBuf,
+    /// Take a fraction of the time, with less precise results
+    #[arg(long, global = true)]
+    pub(crate) quick: bool,
+    /// For overload, backup and --mixes: the memory budget of kv's processes
+    #[arg(long, global = true, value_name = "MIB", default_value_t = 256)]
+    pub(crate) memory: u32,
+    /// How clients connect to the strong keyspace [default: etcd]
+    #[arg(long, global = true, value_enum)]
+    pub(crate) via: Option<Via>,
+    /// Measure only this system, for example with a profiler
+    #[arg(long, global = true, value_enum)]
+    pub(crate) only: Option<System>,
+    /// Measure only this operation
+    #[arg(long, global = true, value_enum)]
+    pub(crate) operation: Option<Operation>,
+    /// Numbers of clients to measure [default: 1,16,64,256, or 1,64 with --quick]
+    #[arg(long, global = true, value_delimiter = ',')]
+    pub(crate) clients: Option<Vec<usize>>,
+    /// Number of rounds [default: 7, or 3 with --quick]
+    #[arg(long, global = true)]
+    pub(crate) rounds: Option<usize>,
+    /// Duration of each measurement in seconds [default: 4, or 1 with --quick]
+    #[arg(long, global = true)]
+    pub(crate) seconds: Option<f64>,
+}
+
+#[derive(Clone, Subcommand)]
+pub(crate) enum Benchmark {
+    /// The eventual keyspace, compared with etcd and Redis (20 minutes)
+    Eventual(Comparison),
+    /// The strong keyspace, compared with etcd (10 minutes)
+    Strong(Comparison),
+    /// The causal keyspace, compared with the other two (6 minutes)
+    Causal,
+    /// The cost of a cluster secret and TLS for the strong keyspace
+    Secure,
+    /// The proxy, in front of the eventual keyspace (10 minutes)
+    Proxy,
+    /// Overload of all keyspaces, the proxy and etcd (17 minutes)
+    Overload {
+        /// Measure only these
+        #[arg(long, value_enum, value_delimiter = ',')]
+        target: Vec<overload::Target>,
+        /// Measure only values of this size, 256 or 524288
+        #[arg(long)]
+        bytes: Option<usize>,
+    },
+    /// Memory, restart and free space of one node with this much data in the strong keyspace
+    Capacity { gigabytes: u64 },
+    /// Backup, restore and recovery, with 1 GiB in the strong keyspace
+    Backup,
+    /// What ten viewers of the console and the recorder cost; needs Valgrind
+    Console,
+    /// Anti-entropy, with a million keys in the eventual keyspace
+    Repair,
+    /// How costs grow
+    Scaling {
+        /// Measure clusters with these numbers of nodes
+        #[arg(long, value_delimiter = ',')]
+        nodes: Vec<u16>,
+        /// Measure one node with these numbers of keys, in ascending order
+        #[arg(long, value_delimiter = ',')]
+        keys: Vec<u64>,
+    },
+}
+
+/// How a keyspace is compared with other systems.
+#[derive(Args, Clone, Default)]
+pub(crate) struct Comparison {
+    /// Use YCSB's mixes A, B, C and E, with more data than the smallest memory budget
+    #[arg(long, conflicts_with_all = ["plots", "tail"])]
+    pub(crate) mixes: bool,
+    /// Add this much time to each round trip between nodes
+    #[arg(long, value_name = "MS", conflicts_with_all = ["plots", "tail"])]
+    pub(crate) round_trip: Option<u64>,
+    /// Measure latency against throughput, and draw it into this folder
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) plots: Option<PathBuf>,
+    /// Measure the latency of puts at half of etcd's peak rate, for this long on each system
+    #[arg(long, value_name = "SECONDS")]
+    pub(crate) tail: Option<u64>,
+}
+
+/// The planned measurements.
+pub(crate) struct Plan {
+    pub(crate) systems: Vec<System>,
+    pub(crate) operations: Vec<Operation>,
+    pub(crate) clients: Vec<usize>,
+    pub(crate) rounds: usize,
+    pub(crate) time: Duration,
+}
+
+impl Options {
+    pub(crate) fn from_command_line() -> Self {
+        let options = Self::parse();
+        let keyspace = match options.benchmark {
+            Benchmark::Eventual(_)
+            | Benchmark::Proxy
+            | Benchmark::Repair
+            | Benchmark::Scaling { .. } => Keyspace::Eventual,
+            Benchmark::Causal => Keyspace::Causal,
+            _ => Keyspace::Strong,
+        };
+        Self { keyspace, ..options }
+    }
+
+    pub(crate) fn comparison(&self) -> Comparison {
+        match &self.benchmark {
+            Benchmark::Eventual(it) | Benchmark::Strong(it) => it.clone(),
+            _ => Comparison::default(),
+        }
+    }
+
+    /// The program of a system's nodes.
+    pub(crate) fn program(&self, system: System) -> &Path {
+        match system {
+            System::Kv | System::Floor => &self.kv,
+            System::Baseline => self.baseline.as_ref().unwrap_or(&self.kv),
+            System::Etcd => &self.etcd,
+            System::Redis => &self.redis,
+        }
+    }
+
+    /// How clients connect to kv. Only the strong keyspace has a choice.
+    pub(crate) fn via(&self) -> Via {
+        let is_compared = self.keyspace == Keyspace::Strong
+            && !matches!(self.benchmark, Benchmark::Secure | Benchmark::Overload { .. });
+        self.via.unwrap_or(if is_compared { Via::Etcd } else { Via::Http })
+    }
+
+    /// What the clusters are filled with. Over a long distance, the usual data would take minutes.
+    pub(crate) fn data(&self) -> Data {
+        match self.benchmark {
+            Benchmark::Console => console::DATA,
+            Benchmark::Backup => backup::DATA,
+            _ if self.comparison().mixes => mixes::DATA,
+            _ if self.comparison().round_trip.is_some() => Data { keys: 10_000, ..Data::USUAL },
+            _ => Data::USUAL,
+        }
+    }
+
+    /// Whether the conditions are those for which there are goals.
+    pub(crate) fn is_usual(&self) -> bool {
+        self.data() == Data::USUAL
+    }
+
+    /// What to measure. Systems that are not installed are left out.
+    pub(crate) fn plan(&self) -> Plan {
+        let (systems, operations) = match self.keyspace {
+            Keyspace::Eventual => (
+                vec![System::Kv, System::Etcd, System::Redis],
+                vec![Operation::Put, Operation::PutNew, Operation::Read],
+            ),
+            Keyspace::Causal | Keyspace::EventualOfOne => {
+                (vec![System::Kv], vec![Operation::Put, Operation::Read])
+            }
+            Keyspace::Strong if self.via() == Via::Etcd => (
+                vec![System::Kv, System::Etcd],
+                vec![Operation::Put, Operation::Update, Operation::Read],
+            ),
+            Keyspace::Strong => {
+                (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
+            }
+        };
+        let mixes = [Operation::MixA, Operation::MixB, Operation::MixC, Operation::MixE];
+        let operations = if self.comparison().mixes { mixes.into() } else { operations };
+        let only = match self.benchmark {
+            Benchmark::Eventual(_) | Benchmark::Strong(_) | Benchmark::Backup => self.only,
+            _ => Some(System::Kv),
+        };
+        let mut systems = only.map_or(systems, |only| vec![only]);
+        systems.extend(self.baseline.as_ref().map(|_| System::Baseline));
+        systems.retain(|system| self.is_installed(*system));
+        systems.extend(self.floor.then_some(System::Floor));
+        let (clients, rounds, seconds) =
+            if self.quick { (vec![1, 64], 3, 1.0) } else { (vec![1, 16, 64, 256], 7, 4.0) };
+        Plan {
+            systems,
+            operations: self.operation.map_or(operations, |only| vec![only]),
+            clients: self.clients.clone().unwrap_or(clients),
+            rounds: self.rounds.unwrap_or(rounds),
+            time: Duration::from_secs_f64(self.seconds.unwrap_or(seconds)),
+        }
+    }
+
+    /// Whether a system can be started. Prints its version, or else that it is left out.
+    pub(crate) fn is_installed(&self, system: System) -> bool {
+        let output = Command::new(self.program(system)).arg("--version").output();
+        match &output {
+            Ok(output) => println!(
+                "{}",
+                String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default()
+            ),
+            Err(error) => {
+                println!("skipping {}, because it cannot be started: {error}", system.name())
+            }
+        }
+        output.is_ok()
+    }
+}
