@@ -68,12 +68,11 @@ const CHANGES_MAX: usize = 100;
 const MESSAGE_BYTES: Limit = Limit { usual: 512 << 10, lowest: 2 << 10 };
 
 /// The parts of the node that the causal keyspace uses during a call.
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub struct Env<'a> {
-    /// The time of the input.
     pub now: Now,
     /// The current layout. This node is a member of it.
     pub layout: &'a Layout,
-    /// The settings in force.
     pub settings: &'a Settings,
     /// The members that are linked and not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
@@ -83,15 +82,12 @@ pub struct Env<'a> {
     pub stopping: &'a Set<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
-    /// The node's store.
     pub store: &'a mut Store,
-    /// The disk that the store writes to.
     pub disk: &'a mut dyn Disk,
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
     /// The states that are pinned for backups.
     pub pins: &'a mut Pins,
-    /// Takes messages, replies and events.
     pub out: &'a mut Outbox,
 }
 

@@ -75,14 +75,13 @@ pub const OPERATIONS_MAX: usize = 10_000;
 const UNAWAITED: CorrelationId = 0;
 
 /// The parts of the node that the eventual keyspace uses during a call.
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub struct Env<'a> {
-    /// The time of the input.
     pub now: Now,
     /// The wall time that the members agree on, for lifetimes.
     pub time: AgreedTime,
     /// The current layout. This node is a member of it.
     pub layout: &'a Layout,
-    /// The settings in force.
     pub settings: &'a Settings,
     /// The stamp of the latest change to them.
     pub settings_stamp: Stamp,
@@ -92,13 +91,10 @@ pub struct Env<'a> {
     pub slow: &'a Set<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
-    /// The node's store.
     pub store: &'a mut Store,
-    /// The disk that the store writes to.
     pub disk: &'a mut dyn Disk,
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
-    /// Takes messages, replies and events.
     pub out: &'a mut Outbox,
 }
 

@@ -49,16 +49,13 @@ const ASK_TIMER: usize = 1;
 const SAVE_TIMER: usize = 2;
 
 /// What the machine needs from its node.
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub struct Env<'a> {
-    /// The time of the input.
     pub now: Mono,
     /// How this node introduces itself.
     pub me: &'a Hello,
-    /// The layout that it knows.
     pub layout: Option<&'a Layout>,
-    /// Its store.
     pub store: &'a mut Store,
-    /// Takes messages and events.
     pub out: &'a mut Outbox,
 }
 

@@ -65,7 +65,6 @@ pub(super) fn merge_all<'a>(copies: impl Iterator<Item = &'a Copy> + Clone) -> O
     merged
 }
 
-/// Whether all copies are equal.
 pub(super) fn are_equivalent<'a>(mut copies: impl Iterator<Item = &'a Copy>) -> bool {
     let first = copies.next().map(|copy| copy.object.as_ref());
     copies.all(|copy| match (first.flatten(), &copy.object) {

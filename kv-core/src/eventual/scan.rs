@@ -317,7 +317,6 @@ impl Scans {
         self.continue_scan(env, replica, correlation);
     }
 
-    /// Handles the answer of a reader.
     pub(super) fn on_scanned(
         &mut self,
         env: &mut Env<'_>,

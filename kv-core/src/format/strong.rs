@@ -18,7 +18,6 @@ pub(crate) struct Command {
     pub(crate) stamp: LogTime,
     /// Whether the values that it replaces are kept. On a full disk, a delete must not copy them.
     pub(crate) keeps_history: bool,
-    /// The change to make.
     pub(crate) change: Change,
 }
 

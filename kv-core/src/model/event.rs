@@ -99,12 +99,11 @@ pub enum DropReason {
 
 /// What happened, with the details.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum EventKind {
     /// The node opened its data folder.
     Opened {
-        /// The incarnation of the data folder.
         incarnation: Incarnation,
-        /// How often the folder has been opened.
         boot: BootCount,
         /// How many log records were read back.
         records: u64,
@@ -118,12 +117,7 @@ pub enum EventKind {
         bytes: u64,
     },
     /// Something happened in a Raft group.
-    Raft {
-        /// The Raft group.
-        group: GroupId,
-        /// What happened in it.
-        event: raft::RaftEvent,
-    },
+    Raft { group: GroupId, event: raft::RaftEvent },
     /// This node no longer holds a shard of the strong keyspace.
     ShardLeft(ShardId),
     /// A link to another node came up.
@@ -145,7 +139,6 @@ pub enum EventKind {
     Joined(ClusterId),
     /// A member refused to take this node in.
     JoinRefused {
-        /// The member that refused.
         by: NodeId,
         /// Why, and what the operator can do about it.
         reason: RequestError,
@@ -157,9 +150,7 @@ pub enum EventKind {
     },
     /// The cluster has a new layout.
     LayoutChanged {
-        /// The epoch of the layout.
         epoch: Epoch,
-        /// The number of members.
         members: u64,
         /// Whether partitions are moving.
         moving: bool,
@@ -168,39 +159,22 @@ pub enum EventKind {
     HandedOff {
         /// The new owner.
         to: NodeId,
-        /// The number of objects.
         objects: u64,
     },
     /// This node and another owner hold different values of a partition.
     Differs {
         /// The other owner.
         from: NodeId,
-        /// The partition whose Merkle trees differ.
         partition: PartitionId,
         /// The number of buckets in which their Merkle trees differ.
         buckets: u64,
     },
     /// Tombstones were removed, because no old copy of their keys can return any more.
-    TombstonesRemoved {
-        /// The partition of the keys.
-        partition: PartitionId,
-        /// The number of keys.
-        keys: u64,
-    },
+    TombstonesRemoved { partition: PartitionId, keys: u64 },
     /// An owner has received the writes that it had missed.
-    HintsDelivered {
-        /// The owner that the hints were kept for.
-        to: NodeId,
-        /// The number of objects.
-        objects: u64,
-    },
+    HintsDelivered { to: NodeId, objects: u64 },
     /// This node removed objects of a partition that it does not own. All owners have them.
-    UnownedRemoved {
-        /// The partition that the removed objects belonged to.
-        partition: PartitionId,
-        /// The number of objects.
-        objects: u64,
-    },
+    UnownedRemoved { partition: PartitionId, objects: u64 },
     /// Damaged objects of a partition were replaced by those of the other owners.
     Recovered {
         /// The partition that was damaged. A large one has an event for each page.
@@ -212,14 +186,12 @@ pub enum EventKind {
     SettingChanged {
         /// The setting that has a new value on this node.
         setting: Setting,
-        /// The new value.
         value: u64,
         /// The node on which it was changed.
         author: NodeId,
     },
     /// Users or roles changed.
     AuthChanged {
-        /// The number of users.
         users: u64,
         /// Whether clients must authenticate.
         enabled: bool,
@@ -228,28 +200,20 @@ pub enum EventKind {
     Upgraded(ClusterVersion),
     /// This node goes on with a shard that has lost its majority.
     ShardRecovered {
-        /// The shard.
         shard: ShardId,
         /// Whether it had none of the shard's data.
         is_empty: bool,
     },
     /// A client's request arrived.
-    Requested {
-        /// The id of the request.
-        request: RequestId,
-        /// The kind of request.
-        operation: Operation,
-    },
+    Requested { request: RequestId, operation: Operation },
     /// A client's request was answered.
     Answered {
-        /// The id of the request.
         request: RequestId,
         /// Why it failed. `None` if it succeeded.
         error: Option<RequestError>,
     },
     /// A replica wrote an object to its log.
     Stored {
-        /// The partition of the key.
         partition: PartitionId,
         /// The hash of the key.
         key: u64,
@@ -279,7 +243,6 @@ pub enum EventKind {
     Dropped {
         /// Who the message claimed to be from.
         from: NodeId,
-        /// Why it was dropped.
         reason: DropReason,
     },
     /// The disk is full. Writes are refused, and reads continue.
@@ -287,10 +250,7 @@ pub enum EventKind {
     /// The disk has room again.
     DiskFreed,
     /// A memtable was written to a table.
-    Flushed {
-        /// The size of the table in bytes.
-        bytes: u64,
-    },
+    Flushed { bytes: u64 },
     /// Tables were merged into a level.
     Compacted {
         /// The level that received the merged tables.
@@ -302,14 +262,12 @@ pub enum EventKind {
     },
     /// A part of the store cannot be read. Its contents must come from other replicas.
     Unreadable {
-        /// The damaged file.
         file: FileId,
         /// The position of the damage in the file.
         offset: u64,
     },
     /// A file was read completely, and every checksum matched.
     FileVerified {
-        /// The file that is intact.
         file: FileId,
         /// The number of records or blocks in it.
         records: u64,
@@ -317,7 +275,6 @@ pub enum EventKind {
     /// A file was read completely, and it is damaged. If it is a segment of the log, memory still holds its
     /// contents. Do not restart the node before other nodes have a copy.
     FileDamaged {
-        /// The file that failed the check.
         file: FileId,
         /// Where the damage begins. `None` if the file could not be read at all.
         offset: Option<u64>,
@@ -329,7 +286,6 @@ pub enum EventKind {
     },
     /// The replicas of a Raft group have compared what they have.
     Check {
-        /// The Raft group.
         group: GroupId,
         /// What follows for the replica on this node.
         event: check::CheckEvent,

@@ -34,6 +34,7 @@ use strong::StrongMessage;
 
 /// The first message of each side of a link. All releases understand it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub struct Hello {
     /// Derived from the node's name, so it stays the same when the disk is replaced.
     pub node: NodeId,
@@ -41,15 +42,11 @@ pub struct Hello {
     pub name: String,
     /// The address at which other nodes reach the sender, as `HOST:PORT`.
     pub address: String,
-    /// The incarnation of the sender's data folder.
     pub incarnation: Incarnation,
-    /// How often the data folder has been opened.
     pub boot: BootCount,
     /// The cluster that the sender belongs to, if any.
     pub cluster: Option<ClusterId>,
-    /// The sender's weight and zone.
     pub placement: Placement,
-    /// The program that the sender runs.
     pub release: Release,
     /// The version of its cluster; 0 if it has none.
     pub version: ClusterVersion,
@@ -89,7 +86,7 @@ pub enum Lane {
     Bulk,
 }
 
-/// Matches an answer to its request. Unique on the node that asked.
+/// Matches an answer to its request: the answer repeats it. Unique on the node that asked.
 pub type CorrelationId = u64;
 
 /// A message between two nodes.

@@ -78,21 +78,12 @@ pub enum Setting {
 
 /// The values that a setting accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Kind {
     /// A whole number in a range, both ends included.
-    Number {
-        /// The smallest value.
-        min: u64,
-        /// The greatest value.
-        max: u64,
-    },
+    Number { min: u64, max: u64 },
     /// A power of two in a range, both ends included.
-    PowerOfTwo {
-        /// The smallest value.
-        min: u64,
-        /// The greatest value.
-        max: u64,
-    },
+    PowerOfTwo { min: u64, max: u64 },
     /// Off (0) or on (1).
     Switch,
 }

@@ -95,22 +95,14 @@ const REMOVE_RANGE: u8 = 3;
 
 /// One change of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Change<'a> {
     /// Sets the value of a key.
-    Put {
-        /// The key to write.
-        key: &'a [u8],
-        /// Its new value.
-        value: &'a [u8],
-    },
+    Put { key: &'a [u8], value: &'a [u8] },
     /// Removes a key.
-    Remove {
-        /// The key to remove.
-        key: &'a [u8],
-    },
+    Remove { key: &'a [u8] },
     /// Removes the keys from `start` up to but not including `end`.
     RemoveRange {
-        /// The first key of the range.
         start: &'a [u8],
         /// The end of the range, exclusive.
         end: &'a [u8],

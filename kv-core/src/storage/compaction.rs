@@ -98,7 +98,6 @@ pub(super) fn flush(
 }
 
 impl Compaction {
-    /// The tables to merge.
     pub(super) fn inputs(&self) -> impl Iterator<Item = &TableMeta> {
         self.runs.iter().flatten()
     }

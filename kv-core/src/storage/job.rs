@@ -24,15 +24,14 @@ use crate::storage::disk::{DiskError, JobDisk};
 
 /// The work to be done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Job {
     /// Write a memtable to a table.
     Flush {
         /// The frozen memtable.
         #[serde(serialize_with = "pointed_to")]
         memtable: Arc<Memtable>,
-        /// The file to create.
         table: FileId,
-        /// The parameters of the table.
         form: TableForm,
         /// The serial numbers of all snapshots that are still held, ascending.
         snapshots: Vec<u64>,
@@ -47,22 +46,15 @@ pub enum Job {
         root: Bytes,
     },
     /// Remove files that nothing refers to.
-    Remove {
-        /// The files to remove.
-        files: Vec<FileId>,
-    },
+    Remove { files: Vec<FileId> },
     /// Read a full log segment and verify every checksum.
     VerifySegment {
-        /// The file of the segment.
         segment: FileId,
         /// The end of its last record.
         length: u64,
     },
     /// Read a table and verify every checksum.
-    VerifyTable {
-        /// The table to verify.
-        table: TableMeta,
-    },
+    VerifyTable { table: TableMeta },
 }
 
 /// The result of a job.

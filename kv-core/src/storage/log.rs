@@ -51,7 +51,6 @@ pub(super) struct Log {
     pub(super) appendable: bool,
     /// The number of the next segment. Numbers are never reused, even if creating the file failed.
     pub(super) next_segment: u64,
-    /// The end of the log.
     pub(super) end: LogPosition,
     /// The newest batch.
     pub(super) last_seq: u64,

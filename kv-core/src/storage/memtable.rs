@@ -148,7 +148,6 @@ impl Memtable {
         Some(self.arena.get(slot.place))
     }
 
-    /// The next position.
     pub(super) fn next(&self, cursor: Cursor) -> Cursor {
         self.normal(Cursor { slot: cursor.slot + 1, ..cursor })
     }

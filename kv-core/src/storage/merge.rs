@@ -77,7 +77,6 @@ impl Merge {
         self.sources[*self.order.last()?].current()
     }
 
-    /// The value of the current version.
     pub(super) fn value(&self) -> Option<Bytes> {
         self.sources[*self.order.last()?].value()
     }

@@ -171,7 +171,6 @@ impl<'a> Rest<'a> {
         self.pieces.first().filter(|_| self.start <= *at).map_or(&[], |piece| &piece.serials)
     }
 
-    /// Advances to the next boundary.
     fn advance_to(&mut self, at: &Bytes) {
         let Some((piece, rest)) = self.pieces.split_first() else { return };
         if piece.end <= *at {

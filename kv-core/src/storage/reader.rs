@@ -95,7 +95,6 @@ impl Reader {
         self.unfinished == Some(seq)
     }
 
-    /// Reads the next item.
     pub(super) fn next(&mut self, disk: &dyn Disk) -> Result<Item, DiskError> {
         let mut open: Option<RawBatch> = None;
         loop {

@@ -99,7 +99,6 @@ pub(super) struct Flushed {
     pub(super) stream_positions: Map<u64, u64>,
 }
 
-/// The number of levels.
 pub(super) const LEVELS: usize = 7;
 
 /// The version of the format that this release writes, and the only one that it reads.
@@ -114,7 +113,6 @@ const MAGIC: &[u8; 8] = b"kv root\n";
 const HEADER: u64 = 28;
 
 impl Root {
-    /// The root of an empty store.
     pub(super) fn empty() -> Self {
         Self {
             levels: alloc::vec![Vec::new(); LEVELS],

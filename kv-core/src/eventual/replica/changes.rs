@@ -54,7 +54,6 @@ impl Changes {
         self.summaries.push(Change { partition, key: key.clone(), before, after });
     }
 
-    /// Removes an object.
     pub(crate) fn remove(&mut self, partition: PartitionId, key: &Bytes, object: &Object) {
         self.batch.remove(object_key(partition, key));
         let (before, after) = (Summary::of(key, Some(object)), Summary::default());

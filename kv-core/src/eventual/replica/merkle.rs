@@ -94,7 +94,6 @@ pub(crate) struct Tree {
     tombstones: Set<Bytes>,
     /// Whether there were too many tombstones to remember all of them.
     more_tombstones: bool,
-    /// The number of live keys.
     live: u64,
     /// The keys whose values expire, by the time when they do.
     expiring: Set<(Wall, Bytes)>,
@@ -128,7 +127,6 @@ impl Tree {
         self.live == 0 && self.tombstones.is_empty() && !self.more_tombstones
     }
 
-    /// The number of live keys.
     pub(crate) fn live(&self) -> u64 {
         self.live
     }
@@ -223,7 +221,6 @@ impl Trees {
         Self { partitions, complete: Map::new(), due, building: None }
     }
 
-    /// The number of partitions.
     pub(crate) fn partitions(&self) -> u16 {
         self.partitions
     }
@@ -296,7 +293,6 @@ impl Trees {
 }
 
 impl Building {
-    /// Adds a stored object.
     pub(super) fn add(&mut self, key: &Bytes, partitions: u16, object: &Object) {
         let after = Summary::of(key, Some(object));
         self.tree.change(leaf_of(key, partitions), key, Summary::default(), after);

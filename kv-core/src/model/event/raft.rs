@@ -10,34 +10,18 @@ use crate::model::id::{Index, NodeId, Replica, Term};
 
 /// Something that happened on a replica of a Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum RaftEvent {
     /// This replica started a pre-vote: it asks whether it would win an election.
-    Asked {
-        /// The term in which it would stand.
-        term: Term,
-    },
+    Asked { term: Term },
     /// This replica started an election.
-    Stood {
-        /// The term in which it stands.
-        term: Term,
-    },
+    Stood { term: Term },
     /// This replica became leader.
-    Elected {
-        /// The term in which it leads.
-        term: Term,
-    },
+    Elected { term: Term },
     /// This replica began to follow a leader.
-    Follows {
-        /// The replica from which it now accepts entries.
-        leader: Replica,
-        /// The term of the leader.
-        term: Term,
-    },
+    Follows { leader: Replica, term: Term },
     /// This replica is no longer leader.
-    SteppedDown {
-        /// Its current term.
-        term: Term,
-    },
+    SteppedDown { term: Term },
     /// This replica received a snapshot in place of missing entries.
     Installed {
         /// The last entry that the snapshot covers.
@@ -58,7 +42,6 @@ pub enum RaftEvent {
     Dropped {
         /// Who the message claimed to be from.
         from: Replica,
-        /// Why it was dropped.
         reason: DropReason,
     },
     /// This replica has other committed entries than its leader or a majority. It takes no further part in the group.

@@ -25,21 +25,19 @@ use crate::model::time::Micros;
 
 /// A message about the `causal` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum CausalMessage {
     /// Carry out this request for my client. It is never forwarded again.
     Forward {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The client's request, which the receiver checks again.
         request: Box<CausalRequest>,
-        /// How long it may wait.
         timeout: Micros,
         /// How large the reply may be.
         room: Room,
     },
     /// The result of a forwarded request.
     Answer {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// `None` if the node did nothing, because it is not a replica of the key.
         result: Option<Box<Result<Reply, RequestError>>>,
@@ -52,22 +50,18 @@ pub enum CausalMessage {
     Behind,
     /// Return the next writes in my partitions that I lack.
     Copy {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's generation. A node in another one does not answer.
         generation: Generation,
-        /// Where the page begins.
         start: Cursor,
         /// What the sender has.
         seen: Box<Seen>,
     },
     /// The writes that a replica has asked for.
     Page {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// The writes, in the order of their keys.
         updates: Vec<Arc<Update>>,
-        /// Where the next page begins.
         next: Cursor,
         /// What the sender has.
         seen: Box<Seen>,
@@ -76,14 +70,12 @@ pub enum CausalMessage {
     Stable(Generation, Vector),
     /// Tell me what you have, for a complete scan.
     AskLatest {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's generation. A node in another one does not answer.
         generation: Generation,
     },
     /// This includes every write that I had acknowledged when you asked.
     Latest {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// What the sender has on disk.
         seen: Box<Seen>,

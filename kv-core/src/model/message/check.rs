@@ -23,6 +23,7 @@ pub struct CheckMessage {
 
 /// The content of a [`CheckMessage`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum CheckBody {
     /// Asks the leader to check soon.
     Request {
@@ -33,18 +34,12 @@ pub enum CheckBody {
     Ask(Check),
     /// Answers [`CheckBody::Ask`].
     Answer {
-        /// The [`Check::id`].
         id: u64,
         /// `None` if the sender does not have the state at that entry, or cannot read it.
         digests: Option<Digests>,
     },
     /// Tells a replica how its digests compare with the others.
-    Verdict {
-        /// The [`Check::id`].
-        id: u64,
-        /// The result for the receiver.
-        verdict: Verdict,
-    },
+    Verdict { id: u64, verdict: Verdict },
 }
 
 /// What the replicas compare.

@@ -29,6 +29,7 @@ use crate::model::ring::sharding::ShardingChange;
 
 /// A message about the members and the layout of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum ClusterMessage {
     /// Newcomer to a member: take me in. Repeated until the newcomer is a member.
     Join {
@@ -53,15 +54,9 @@ pub enum ClusterMessage {
     },
     /// Listed node to the one that asked: only you may found the cluster. Repeated until there is a
     /// cluster.
-    Promised {
-        /// The round of the request.
-        round: u64,
-    },
+    Promised { round: u64 },
     /// To a node that has promised: I founded nothing, and your promise for this round is void.
-    Released {
-        /// The round of the promise.
-        round: u64,
-    },
+    Released { round: u64 },
     /// Member to the leader of the metadata group: change the cluster. Repeated until a layout shows the
     /// change.
     Propose {
@@ -74,13 +69,9 @@ pub enum ClusterMessage {
     /// To a node with an older layout: this is the current one.
     Adopt(Box<Layout>),
     /// Member to member: describe your replicas of strong shards. Repeated until it is answered.
-    Survey {
-        /// Returned in the answer.
-        correlation: CorrelationId,
-    },
+    Survey { correlation: CorrelationId },
     /// Answers [`ClusterMessage::Survey`].
     Replicas {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// One report for each replica on the sender.
         reports: Vec<ReplicaReport>,
@@ -119,24 +110,19 @@ pub struct ClusterSize {
 
 /// A change of the cluster. The metadata group puts these commands in order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum ClusterCommand {
     /// Add a node. It replaces a member with the same name and another incarnation, whose data folder is
     /// lost. The proposer and the leader check that the node is no namesake.
     AddMember {
-        /// The name of the node.
         name: String,
-        /// The incarnation of its data folder.
         incarnation: Incarnation,
-        /// The address at which other nodes reach it.
         address: String,
-        /// Its weight and its zone.
         placement: Placement,
-        /// The program that it runs.
         release: Release,
     },
     /// Change what a member has stated at its start.
     UpdateMember {
-        /// The member whose entry in the layout changes.
         node: NodeId,
         /// The address at which other nodes reach it now.
         address: String,
@@ -147,7 +133,6 @@ pub enum ClusterCommand {
     },
     /// Remove a member.
     RemoveMember {
-        /// The member that should leave the cluster.
         node: NodeId,
         /// Whether to remove it at once and lose what only it holds. Otherwise it hands over its data
         /// first.

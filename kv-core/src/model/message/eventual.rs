@@ -28,10 +28,10 @@ use crate::model::version::{Clock, Object};
 
 /// A message about the `eventual` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum EventualMessage {
     /// Coordinator to replica: merge this object with yours and store the result.
     Store {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
@@ -42,23 +42,19 @@ pub enum EventualMessage {
     },
     /// Coordinator to replica: like [`Self::Store`], for several keys of one partition. Store all or none.
     StoreBatch {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
-        /// The keys with their whole objects.
         objects: Vec<(Bytes, Object)>,
     },
     /// Replica to coordinator: the object is durable, or was refused.
     Stored {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// Why nothing was stored. `None` if the object is durable.
         refused: Option<Refusal>,
     },
     /// Coordinator to replica: return the object under this key.
     Fetch {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
@@ -71,7 +67,6 @@ pub enum EventualMessage {
     },
     /// Replica to coordinator: the object under the key. Everything in it is durable.
     Fetched {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// The object, `None` if there is none, or why the replica refused.
         object: Result<Option<Object>, Refusal>,
@@ -81,14 +76,12 @@ pub enum EventualMessage {
     },
     /// Replica to coordinator: the object under the key has the digest in the request, and is durable.
     FetchedEqual {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// As in [`Self::Fetched`].
         seen: Clock,
     },
     /// Member to owner: carry out this request for my client. It is sent once and never forwarded again.
     Forward {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's epoch.
         epoch: Epoch,
@@ -98,19 +91,12 @@ pub enum EventualMessage {
         timeout: Micros,
     },
     /// Owner to member: the result of a forwarded request.
-    Forwarded {
-        /// The correlation id of the request.
-        correlation: CorrelationId,
-        /// The result to give to the client.
-        result: Result<Box<EventualReply>, RequestError>,
-    },
+    Forwarded { correlation: CorrelationId, result: Result<Box<EventualReply>, RequestError> },
     /// Member to new owner: objects from partitions that you now own.
     HandOff {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The epoch in which the copying began.
         epoch: Epoch,
-        /// The keys with their objects.
         objects: Vec<(Bytes, Object)>,
     },
     /// Member to new owner, after all objects: what my partition clock covers and this list lacks was deleted.
@@ -121,10 +107,7 @@ pub enum EventualMessage {
         versions: anti_entropy::Versions,
     },
     /// New owner to member: what you have handed over is durable.
-    HandedOff {
-        /// The correlation id of the request.
-        correlation: CorrelationId,
-    },
+    HandedOff { correlation: CorrelationId },
     /// Owner to owner: find out where our copies of a partition differ.
     AntiEntropy(anti_entropy::AntiEntropy),
     /// Member to member: requests and answers for scans of the `eventual` keyspace.

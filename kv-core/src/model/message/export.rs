@@ -15,21 +15,15 @@ use crate::model::request::export::{ExportCursor, ExportPage};
 
 /// A request for a page, or its answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum ExportMessage {
     /// Return a page for my client.
     Read {
-        /// Returned in the answer.
         correlation: CorrelationId,
-        /// Where the page begins.
         cursor: ExportCursor,
         /// How large it may be.
         room: Room,
     },
     /// The answer for the client.
-    Page {
-        /// The correlation id of the request.
-        correlation: CorrelationId,
-        /// The page, or why there is none.
-        result: Box<Result<ExportPage, RequestError>>,
-    },
+    Page { correlation: CorrelationId, result: Box<Result<ExportPage, RequestError>> },
 }

@@ -69,6 +69,7 @@ impl RaftMessage {
 
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum RaftBody {
     /// Asks whether the receiver would grant its vote. Changes nobody's term (dissertation, 9.6).
     PreVote {
@@ -76,10 +77,7 @@ pub enum RaftBody {
         last: EntryId,
     },
     /// Answers [`RaftBody::PreVote`].
-    PreVoteReply {
-        /// Whether the sender would grant its vote.
-        granted: bool,
-    },
+    PreVoteReply { granted: bool },
     /// Asks for a vote. The sender's vote for itself and its log up to `last` are durable.
     Vote {
         /// The sender's last entry.
@@ -88,10 +86,7 @@ pub enum RaftBody {
         transfer: bool,
     },
     /// Answers [`RaftBody::Vote`]. A granted vote is durable.
-    VoteReply {
-        /// Whether the vote is granted.
-        granted: bool,
-    },
+    VoteReply { granted: bool },
     /// Sends entries to append after `prev`.
     Append {
         /// The entry before the first one.
@@ -142,7 +137,6 @@ pub enum RaftBody {
         snapshot: u64,
         /// The number of the chunk, counted from 0.
         number: u32,
-        /// The bytes of the chunk.
         bytes: Bytes,
     },
     /// Acknowledges the chunks before `next`, which are durable, and asks for more.

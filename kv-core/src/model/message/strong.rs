@@ -19,10 +19,10 @@ use crate::model::time::Micros;
 
 /// A request or an answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum StrongMessage {
     /// Asks the receiver to carry out a request for the sender's client.
     Forward {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The client's request, which the receiver checks again.
         request: Box<StrongRequest>,
@@ -33,7 +33,6 @@ pub enum StrongMessage {
     },
     /// Answers a request.
     Answer {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// The reply for the client, or why the sender has none.
         result: Result<Box<StrongReply>, StrongRefusal>,

@@ -11,21 +11,15 @@ use crate::model::settings::Setting;
 
 /// A request that only an administrator may make.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum AdminRequest {
     /// Changes settings, all of them or none.
-    Set {
-        /// The settings with their new values.
-        changes: Vec<(Setting, u64)>,
-    },
+    Set { changes: Vec<(Setting, u64)> },
     /// Merges this node's cluster with that of a linked node.
-    AddPeer {
-        /// The linked node.
-        peer: NodeId,
-    },
+    AddPeer { peer: NodeId },
     /// Removes a member. Unless forced, the request completes once every key has all its replicas on other
     /// members.
     RemoveMember {
-        /// The member that should leave the cluster.
         node: NodeId,
         /// Whether to remove it at once and lose what only it holds. Meant for a dead machine.
         force: bool,

@@ -15,23 +15,21 @@ use watch::{ChangedKeys, WatchRequest};
 
 /// A request for the `eventual` keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum EventualRequest {
     /// Reads a key.
     Get {
         /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
-        /// Quorums and timeout.
         options: QuorumOptions,
     },
     /// Writes a key.
     Put {
         /// 1 to 1,024 arbitrary bytes. The key decides the partition.
         key: Bytes,
-        /// The new value.
         value: Bytes,
         /// The earlier writes that this one replaces.
         basis: Basis,
-        /// Quorums and timeout.
         options: QuorumOptions,
     },
     /// Deletes a key.
@@ -40,14 +38,12 @@ pub enum EventualRequest {
         key: Bytes,
         /// The earlier writes that this delete replaces.
         basis: Basis,
-        /// Quorums and timeout.
         options: QuorumOptions,
     },
     /// Writes and deletes several keys of one partition, all or none.
     Batch {
         /// The writes, each for a different key.
         writes: Vec<KeyWrite>,
-        /// Quorums and timeout.
         options: QuorumOptions,
     },
     /// Waits for changes to the copies of one member in the `eventual` keyspace.
@@ -125,6 +121,7 @@ pub enum Basis {
 
 /// The answer to a request that was carried out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum EventualReply {
     /// Answers a get.
     Read {
@@ -132,19 +129,16 @@ pub enum EventualReply {
         values: Vec<ReadValue>,
         /// The context for the client's next write of this key.
         context: Context,
-        /// How the answer was obtained.
         receipt: Box<Receipt>,
     },
     /// Answers a put, a delete or a batch, which is now durable on a write quorum. All keys of a batch share the
     /// dot; the context and the siblings are those of its first key.
     Written {
-        /// The dot of the write.
         dot: Dot,
         /// The context for the client's next write of this key.
         context: Context,
         /// How many values the key has now.
         siblings: u32,
-        /// How the answer was obtained.
         receipt: Box<Receipt>,
     },
     /// Answers a watch.

@@ -45,12 +45,12 @@ pub const TTL_MAX: Micros = Micros::from_millis(100 * 365 * 24 * 3_600 * 1_000);
 
 /// A client's request for the strong keyspace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum StrongRequest {
     /// Reads a key. Answered with [`StrongReply::Value`].
     Get {
         /// 1 to 1,024 arbitrary bytes. The key decides the shard.
         key: Bytes,
-        /// Whether the answer may be stale.
         freshness: Freshness,
     },
     /// Changes keys of one shard, all or none: the short form of a [transaction](Transaction::of_batch). Answered with
@@ -73,7 +73,6 @@ pub enum StrongRequest {
         /// The maximum number of records, up to [`PAGE_MAX`]. An answer may have fewer although more
         /// follow.
         limit: u32,
-        /// Whether the answer may be stale.
         freshness: Freshness,
     },
     /// Waits for changes in a shard. Answered with [`StrongReply::Changes`] as soon as there is a change,
@@ -81,7 +80,6 @@ pub enum StrongRequest {
     Watch {
         /// The shard to watch. Revisions of different shards cannot be compared.
         shard: ShardId,
-        /// The keys to watch.
         keys: KeyRange,
         /// Whether each change comes with the record that it has replaced.
         previous: bool,
@@ -116,26 +114,17 @@ pub enum StrongRequest {
         freshness: Freshness,
     },
     /// Begins to read a range of one shard. Answered with [`StrongReply::Part`].
-    Range {
-        /// The shard to read.
-        shard: ShardId,
-        /// What to read.
-        range: Box<Range>,
-        /// Whether the answer may be stale.
-        freshness: Freshness,
-    },
+    Range { shard: ShardId, range: Box<Range>, freshness: Freshness },
     /// Changes or reads a lease. Answered with [`StrongReply::Lease`].
     Lease {
         /// The lease, which decides the shard. The client chooses it for a new one.
         id: LeaseId,
-        /// What to do.
         action: LeaseAction,
         /// The keys that the lease may have.
         scope: Scope,
     },
     /// Lists the leases of a shard. Answered with [`StrongReply::Leases`].
     Leases {
-        /// The shard to read.
         shard: ShardId,
         /// Only greater ids are listed.
         after: Option<LeaseId>,
@@ -164,12 +153,7 @@ pub enum StrongRequest {
     },
     /// Pins the state of a shard for a backup, without its history and its sessions. Answered with
     /// [`StrongReply::Pinned`].
-    Pin {
-        /// The shard to save.
-        shard: ShardId,
-        /// Whether the state may be stale.
-        freshness: Freshness,
-    },
+    Pin { shard: ShardId, freshness: Freshness },
 }
 
 impl StrongRequest {

@@ -81,6 +81,7 @@ struct Pending {
 
 /// The result of a job, as far as it is of interest outside the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Outcome {
     /// A memtable was written to a table.
     Flushed {
@@ -100,7 +101,6 @@ pub enum Outcome {
     },
     /// A file was read completely, or up to the first damage.
     Verified {
-        /// The file that was verified.
         file: FileId,
         /// The number of valid records or blocks.
         records: u64,
@@ -108,10 +108,7 @@ pub enum Outcome {
         damaged_at: Option<u64>,
     },
     /// A file could not be verified because of an error.
-    Unverified {
-        /// The file that was to be verified.
-        file: FileId,
-    },
+    Unverified { file: FileId },
 }
 
 impl Store {

@@ -108,7 +108,6 @@ impl Index {
         (self.bounds, self.groups, self.heads) = (bounds, groups, heads);
     }
 
-    /// The number of blocks.
     pub(in super::super) fn len(&self) -> usize {
         self.keys.len()
     }

@@ -35,7 +35,6 @@ pub(in super::super) struct TableWriter {
 const BUFFER: usize = 256 * 1_024;
 
 impl TableWriter {
-    /// Creates the file.
     pub(in super::super) fn create(
         file: FileId,
         form: TableForm,

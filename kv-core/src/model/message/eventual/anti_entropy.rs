@@ -20,12 +20,12 @@ use crate::model::version::{Clock, Object};
 
 /// A message of anti-entropy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum AntiEntropy {
     /// Compare your Merkle trees with mine.
     Roots(Vec<Root>),
     /// Our trees of this partition differ. These are the hashes of my buckets.
     Buckets {
-        /// The partition whose Merkle trees differ.
         partition: PartitionId,
         /// The hash of each bucket. Their number is a power of two.
         hashes: Vec<u64>,
@@ -33,12 +33,7 @@ pub enum AntiEntropy {
     /// Compare your objects with mine.
     Versions(Versions),
     /// I lack parts of these objects.
-    Missing {
-        /// The correlation id of the request.
-        correlation: CorrelationId,
-        /// The keys of the objects.
-        keys: Vec<Bytes>,
-    },
+    Missing { correlation: CorrelationId, keys: Vec<Bytes> },
     /// Merge these objects with yours. No confirmation is needed.
     Objects(Vec<(Bytes, Object)>),
 }

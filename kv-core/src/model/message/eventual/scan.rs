@@ -13,19 +13,17 @@ use crate::model::version::{Clock, Object};
 
 /// A message about a scan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub enum Scanning {
     /// Coordinator to replica: return what you hold in this range.
     Scan {
-        /// Returned in the answer.
         correlation: CorrelationId,
         /// The sender's epoch. A replica with a later one refuses.
         epoch: Epoch,
-        /// Which objects to return.
         range: ScanRange,
     },
     /// Replica to coordinator: what I hold there. Everything in it is durable.
     Scanned {
-        /// The correlation id of the request.
         correlation: CorrelationId,
         /// The objects, or why the replica refused.
         part: Result<ScanPart, Refusal>,
