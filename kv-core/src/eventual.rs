@@ -74,6 +74,8 @@ pub const OPERATIONS_MAX: usize = 10_000;
 /// The correlation id of a repair that nobody waits for.
 const UNAWAITED: CorrelationId = 0;
 
+type Outcome = Result<EventualReply, RequestError>;
+
 /// The parts of the node that the eventual keyspace uses during a call.
 #[allow(missing_docs, reason = "the names of plain fields say what they are")]
 pub struct Env<'a> {
@@ -139,7 +141,9 @@ impl Eventual {
         let Self { replica, coordinator, scans, .. } = self;
         match request {
             EventualRequest::Scan(request) => scans.start(env, replica, id, request, room),
-            request => coordinator.start(env, replica, Origin::Client(id), request, None, room),
+            request => {
+                coordinator.with(env, replica).start(Origin::Client(id), request, None, room)
+            }
         }
     }
 
@@ -147,12 +151,13 @@ impl Eventual {
     pub fn cancel(&mut self, id: RequestId) {
         self.coordinator.cancel(id);
         self.scans.cancel(id);
-        self.replica.feed_mut().cancel(id);
+        self.replica.feed.cancel(id);
     }
 
     /// Handles a message from a member.
     pub fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: EventualMessage) {
-        let Self { replica, coordinator, repairs, handoff, .. } = self;
+        let Self { replica, coordinator, scans, repairs, handoff } = self;
+        let mut steps = coordinator.with(env, replica);
         match message {
             EventualMessage::Store { correlation, epoch, key, object } => {
                 self.on_store(env, Sender { from, correlation, epoch }, &[(key, object)]);
@@ -161,37 +166,32 @@ impl Eventual {
                 self.on_store(env, Sender { from, correlation, epoch }, &objects);
             }
             EventualMessage::Stored { correlation, refused } => {
-                coordinator.on_stored(env, replica, from, correlation, refused)
+                steps.on_stored(from, correlation, refused)
             }
             EventualMessage::Fetch { correlation, epoch, key, room, digest } => {
                 let sender = Sender { from, correlation, epoch };
-                coordinator.fetch_or_restore(env, replica, sender, &key, (room, digest))
+                steps.fetch_or_restore(sender, &key, (room, digest))
             }
             EventualMessage::Fetched { correlation, object, seen } => {
-                coordinator.on_fetched(env, replica, from, correlation, object, seen);
+                steps.on_fetched(from, correlation, object, seen);
             }
             EventualMessage::FetchedEqual { correlation, seen } => {
-                coordinator.on_fetched_equal(env, replica, from, correlation, seen);
+                steps.on_fetched_equal(from, correlation, seen);
             }
             EventualMessage::Forward { correlation, request, timeout, .. } => {
-                coordinator.on_forward(env, replica, from, correlation, *request, timeout);
+                steps.on_forward(from, correlation, *request, timeout);
             }
             EventualMessage::Forwarded { correlation, result } => {
-                coordinator.on_forwarded(
-                    env,
-                    replica,
-                    from,
-                    correlation,
-                    result.map(|reply| *reply),
-                );
+                steps.on_forwarded(from, correlation, result.map(|reply| *reply));
             }
             EventualMessage::HandOff { correlation, epoch, objects } => {
                 // A node that does not know of the move would take the objects for hints, and remove them again.
                 // Without an answer, the sender tries again.
                 if moving::is_copying_since(env.layout, epoch)
-                    && let Ok(at) = coordinator.store_or_restore(env, replica, &objects)
+                    && let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects)
                 {
-                    moving::confirm_objects(env, from, correlation, at);
+                    let confirmation = EventualMessage::HandedOff { correlation };
+                    env.out.send(from, None, moving::confirmed_after(at), confirmation);
                 }
             }
             EventualMessage::HandOffClock { epoch, versions } => {
@@ -205,7 +205,15 @@ impl Eventual {
             EventualMessage::AntiEntropy(message) => {
                 repairs.on_message(env, replica, coordinator, from, message)
             }
-            EventualMessage::Scanning(message) => self.on_scanning(env, from, message),
+            EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range }) => {
+                replica.on_scan(env, Sender { from, correlation, epoch }, &range);
+            }
+            EventualMessage::Scanning(Scanning::Scanned { correlation, part }) => match part {
+                Ok(part) if repairs.recoveries.has_asked(correlation) => {
+                    repairs.recoveries.on_scanned(env, replica, from, part);
+                }
+                part => scans.on_scanned(env, replica, from, correlation, part),
+            },
         }
     }
 
@@ -213,40 +221,25 @@ impl Eventual {
         let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
         let stored = match refuses_epoch(env, sender.from, sender.epoch) {
             true => Err(Refusal::StaleEpoch),
-            false => self.coordinator.store_or_restore(env, &mut self.replica, objects),
+            false => self.coordinator.with(env, &mut self.replica).store_or_restore(objects),
         };
         answer_store(env, sender, partition, stored);
     }
 
-    fn on_scanning(&mut self, env: &mut Env<'_>, from: NodeId, message: Scanning) {
-        let Self { replica, scans, repairs, .. } = self;
-        match message {
-            Scanning::Scan { correlation, epoch, range } => {
-                replica.on_scan(env, Sender { from, correlation, epoch }, &range);
-            }
-            Scanning::Scanned { correlation, part } => {
-                let part = part.map(|it| repairs.on_scanned(env, replica, from, correlation, it));
-                if let Some(part) = part.transpose() {
-                    scans.on_scanned(env, replica, from, correlation, part);
-                }
-            }
-        }
-    }
-
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
     pub fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
-        self.replica.feed_mut().on_link_down(env, peer);
-        self.coordinator.on_link_down(env, &mut self.replica, peer);
+        self.replica.feed.on_link_down(env, peer);
+        self.coordinator.with(env, &mut self.replica).on_link_down(peer);
     }
 
     /// Starts a write again if the message that forwarded it never left.
     pub fn on_unsent(&mut self, env: &mut Env<'_>, peer: NodeId, message: EventualMessage) {
-        self.coordinator.on_unsent(env, &mut self.replica, peer, message);
+        self.coordinator.with(env, &mut self.replica).on_unsent(peer, message);
     }
 
     /// Repeats to a peer what may have been lost with its previous link.
     pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: NodeId) {
-        self.coordinator.on_link_up(env, &mut self.replica, peer);
+        self.coordinator.with(env, &mut self.replica).on_link_up(peer);
         self.scans.on_link_up(env, peer);
         self.repairs.on_link_up(env, &mut self.replica, peer);
     }
@@ -256,17 +249,17 @@ impl Eventual {
         self.coordinator.leave(out);
         self.scans.leave(out);
         self.replica.leave(out);
-        self.repairs.leave();
+        self.repairs = Repairs::default();
         self.handoff = None;
     }
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
         let Self { replica, coordinator, scans, repairs, handoff } = self;
-        coordinator.follow_layout(env, replica);
+        coordinator.with(env, replica).follow_layout();
         scans.follow_layout(env, replica);
         replica.follow_layout(env.layout);
-        repairs.follow_layout(env, replica, coordinator.hints_mut());
+        repairs.follow_layout(env, replica, &mut coordinator.hints);
         *handoff = HandOff::follow_layout(env, replica, handoff.take());
     }
 
@@ -276,15 +269,15 @@ impl Eventual {
         let requests = earliest(self.coordinator.next_deadline(), self.scans.next_deadline());
         let handoff = self.handoff.as_ref().and_then(HandOff::next_deadline);
         let background = earliest(self.repairs.next_deadline(), handoff);
-        earliest(earliest(requests, self.replica.next_deadline()), background)
+        earliest(earliest(requests, self.replica.feed.next_deadline()), background)
     }
 
     /// Ends operations that have timed out, and continues the work in the background.
     pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let Self { replica, coordinator, scans, repairs, handoff } = self;
-        coordinator.on_timer(env, replica);
+        coordinator.with(env, replica).on_timer();
         scans.on_timer(env, replica);
-        replica.feed_mut().answer_watches(env);
+        replica.feed.answer_watches(env);
         if let Some(handoff) = handoff {
             handoff.on_timer(env, replica);
         }
@@ -325,7 +318,7 @@ impl Eventual {
     /// Describes what this node has yet to repair.
     #[must_use]
     pub fn repairs(&self, layout: &Layout, reachable: &Set<NodeId>, now: Mono) -> RepairView {
-        self.repairs.view(&self.replica, self.coordinator.hints(), layout, reachable, now)
+        self.repairs.view(&self.replica, &self.coordinator.hints, layout, reachable, now)
     }
 
     /// The Merkle tree of a partition, with this number of buckets. `None` until it has been built.
@@ -344,7 +337,7 @@ impl Eventual {
     /// How many writes wait for each owner that has missed some.
     #[must_use]
     pub fn missed_writes(&self) -> Vec<(NodeId, u64)> {
-        self.coordinator.hints().missed_writes()
+        self.coordinator.hints.missed_writes()
     }
 
     /// Reads what a node stores under a key, for an observer. Damage is not recorded.
@@ -379,7 +372,7 @@ fn deliver(
     origin: Origin,
     partition: Option<PartitionId>,
     after: LogPosition,
-    result: Result<EventualReply, RequestError>,
+    result: Outcome,
 ) {
     match origin {
         Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),

@@ -284,15 +284,9 @@ fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId>
     owners
 }
 
-/// Confirms the objects that a member has handed over, once they are durable.
-pub(super) fn confirm_objects(
-    env: &mut Env<'_>,
-    to: NodeId,
-    correlation: CorrelationId,
-    at: LogPosition,
-) {
-    let after = if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { at };
-    env.out.send(to, None, after, EventualMessage::HandedOff { correlation });
+/// How far the log must be durable before a new owner confirms the objects that it has stored.
+pub(super) fn confirmed_after(stored_at: LogPosition) -> LogPosition {
+    if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { stored_at }
 }
 
 /// Handles the clock of a member that has handed over all of its objects.

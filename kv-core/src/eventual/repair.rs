@@ -17,7 +17,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use self::anti_entropy::{CONFIRMATION, Comparisons};
-use self::exchange::Exchange;
 use self::expiry::delete_expired;
 use self::hints::Hints;
 use self::recovery::Recoveries;
@@ -30,22 +29,17 @@ use super::replica::Replica;
 use super::replica::merkle::Tree;
 use crate::collections::Set;
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
-use crate::model::message::eventual::scan::ScanPart;
-use crate::model::request::Room;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::requests::Origin;
 use crate::timers::earliest;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repairs {
     schedule: Schedule,
     comparisons: Comparisons,
-    recoveries: Recoveries,
-    exchange: Exchange,
+    pub(super) recoveries: Recoveries,
     /// Whether there may be expired values to delete.
     has_expired: bool,
     /// The next tombstone to examine, until all have been examined.
@@ -67,33 +61,31 @@ impl Repairs {
         is_handing_off: bool,
     ) {
         let now = env.now.mono;
-        coordinator.hints_mut().expire(now);
+        coordinator.hints.expire(now);
         self.recoveries.expire(now);
         if self.schedule.take_round(now, interval(env)) {
             replica.check_suspects(env.store);
-            coordinator.hints_mut().find_unowned(env, replica);
+            coordinator.hints.find_unowned(env, replica);
             replica.claim_own_writes(env);
             self.has_expired = true;
             self.next_tombstone.get_or_insert_default();
             self.walk_tombstones(env, replica, is_handing_off);
-            self.comparisons.compare_next(env, replica, &mut self.exchange);
+            self.comparisons.compare_next(env, replica);
         }
-        self.comparisons.compare_again(env, replica, &mut self.exchange);
+        self.comparisons.compare_again(env, replica);
         if self.schedule.take_step(now) {
             replica.build_trees(env, &mut |damaged| self.recoveries.add(damaged));
-            if self.exchange.may_continue(env) {
+            if replica.traffic.may_continue(env) {
                 self.list_versions(env, replica);
-                coordinator.hints_mut().deliver_next(env, replica, &mut self.exchange);
+                coordinator.hints.deliver_next(env, replica);
             }
             self.recoveries.recover_next(env, replica);
             if self.has_expired {
-                self.has_expired = delete_expired(env, replica, |env, replica, delete| {
-                    coordinator.start(env, replica, Origin::Nobody, delete, None, Room::ANY);
-                });
+                self.has_expired = delete_expired(env, replica, coordinator);
             }
             self.walk_tombstones(env, replica, is_handing_off);
         }
-        self.plan_step(env, replica, coordinator.hints());
+        self.plan_step(env, replica, &coordinator.hints);
     }
 
     pub(super) fn on_message(
@@ -104,41 +96,27 @@ impl Repairs {
         from: NodeId,
         message: AntiEntropy,
     ) {
-        let Self { comparisons, exchange, .. } = self;
-        exchange.record_traffic(env, &message);
+        replica.traffic.record(env, &message);
         match message {
-            AntiEntropy::Roots(roots) => comparisons.on_roots(env, replica, exchange, from, &roots),
+            AntiEntropy::Roots(roots) => self.comparisons.on_roots(env, replica, from, &roots),
             AntiEntropy::Buckets { partition, hashes } => {
-                comparisons.on_buckets(env, replica, from, partition, &hashes);
+                self.comparisons.on_buckets(env, replica, from, partition, &hashes);
             }
             AntiEntropy::Versions(versions) => {
-                if let Err(key) = exchange.on_versions(env, replica, from, versions) {
-                    coordinator.restore(env, replica, &key);
+                if let Err(key) = exchange::on_versions(env, replica, from, versions) {
+                    coordinator.with(env, replica).restore(&key);
                 }
             }
             AntiEntropy::Missing { correlation, keys } => {
-                exchange.send_objects(env, replica, from, &keys);
-                let hints = coordinator.hints_mut();
-                hints.on_missing(env, replica, exchange, from, correlation, keys.is_empty());
+                exchange::send_objects(env, replica, from, &keys);
+                coordinator.hints.on_missing(env, replica, from, correlation, keys.is_empty());
             }
             AntiEntropy::Objects(objects) => {
                 // What cannot be stored now is found again in the next comparison.
-                let _ = coordinator.store_or_restore(env, replica, &objects);
+                let _ = coordinator.with(env, replica).store_or_restore(&objects);
             }
         }
-        self.plan_step(env, replica, coordinator.hints());
-    }
-
-    /// Handles what another owner holds. Returns it unless a recovery has asked for it.
-    pub(super) fn on_scanned(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        from: NodeId,
-        correlation: CorrelationId,
-        part: ScanPart,
-    ) -> Option<ScanPart> {
-        self.recoveries.on_recovered(env, replica, &mut self.exchange, from, correlation, part)
+        self.plan_step(env, replica, &coordinator.hints);
     }
 
     pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, replica: &mut Replica, peer: NodeId) {
@@ -159,11 +137,6 @@ impl Repairs {
         hints.follow_layout(env, replica);
     }
 
-    /// Ends all work. The traffic so far still counts.
-    pub(super) fn leave(&mut self) {
-        *self = Self { exchange: core::mem::take(&mut self.exchange), ..Self::default() };
-    }
-
     pub(super) fn view(
         &self,
         replica: &Replica,
@@ -182,22 +155,15 @@ impl Repairs {
             };
             tree.live() > 0 && copies() < layout.owners(*partition).len()
         };
+        let tombstones = replica.trees().iter().map(|(_, tree)| tree.tombstones().len() as u64);
         RepairView {
-            under_replicated_keys: owned
-                .iter()
-                .filter(lacks_copy)
-                .map(|(_, tree)| tree.live())
-                .sum(),
-            traffic_bytes: self.exchange.bytes(),
+            under_replicated_keys: owned.iter().filter(lacks_copy).map(|(_, it)| it.live()).sum(),
+            traffic_bytes: replica.traffic.bytes(),
             missed: hints.missed_writes(),
             owned_keys: keys(&owned),
             owned_partitions: owned.len() as u64,
             unowned_keys: keys(&unowned),
-            tombstones: replica
-                .trees()
-                .iter()
-                .map(|(_, tree)| tree.tombstones().len() as u64)
-                .sum(),
+            tombstones: tombstones.sum(),
             ..self.comparisons.view(now)
         }
     }
@@ -221,8 +187,8 @@ impl Repairs {
         }
     }
 
-    fn list_versions(&mut self, env: &mut Env<'_>, replica: &Replica) {
-        if let Some(peer) = self.comparisons.list_versions(env, replica, &mut self.exchange) {
+    fn list_versions(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
+        if let Some(peer) = self.comparisons.list_versions(env, replica) {
             // Only a few partitions and buckets are compared at a time, so there may be more differences.
             self.prefer(peer, env.now.mono + Micros(interval(env).0 / 8));
         }

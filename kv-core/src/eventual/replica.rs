@@ -1,7 +1,8 @@
 //! What this node holds and has seen. The other parts borrow the [`Replica`], and it calls none of them.
 //!
 //! Every change of an object goes through it ([`changes`]), so the [`merkle`] trees, the [`partition_clock`]s, the
-//! [`counters`] and the [`feed`] always agree with the store. It also [`answers`] the reads of other nodes.
+//! [`counters`] and the [`feed`] always agree with the store. It also [`answers`] the reads of other nodes, and
+//! keeps what several parts share: the [`restores`] in progress, and the [`traffic`] of repairs.
 
 pub(super) mod answers;
 pub(super) mod changes;
@@ -10,6 +11,7 @@ pub(super) mod feed;
 pub(super) mod merkle;
 pub(super) mod partition_clock;
 pub(super) mod restores;
+mod traffic;
 
 use bytes::Bytes;
 
@@ -19,6 +21,7 @@ use self::feed::Feed;
 use self::merkle::{Trees, bucket_of};
 use self::partition_clock::PartitionClocks;
 use self::restores::Restores;
+use self::traffic::Traffic;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
 use crate::collections::Map;
@@ -27,7 +30,7 @@ use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::anti_entropy::Covered;
 use crate::model::ring::layout::Layout;
-use crate::model::time::{Mono, Stamp};
+use crate::model::time::Stamp;
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::requests::correlation_base;
@@ -43,8 +46,9 @@ pub(super) struct Replica {
     counters: Counters,
     clocks: PartitionClocks,
     trees: Trees,
-    feed: Feed,
-    restores: Restores,
+    pub(super) feed: Feed,
+    pub(super) restores: Restores,
+    pub(super) traffic: Traffic,
     last_correlation: CorrelationId,
 }
 
@@ -57,8 +61,8 @@ impl Replica {
         clocks: PartitionClocks,
     ) -> Self {
         let (trees, feed, restores) = (Trees::new(0), Feed::new(actor, boot), Restores::default());
-        let last_correlation = correlation_base(actor, boot);
-        Self { me, actor, counters, clocks, trees, feed, restores, last_correlation }
+        let (traffic, last_correlation) = (Traffic::default(), correlation_base(actor, boot));
+        Self { me, actor, counters, clocks, trees, feed, restores, traffic, last_correlation }
     }
 
     pub(super) fn id(&self) -> NodeId {
@@ -69,22 +73,10 @@ impl Replica {
         &self.trees
     }
 
-    pub(super) fn feed_mut(&mut self) -> &mut Feed {
-        &mut self.feed
-    }
-
-    pub(super) fn restores_mut(&mut self) -> &mut Restores {
-        &mut self.restores
-    }
-
     /// All parts take their ids from here, because some of them get the same kinds of answers.
     pub(super) fn new_correlation(&mut self) -> CorrelationId {
         self.last_correlation += 1;
         self.last_correlation
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.feed.next_deadline()
     }
 
     pub(super) fn follow_layout(&mut self, layout: &Layout) {

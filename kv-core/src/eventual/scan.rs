@@ -303,12 +303,11 @@ impl Scans {
                     scan.after = scan.after.max(at);
                     scan.answers.insert(replica.id(), part);
                 }
-                Err(damage) if scan.request.local => {
-                    env.out.event((&damage).into());
-                    return end_early(env, scan, damage.into());
-                }
                 Err(damage) => {
                     env.out.event((&damage).into());
+                    if scan.request.local {
+                        return end_early(env, scan, damage.into());
+                    }
                     scan.available.remove(&replica.id());
                 }
             }
@@ -325,27 +324,19 @@ impl Scans {
         correlation: CorrelationId,
         part: Result<ScanPart, Refusal>,
     ) {
+        let Some(scan) = self.open.get_mut(&correlation) else { return };
         match part {
-            Ok(part) => {
-                if let Some(scan) = self.open.get_mut(&correlation) {
-                    scan.answers.insert(from, part);
-                    self.continue_scan(env, replica, correlation);
-                }
-            }
-            Err(Refusal::Unreadable) => {
-                if let Some(scan) = self.open.get_mut(&correlation) {
-                    scan.available.remove(&from);
-                    self.continue_scan(env, replica, correlation);
-                }
-            }
+            Ok(part) => _ = scan.answers.insert(from, part),
+            Err(Refusal::Unreadable) => _ = scan.available.remove(&from),
             Err(Refusal::NoRoom(bytes)) => {
-                if let Some(scan) = self.open.remove(&correlation) {
-                    end_without_room(env, &scan, Unavailable::NoRoom { bytes });
-                }
+                end_without_room(env, scan, Unavailable::NoRoom { bytes });
+                self.open.remove(&correlation);
+                return;
             }
             // If the epoch was refused, the layout that follows starts the round again.
-            Err(_) => {}
+            Err(_) => return,
         }
+        self.continue_scan(env, replica, correlation);
     }
 
     /// Continues once enough readers of all partitions in the round have answered.
@@ -355,7 +346,7 @@ impl Scans {
         replica: &mut Replica,
         correlation: CorrelationId,
     ) {
-        let Some(scan) = self.open.get(&correlation) else { return };
+        let Some(scan) = self.open.get_mut(&correlation) else { return };
         let has_quorum = |partition| {
             let (readers, need) = scan.readers(env.layout, replica.id(), partition);
             readers.iter().filter(|node| scan.answers.contains_key(*node)).count() >= need
@@ -369,9 +360,7 @@ impl Scans {
             return;
         }
         if !scan.partitions().all(has_quorum) {
-            if !scan.partitions().all(may_get_quorum)
-                && let Some(scan) = self.open.get_mut(&correlation)
-            {
+            if !scan.partitions().all(may_get_quorum) {
                 scan.next_round = Some(env.now.mono + REPAIR_WAIT);
             }
             return;

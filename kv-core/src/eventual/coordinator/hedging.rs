@@ -7,8 +7,8 @@
 //!
 //! After Dean and Barroso, "The Tail at Scale" (2013).
 
-use super::plan::{Plan, Quorums, ReadRepair};
-use super::quorum::Group;
+use super::plan::{Plan, QuorumSizes, ReadRepair};
+use super::quorum::Quorum;
 use super::readers::Spare;
 use crate::collections::Map;
 use crate::eventual::Env;
@@ -55,7 +55,7 @@ impl Hedging {
         correlation: CorrelationId,
         me: NodeId,
         plan: &Plan,
-        quorum: Option<&Group>,
+        quorum: Option<&Quorum>,
         open: usize,
     ) -> Option<Spare> {
         let now = env.now.mono;
@@ -63,7 +63,7 @@ impl Hedging {
             self.busy_until = now + BUSY_AFTERWARDS;
         }
         let quorum = quorum?;
-        let Quorums { read, write, owner_reads, .. } = plan.quorums;
+        let QuorumSizes { read, write, owner_reads, .. } = plan.quorums;
         // If quorums do not overlap, it is read repair that keeps a stale copy from being returned again and again.
         let relies_on_repair =
             plan.repair != ReadRepair::Off && read + write <= quorum.nodes.len() as u64;

@@ -1,4 +1,7 @@
 //! An operation in progress: who waits for it, and how far it has come.
+//!
+//! A write may begin as a read, which finds out what it replaces. It is a draft until it is in the log of this node,
+//! or has been forwarded.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -8,116 +11,121 @@ use bytes::Bytes;
 use super::batch;
 use super::plan::{Plan, ReadRepair};
 use super::readers::{BlockingRepair, Readers};
-use super::writers::Writers;
+use super::writers::Write;
 use crate::collections::Set;
 use crate::eventual::Env;
 use crate::eventual::copies::Copy;
 use crate::eventual::replica::Replica;
 use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
-use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions, Receipt};
 use crate::model::request::{Room, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
-use crate::requests::{OpenRequest, Origin};
+use crate::requests::{OpenRequest, Origin, Requests};
 
-/// An operation that this node coordinates or has forwarded.
+/// An entry in the table of open operations.
 #[derive(Clone, Debug)]
-pub(super) struct Operation {
-    pub(super) origin: Origin,
-    pub(super) intent: Intent,
-    pub(super) plan: Plan,
-    pub(super) phase: Phase,
-    /// They outlast the phase, because late answers still reveal stale and slow replicas.
-    pub(super) readers: Readers,
-    pub(super) receipt: Receipt,
-    /// The log position that the answer depends on.
-    pub(super) after: LogPosition,
+pub(super) struct Entry {
+    pub(super) call: Call,
+    pub(super) operation: Operation,
 }
 
-/// What an operation is waiting for.
+/// What a request keeps from its start to its answer, whichever operations it goes through.
+#[derive(Clone, Debug)]
+pub(super) struct Call {
+    pub(super) origin: Origin,
+    pub(super) plan: Plan,
+    /// They outlast the read before a write, because late answers still reveal slow replicas.
+    pub(super) readers: Readers,
+    /// The log position that the answer depends on.
+    pub(super) after: LogPosition,
+    /// The size of the values that it writes.
+    pub(super) bytes: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Operation {
+    Read(Read),
+    /// Only a batch waits here, for the reads that find out what its writes replace.
+    Draft {
+        writes: Vec<KeyWrite>,
+        receipt: Receipt,
+    },
+    Write(Write),
+    /// It waits for one owner, after the disks of those in `refused` could not take it.
+    Forwarded {
+        writes: Vec<KeyWrite>,
+        to: NodeId,
+        refused: Vec<NodeId>,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Read {
+    pub(super) purpose: Purpose,
+    pub(super) phase: Phase,
+    pub(super) receipt: Receipt,
+}
+
+/// What becomes of the result of a read.
+#[derive(Clone, Debug)]
+pub(super) enum Purpose {
+    Answer,
+    /// It replaces a copy that this node cannot read.
+    Restore,
+    /// It is the context of this write.
+    Write(Vec<KeyWrite>),
+}
+
 #[derive(Clone, Debug)]
 pub(super) enum Phase {
-    /// The answers of the readers.
-    Read,
-    /// The repair of stale readers, before the answer.
-    Repair(BlockingRepair),
-    /// The reads that find out what the writes of a batch replace.
-    Contexts,
-    /// The confirmations of the writers.
-    Write(Writers),
-    /// The owner to which it was forwarded, after the disks of these owners have refused it.
-    Forward { to: NodeId, refused: Vec<NodeId> },
-    /// Late readers, after the read has been answered.
+    Asking,
+    Repairing(BlockingRepair),
+    /// Late readers may still turn out to be stale.
     Answered,
 }
 
-/// What the operation is for.
-#[derive(Clone, Debug)]
-pub(super) enum Intent {
-    Read,
-    /// Write one key, or several of one partition.
-    Write(Vec<KeyWrite>),
-    /// Restore a key that this node cannot read.
-    Restore,
+pub(super) fn find(
+    open: &mut Requests<Box<Entry>>,
+    correlation: CorrelationId,
+) -> Option<(&mut Call, &mut Operation)> {
+    open.get_mut(&correlation).map(|entry| (&mut entry.call, &mut entry.operation))
 }
 
-impl Intent {
-    pub(super) fn reads_first(&self) -> bool {
-        match self {
-            Self::Read | Self::Restore => true,
-            Self::Write(writes) => writes.iter().any(|write| write.basis == Basis::ReadFirst),
-        }
-    }
-
-    /// What the operation writes. Empty if it only reads.
-    pub(super) fn writes(&self) -> &[KeyWrite] {
-        match self {
-            Self::Write(writes) => writes,
-            Self::Read | Self::Restore => &[],
-        }
-    }
-
-    pub(super) fn bytes(&self) -> u64 {
-        self.writes().iter().flat_map(|write| &write.value).map(|value| value.len() as u64).sum()
-    }
-}
-
-impl OpenRequest for Box<Operation> {
+impl OpenRequest for Box<Entry> {
     fn origin(&mut self) -> &mut Origin {
-        &mut self.origin
+        &mut self.call.origin
     }
 
     fn deadline(&self) -> Mono {
-        self.plan.deadline
+        self.call.plan.deadline
     }
 
     fn bytes(&self) -> u64 {
-        self.intent.bytes()
+        self.call.bytes
     }
 }
 
-impl Operation {
-    /// Pins the settings and checks the request against them.
+impl Call {
+    /// Pins the settings and checks the request against them. Also returns what it writes, if anything.
     pub(super) fn new(
         env: &Env<'_>,
-        me: NodeId,
+
         origin: Origin,
         request: &EventualRequest,
         time_left: Option<Micros>,
         room: Room,
-    ) -> Result<Self, RequestError> {
+    ) -> Result<(Self, Vec<KeyWrite>), RequestError> {
         let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
-            Intent::Write([KeyWrite { key, value, basis, ttl }].into())
+            Vec::from([KeyWrite { key, value, basis, ttl }])
         };
-        let (key, options, intent) = match request {
-            EventualRequest::Get { key, options } => (key, options, Intent::Read),
+        let (key, options, writes) = match request {
+            EventualRequest::Get { key, options } => (key, options, Vec::new()),
             EventualRequest::Put { key, value, basis, options } => {
                 (key, options, write(key, Some(value), basis, options.ttl))
             }
@@ -125,74 +133,24 @@ impl Operation {
                 (key, options, write(key, None, basis, None))
             }
             EventualRequest::Batch { writes, options } => {
-                (batch::check(env, writes)?, options, Intent::Write(writes.clone()))
+                (batch::check(env, writes)?, options, writes.clone())
             }
             EventualRequest::Scan(_) | EventualRequest::Watch(_) => {
                 return Err(Invalid::NotForwardable.into());
             }
         };
-        check_sizes(key, intent.bytes(), env.settings)?;
+        let bytes = writes.iter().flat_map(|it| &it.value).map(|value| value.len() as u64).sum();
+        check_sizes(key, bytes, env.settings)?;
         let options = QuorumOptions { timeout: time_left.or(options.timeout), ..*options };
-        let needs_values = intent.writes().is_empty() && !matches!(origin, Origin::Batch { .. });
-        Ok(Self {
-            origin,
-            intent,
-            plan: Plan::new(env, key, &options, needs_values.then_some(room))?,
-            phase: Phase::Read,
-            readers: Readers::default(),
-            receipt: Receipt {
-                coordinator: me,
-                epoch: env.layout.epoch,
-                settings: env.settings_stamp,
-                ..Receipt::default()
-            },
-            after: LogPosition::START,
-        })
-    }
-
-    /// Whether a stand-in may coordinate this write. It cannot find out what a delete without a context must remove.
-    pub(super) fn allows_stand_in_as_coordinator(&self) -> bool {
-        let needs_owner =
-            |write: &KeyWrite| write.value.is_none() && write.basis == Basis::ReadFirst;
-        self.plan.sloppy && !self.intent.writes().iter().any(needs_owner)
-    }
-
-    pub(super) fn is_answered(&self) -> bool {
-        matches!(self.phase, Phase::Answered)
-    }
-
-    pub(super) fn is_restore(&self) -> bool {
-        matches!(self.intent, Intent::Restore)
-    }
-
-    /// Whether the answer waits for readers, or for their repair.
-    pub(super) fn is_reading(&self) -> bool {
-        matches!(self.phase, Phase::Read | Phase::Repair(_))
-    }
-
-    pub(super) fn is_forwarded_to(&self, node: NodeId) -> bool {
-        matches!(self.phase, Phase::Forward { to, .. } if to == node)
+        let needs_values = writes.is_empty() && !matches!(origin, Origin::Batch { .. });
+        let plan = Plan::new(env, key, &options, needs_values.then_some(room))?;
+        let (readers, after) = (Readers::default(), LogPosition::START);
+        Ok((Self { origin, plan, readers, after, bytes }, writes))
     }
 
     /// Whether readers that have not answered may still do so, and turn out to be stale.
     pub(super) fn awaits_readers(&self, reachable: &Set<NodeId>) -> bool {
-        (self.is_reading() || self.is_answered())
-            && self.plan.repair != ReadRepair::Off
-            && self.readers.expects_more(reachable)
-    }
-
-    /// When the spare readers are asked. They may also stand in for a stale reader that does not confirm its repair.
-    pub(super) fn hedges_at(&self) -> Option<Mono> {
-        self.readers.spare_until().filter(|_| self.is_reading())
-    }
-
-    /// Asks the spare readers, if the read still waits.
-    pub(super) fn hedge(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
-        if self.hedges_at().is_some() {
-            let asked = self.readers.ask_spare(env, correlation, &self.plan);
-            env.out.event(EventKind::Hedged { key: hash::of(&self.plan.key) });
-            self.receipt.asked.extend(asked);
-        }
+        self.plan.repair != ReadRepair::Off && self.readers.expects_more(reachable)
     }
 
     /// Adds this node's own copy to the answers of a read.
@@ -206,73 +164,62 @@ impl Operation {
         self.after = self.after.max(at);
         self.readers.record(replica.id(), Copy { object, seen });
     }
+}
 
-    /// Sends the objects to those of the writers that have not confirmed them.
-    pub(super) fn ask_writers(
-        &mut self,
-        env: &mut Env<'_>,
-        correlation: CorrelationId,
-        among: impl Fn(NodeId) -> bool,
-    ) {
-        let Self { phase: Phase::Write(writers), receipt, plan, after, .. } = self else { return };
-        receipt.stand_ins = writers.stand_ins().collect();
-        for node in env.layout.writers(plan.partition).into_iter().chain(writers.stand_ins()) {
-            if receipt.acknowledged.contains(&node) || node == receipt.coordinator || !among(node) {
-                continue;
-            }
-            if !receipt.asked.contains(&node) {
-                receipt.asked.push(node);
-            }
-            let message = writers.message(correlation, env.layout.epoch);
-            env.out.send(node, Some(plan.partition), *after, message);
-        }
+impl Entry {
+    pub(super) fn is_answered(&self) -> bool {
+        matches!(self.operation, Operation::Read(Read { phase: Phase::Answered, .. }))
     }
 
-    /// Hands a write to an owner, after those in `refused` could not carry it out.
-    pub(super) fn forward(
-        &mut self,
-        env: &mut Env<'_>,
-        correlation: CorrelationId,
-        request: EventualRequest,
-        to: NodeId,
-        refused: Vec<NodeId>,
-    ) {
-        self.phase = Phase::Forward { to, refused };
-        let (epoch, timeout) = (env.layout.epoch, self.plan.deadline - env.now.mono);
-        let message =
-            EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
-        env.out.send(to, Some(self.plan.partition), LogPosition::START, message);
+    pub(super) fn is_restore(&self) -> bool {
+        matches!(self.operation, Operation::Read(Read { purpose: Purpose::Restore, .. }))
+    }
+
+    /// Whether the answer waits for readers, or for their repair.
+    pub(super) fn is_reading(&self) -> bool {
+        matches!(self.operation, Operation::Read(_)) && !self.is_answered()
+    }
+
+    pub(super) fn is_forwarded_to(&self, node: NodeId) -> bool {
+        matches!(self.operation, Operation::Forwarded { to, .. } if to == node)
+    }
+
+    /// When the spare readers are asked. They may also stand in for a stale reader that does not confirm its repair.
+    pub(super) fn hedges_at(&self) -> Option<Mono> {
+        self.call.readers.spare_until().filter(|_| self.is_reading())
+    }
+
+    /// Asks the spare readers, if the read still waits.
+    pub(super) fn hedge(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
+        if let (Some(_), Operation::Read(read)) = (self.hedges_at(), &mut self.operation) {
+            let Call { readers, plan, .. } = &mut self.call;
+            read.receipt.asked.extend(readers.ask_spare(env, correlation, plan));
+            env.out.event(EventKind::Hedged { key: hash::of(&plan.key) });
+        }
     }
 
     /// The error for an operation that ends because this node is no longer a member, unless it is answered.
     pub(super) fn removal_error(&self) -> Option<RequestError> {
-        Some(match self.phase {
-            Phase::Read | Phase::Repair(_) | Phase::Contexts => Unavailable::Removed.into(),
-            Phase::Write(_) | Phase::Forward { .. } => Unknown::Removed.into(),
-            Phase::Answered => return None,
+        (!self.is_answered()).then(|| match self.operation {
+            Operation::Read(_) | Operation::Draft { .. } => Unavailable::Removed.into(),
+            Operation::Write(_) | Operation::Forwarded { .. } => Unknown::Removed.into(),
         })
     }
 
     /// The error for an operation that has timed out, unless it is answered.
     pub(super) fn timeout_error(&self) -> Option<RequestError> {
-        Some(match &self.phase {
-            Phase::Read => self.readers.timeout_error().into(),
-            Phase::Contexts => Unavailable::TooFewAnswers.into(),
-            Phase::Repair(repair) => {
-                let (held, need) = repair.lacking().unwrap_or_default();
-                Unavailable::RepairTimeout { held: held as u32, needed: need as u32 }.into()
-            }
-            Phase::Write(_) => write_timeout(self.receipt.acknowledged.len(), &self.plan),
-            Phase::Forward { .. } => Unknown::CoordinatorTimeout.into(),
-            Phase::Answered => return None,
+        Some(match &self.operation {
+            Operation::Read(read) => match &read.phase {
+                Phase::Asking => self.call.readers.timeout_error().into(),
+                Phase::Repairing(repair) => {
+                    let (held, need) = repair.lacking().unwrap_or_default();
+                    Unavailable::RepairTimeout { held: held as u32, needed: need as u32 }.into()
+                }
+                Phase::Answered => return None,
+            },
+            Operation::Draft { .. } => Unavailable::TooFewAnswers.into(),
+            Operation::Write(write) => write.timeout_error(&self.call.plan),
+            Operation::Forwarded { .. } => Unknown::CoordinatorTimeout.into(),
         })
     }
-}
-
-/// The outcome is unknown, because the copies that were made remain.
-fn write_timeout(confirmed: usize, plan: &Plan) -> RequestError {
-    if is_injected(Bug::UnknownReportedAsFailed) {
-        return Unavailable::TooFewAnswers.into();
-    }
-    Unknown::WriteTimeout { confirmed: confirmed as u32, needed: plan.quorums.write as u32 }.into()
 }

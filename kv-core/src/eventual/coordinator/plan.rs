@@ -26,7 +26,7 @@ pub(super) struct Plan {
     pub(super) deadline: Mono,
     /// How large the values that it reads may be. `None` if it reads only to learn what a write replaces.
     pub(super) room: Option<Room>,
-    pub(super) quorums: Quorums,
+    pub(super) quorums: QuorumSizes,
     pub(super) repair: ReadRepair,
     pub(super) limits: ObjectLimits,
     /// Whether other nodes stand in for owners that are down.
@@ -47,7 +47,7 @@ impl Plan {
             partition: env.layout.ring.partition_of(key),
             deadline: env.now.mono + timeout(env, options.timeout),
             room,
-            quorums: Quorums::new(options, settings, env.layout.replicas)?,
+            quorums: QuorumSizes::new(options, settings, env.layout.replicas)?,
             // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
             repair: if room.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
             limits: ObjectLimits {
@@ -86,7 +86,7 @@ impl Plan {
 
 /// How many nodes an operation needs.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Quorums {
+pub(super) struct QuorumSizes {
     /// N, if the request limits it: how many owners count.
     pub(super) replicas: Option<u32>,
     /// R.
@@ -99,7 +99,7 @@ pub(super) struct Quorums {
     pub(super) owner_writes: u64,
 }
 
-impl Quorums {
+impl QuorumSizes {
     fn new(
         options: &QuorumOptions,
         settings: &Settings,

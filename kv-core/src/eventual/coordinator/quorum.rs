@@ -8,14 +8,14 @@ use crate::model::id::{NodeId, PartitionId};
 
 /// Nodes of which a certain number must confirm.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Group {
+pub(super) struct Quorum {
     pub(super) nodes: Vec<NodeId>,
     pub(super) need: u64,
     /// Those that may confirm in place of others.
     pub(super) stand_ins: StandIns,
 }
 
-impl Group {
+impl Quorum {
     pub(super) fn count(&self, among: impl Fn(&NodeId) -> bool) -> u64 {
         self.stand_ins.count(&self.nodes, among)
     }

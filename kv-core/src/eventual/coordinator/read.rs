@@ -10,19 +10,19 @@
 //! A [restore](crate::eventual::replica::restores) is a read, too, whose result is written instead of returned.
 
 use alloc::boxed::Box;
+use core::mem;
 
 use bytes::Bytes;
 
-use super::Coordinator;
-use super::operation::{Intent, Operation, Phase};
+use super::Steps;
+use super::operation::{Call, Entry, Operation, Phase, Purpose, Read, find};
 use super::plan::{Plan, ReadRepair};
 use super::readers::Readers;
+use crate::eventual::UNAWAITED;
 use crate::eventual::copies::{Copy, are_equivalent, merge_all, values_of};
 use crate::eventual::objects::load;
-use crate::eventual::replica::Replica;
 use crate::eventual::replica::answers::{Sender, fit};
 use crate::eventual::replica::changes::Failure;
-use crate::eventual::{Env, UNAWAITED};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
@@ -35,306 +35,267 @@ use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOpti
 use crate::model::version::{Clock, Context, Object};
 use crate::requests::Origin;
 
-impl Coordinator {
+impl Steps<'_, '_> {
+    pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {
+        let read = Read { purpose, phase: Phase::Asking, receipt: self.new_receipt() };
+        self.open.insert(correlation, Box::new(Entry { call, operation: Operation::Read(read) }));
+        self.begin_read(correlation);
+    }
+
     /// Asks the current readers, including this node if it is one.
-    pub(super) fn begin_read(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
-        let (me, open) = (replica.id(), self.operations.len());
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let is_restore = operation.is_restore();
-        let Operation { plan, phase, readers, receipt, .. } = &mut **operation;
-        *phase = Phase::Read;
+    pub(super) fn begin_read(&mut self, correlation: CorrelationId) {
+        let (env, me, open) = (&mut *self.env, self.replica.id(), self.open.len());
+        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let is_restore = matches!(read.purpose, Purpose::Restore);
+        let Call { plan, readers, .. } = call;
+        read.phase = Phase::Asking;
         *readers = match is_restore {
             true => Readers::all_except(me, env.layout.readers(plan.partition), env.now.mono),
             false => Readers::choose(env, me, plan),
         };
         if let Err(error) = readers.check_reachable(env.reachable, plan.quorums.owner_reads) {
-            return self.finish(env, replica, correlation, Err(error.into()));
+            return self.finish(correlation, Err(error.into()));
         }
         let quorum = readers.plain_quorum().filter(|_| !is_restore);
         let spare = self.hedging.spare(env, correlation, me, plan, quorum, open);
-        readers.begin(spare.unwrap_or_default(), receipt);
-        receipt.repaired.clear();
-        receipt.epoch = env.layout.epoch;
+        readers.begin(spare.unwrap_or_default(), &mut read.receipt);
+        read.receipt.repaired.clear();
+        read.receipt.epoch = env.layout.epoch;
         let mut lost = None;
         if readers.is_asked(me) {
             match load(env, plan.partition, &plan.key) {
-                Ok(None) => operation.add_own_copy(replica, None),
+                Ok(None) => call.add_own_copy(self.replica, None),
                 Ok(Some((object, at))) => match fit(object, plan.room) {
-                    Ok(object) => operation.add_own_copy(replica, Some((object, at))),
-                    Err(refusal) => {
-                        return self.on_refused_read(env, replica, correlation, refusal);
-                    }
+                    Ok(object) => call.add_own_copy(self.replica, Some((object, at))),
+                    Err(refusal) => return self.on_refused_read(correlation, refusal),
                 },
                 Err(_) => lost = Some(plan.key.clone()),
             }
         }
-        for node in operation.readers.asked().filter(|node| *node != me) {
-            operation.readers.ask(env, correlation, &operation.plan, node);
+        for node in call.readers.asked().filter(|node| *node != me) {
+            call.readers.ask(env, correlation, &call.plan, node);
         }
         match lost {
-            Some(key) => self.restore(env, replica, &key),
-            None => self.check_read(env, replica, correlation),
+            Some(key) => self.restore(&key),
+            None => self.check_read(correlation),
         }
     }
 
     /// Handles a refusal. A read that has too little room ends, and its client asks again with more.
-    fn on_refused_read(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        refusal: Refusal,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+    fn on_refused_read(&mut self, correlation: CorrelationId, refusal: Refusal) {
+        let Some(entry) = self.open.get_mut(&correlation) else { return };
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
         let Refusal::NoRoom(bytes) = refusal else {
-            return operation.hedge(env, correlation);
+            return entry.hedge(self.env, correlation);
         };
-        if !operation.is_answered() {
-            self.finish(env, replica, correlation, Err(Unavailable::NoRoom { bytes }.into()));
+        if !entry.is_answered() {
+            self.finish(correlation, Err(Unavailable::NoRoom { bytes }.into()));
         }
-        self.forget(replica, correlation);
+        self.forget(correlation);
     }
 
     /// Lets the reads that are late ask their spare readers.
-    pub(super) fn hedge_late_reads(&mut self, env: &mut Env<'_>) {
-        let now = env.now.mono;
+    pub(super) fn hedge_late_reads(&mut self) {
+        let now = self.env.now.mono;
         if !self.hedging.take_search(now) {
             return;
         }
-        for correlation in self.operations.select(|it| it.hedges_at().is_some_and(|at| at <= now)) {
-            let Some(operation) = self.operations.get_mut(&correlation) else { continue };
-            let readers = &operation.readers;
+        for correlation in self.open.select(|it| it.hedges_at().is_some_and(|at| at <= now)) {
+            let Some(entry) = self.open.get_mut(&correlation) else { continue };
+            let readers = &entry.call.readers;
             for node in readers.asked().filter(|node| !readers.has_answered(*node)) {
                 self.hedging.note_late(node, now - readers.asked_at(node));
             }
-            operation.hedge(env, correlation);
+            entry.hedge(self.env, correlation);
         }
-        let next = self.operations.iter().filter_map(|(_, operation)| operation.hedges_at()).min();
+        let next = self.open.iter().filter_map(|(_, entry)| entry.hedges_at()).min();
         self.hedging.plan_search(next, now);
     }
 
     /// Handles the answer of a reader whose copy equals that of this node.
     pub(crate) fn on_fetched_equal(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         seen: Clock,
     ) {
-        if let Some(own) = self.operations.get(&correlation).and_then(|it| it.readers.own_object())
-        {
-            self.on_fetched(env, replica, from, correlation, Ok(Some(own.clone())), seen);
+        if let Some(own) = self.open.get(&correlation).and_then(|it| it.call.readers.own_object()) {
+            self.on_fetched(from, correlation, Ok(Some(own.clone())), seen);
         }
     }
 
     /// Handles the answer of a reader.
     pub(crate) fn on_fetched(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         object: Result<Option<Object>, Refusal>,
         seen: Clock,
     ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+        let Some((call, operation)) = find(self.open, correlation) else { return };
         let object = match object {
-            _ if !operation.readers.is_asked(from) => return,
+            _ if !call.readers.is_asked(from) => return,
             Ok(object) => object,
-            Err(refusal) => return self.on_refused_read(env, replica, correlation, refusal),
+            Err(refusal) => return self.on_refused_read(correlation, refusal),
         };
-        if object.is_none() && !operation.readers.counts_absence_on(from, &operation.plan) {
+        if object.is_none() && !call.readers.counts_absence_on(from, &call.plan) {
             return;
         }
-        if !operation.readers.has_answered(from) {
-            self.hedging.answered(from, env.now.mono - operation.readers.asked_at(from));
+        if !call.readers.has_answered(from) {
+            self.hedging.answered(from, self.env.now.mono - call.readers.asked_at(from));
         }
         let copy = Copy { object, seen };
-        let is_complete = match &operation.phase {
-            Phase::Repair(repair) => copy.is_up_to_date(repair.merged()),
+        let Operation::Read(read) = operation else { return call.readers.record(from, copy) };
+        let is_complete = match &read.phase {
+            Phase::Repairing(repair) => copy.is_up_to_date(repair.merged()),
             _ => false,
         };
-        operation.readers.record(from, copy);
-        match &mut operation.phase {
-            Phase::Read => self.check_read(env, replica, correlation),
-            Phase::Repair(repair) if is_complete => {
+        call.readers.record(from, copy);
+        match &mut read.phase {
+            Phase::Asking => self.check_read(correlation),
+            Phase::Repairing(repair) if is_complete => {
                 repair.confirm(from);
-                self.check_repair(env, replica, correlation);
+                self.check_repair(correlation);
             }
-            Phase::Repair(repair) if !operation.receipt.repaired.contains(&from) => {
+            Phase::Repairing(repair) if !read.receipt.repaired.contains(&from) => {
                 let merged = repair.merged().clone();
-                operation.receipt.repaired.push(from);
-                self.repair_replica(env, replica, correlation, correlation, from, &merged);
-                self.check_repair(env, replica, correlation);
+                read.receipt.repaired.push(from);
+                self.repair_replica(correlation, correlation, from, &merged);
+                self.check_repair(correlation);
             }
             Phase::Answered => {
-                if !operation.awaits_readers(env.reachable) {
-                    self.repair_late_answers(env, replica, correlation);
-                    self.forget(replica, correlation);
+                if !call.awaits_readers(self.env.reachable) {
+                    self.repair_late_answers(correlation);
+                    self.forget(correlation);
                 }
             }
-            Phase::Repair(_) | Phase::Write(_) | Phase::Forward { .. } | Phase::Contexts => {}
+            Phase::Repairing(_) => {}
         }
     }
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
-    fn check_read(&mut self, env: &mut Env<'_>, replica: &mut Replica, correlation: CorrelationId) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        if !operation.readers.have_enough_answers(operation.plan.quorums.owner_reads) {
+    fn check_read(&mut self, correlation: CorrelationId) {
+        let Some((call, operation)) = find(self.open, correlation) else { return };
+        let Operation::Read(read) = operation else { return };
+        if !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
             return;
         }
-        operation.receipt.acknowledged = operation.readers.answers().keys().collect();
-        let merged = merge_all(operation.readers.answers().values());
-        if let Intent::Restore = operation.intent {
-            return self.end_restore(env, replica, correlation, &merged);
-        }
-        if let Intent::Write(_) = operation.intent {
-            let seen = Context::of(&operation.plan.key, operation.readers.seen_in(&merged));
-            return self.begin_write(env, replica, correlation, Some(seen));
+        read.receipt.acknowledged = call.readers.answers().keys().collect();
+        let merged = merge_all(call.readers.answers().values());
+        match &mut read.purpose {
+            Purpose::Answer => {}
+            Purpose::Restore => return self.end_restore(correlation, &merged),
+            Purpose::Write(writes) => {
+                let seen = Context::of(&call.plan.key, call.readers.seen_in(&merged));
+                let (writes, receipt) = (mem::take(writes), mem::take(&mut read.receipt));
+                *operation = Operation::Draft { writes, receipt };
+                return self.begin_write(correlation, Some(seen));
+            }
         }
         // Later answers may contain more than the client gets to see.
-        let seen = operation.readers.seen_in(&merged);
-        let stale = operation.readers.stale(&merged);
-        let waits = operation.plan.repair == ReadRepair::Blocking;
-        if (stale.is_empty() && operation.readers.others_hold(&merged)) || !waits {
-            return self.answer_read(env, replica, correlation, &merged, seen);
+        let seen = call.readers.seen_in(&merged);
+        let stale = call.readers.stale(&merged);
+        let waits = call.plan.repair == ReadRepair::Blocking;
+        if (stale.is_empty() && call.readers.others_hold(&merged)) || !waits {
+            return self.answer_read(correlation, &merged, seen);
         }
-        let repair = operation.readers.blocking_repair(merged.clone(), seen, &stale);
-        operation.phase = Phase::Repair(repair);
-        operation.receipt.repaired.clone_from(&stale);
+        let repair = call.readers.blocking_repair(merged.clone(), seen, &stale);
+        read.phase = Phase::Repairing(repair);
+        read.receipt.repaired.clone_from(&stale);
         for node in stale {
-            self.repair_replica(env, replica, correlation, correlation, node, &merged);
+            self.repair_replica(correlation, correlation, node, &merged);
         }
-        self.check_repair(env, replica, correlation);
+        self.check_repair(correlation);
     }
 
     /// Answers once enough replicas hold what was found.
-    pub(super) fn check_repair(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        let Phase::Repair(repair) = &operation.phase else { return };
+    pub(super) fn check_repair(&mut self, correlation: CorrelationId) {
+        let Some((_, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let Phase::Repairing(repair) = &read.phase else { return };
         if let Some((merged, seen)) = repair.outcome() {
-            self.answer_read(env, replica, correlation, &merged, seen);
+            self.answer_read(correlation, &merged, seen);
         }
     }
 
     /// Compares all answers again when no more are expected, and repairs stale replicas.
-    pub(super) fn repair_late_answers(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        if operation.plan.repair == ReadRepair::Off
-            || are_equivalent(operation.readers.answers().values())
-        {
+    pub(super) fn repair_late_answers(&mut self, correlation: CorrelationId) {
+        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        if call.plan.repair == ReadRepair::Off || are_equivalent(call.readers.answers().values()) {
             return;
         }
-        let merged = merge_all(operation.readers.answers().values());
-        let mut stale = operation.readers.stale(&merged);
-        stale.retain(|node| !operation.receipt.repaired.contains(node));
+        let merged = merge_all(call.readers.answers().values());
+        let mut stale = call.readers.stale(&merged);
+        stale.retain(|node| !read.receipt.repaired.contains(node));
         for node in stale {
-            self.repair_replica(env, replica, correlation, UNAWAITED, node, &merged);
+            self.repair_replica(correlation, UNAWAITED, node, &merged);
         }
     }
 
     /// Answers with the merged object. `seen` is what the client knows of the key from now on.
-    fn answer_read(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        merged: &Object,
-        seen: Clock,
-    ) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        let values = values_of(merged, env.time.earliest);
-        let receipt = Box::new(operation.receipt.clone());
-        let context = Context::of(&operation.plan.key, seen);
-        if !operation.awaits_readers(env.reachable) {
-            self.repair_late_answers(env, replica, correlation);
+    fn answer_read(&mut self, correlation: CorrelationId, merged: &Object, seen: Clock) {
+        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let values = values_of(merged, self.env.time.earliest);
+        let receipt = Box::new(read.receipt.clone());
+        let context = Context::of(&call.plan.key, seen);
+        if !call.awaits_readers(self.env.reachable) {
+            self.repair_late_answers(correlation);
         }
-        self.finish(
-            env,
-            replica,
-            correlation,
-            Ok(EventualReply::Read { values, context, receipt }),
-        );
+        self.finish(correlation, Ok(EventualReply::Read { values, context, receipt }));
     }
 
     /// Sends a replica the merged object. Its confirmation comes back under `reply_correlation`.
     pub(super) fn repair_replica(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         correlation: CorrelationId,
         reply_correlation: CorrelationId,
         node: NodeId,
         merged: &Object,
     ) {
-        let Some(operation) = self.operations.get(&correlation) else { return };
-        let (key, partition) = (operation.plan.key.clone(), operation.plan.partition);
-        env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
-        let object = copy_for_repair(merged, &operation.plan);
-        if node != replica.id() {
-            replica.feed_mut().push_repaired(env, &key, merged);
-            let after = operation.after;
-            let epoch = env.layout.epoch;
+        let Some((call, _)) = find(self.open, correlation) else { return };
+        let (key, partition) = (call.plan.key.clone(), call.plan.partition);
+        self.env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
+        let object = copy_for_repair(merged, &call.plan);
+        if node != self.replica.id() {
+            self.replica.feed.push_repaired(self.env, &key, merged);
+            let epoch = self.env.layout.epoch;
             let message =
                 EventualMessage::Store { correlation: reply_correlation, epoch, key, object };
-            env.out.send(node, Some(partition), after, message);
+            self.env.out.send(node, Some(partition), call.after, message);
             return;
         }
-        let stored = self.store_or_restore(env, replica, &[(key, object)]);
-        if let (Ok(at), Some(operation)) = (stored, self.operations.get_mut(&correlation)) {
-            operation.after = operation.after.max(at);
-            if let Phase::Repair(repair) = &mut operation.phase {
+        if let Ok(at) = self.store_or_restore(&[(key, object)])
+            && let Some((call, Operation::Read(read))) = find(self.open, correlation)
+        {
+            call.after = call.after.max(at);
+            if let Phase::Repairing(repair) = &mut read.phase {
                 repair.confirm(node);
             }
         }
     }
 
     /// Starts to restore a key that this node should hold but cannot read, unless that is in progress.
-    pub(crate) fn restore(&mut self, env: &mut Env<'_>, replica: &mut Replica, key: &Bytes) {
-        if !replica.restores_mut().may_begin(key) {
+    pub(crate) fn restore(&mut self, key: &Bytes) {
+        if !self.replica.restores.may_begin(key) {
             return;
         }
         let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok(mut operation) =
-            Operation::new(env, replica.id(), Origin::Nobody, &request, None, Room::ANY)
-        else {
+        let Ok((call, _)) = Call::new(self.env, Origin::Nobody, &request, None, Room::ANY) else {
             return;
         };
-        operation.intent = Intent::Restore;
-        replica.rebuild_tree(operation.plan.partition);
-        let correlation = replica.new_correlation();
-        replica.restores_mut().begin(key.clone(), correlation);
-        self.operations.insert(correlation, Box::new(operation));
-        self.begin_read(env, replica, correlation);
+        self.replica.rebuild_tree(call.plan.partition);
+        let correlation = self.replica.new_correlation();
+        self.replica.restores.begin(key.clone(), correlation);
+        self.start_read(correlation, call, Purpose::Restore);
     }
 
     /// Merges objects into the local copies, all or none. Restores a copy that cannot be read.
     pub(crate) fn store_or_restore(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         objects: &[(Bytes, Object)],
     ) -> Result<LogPosition, Refusal> {
-        replica.store_merged(env, objects).map_err(|Failure { error, unreadable }| {
+        self.replica.store_merged(self.env, objects).map_err(|Failure { error, unreadable }| {
             if let Some(key) = unreadable {
-                self.restore(env, replica, &key);
+                self.restore(&key);
             }
             error
         })
@@ -343,58 +304,49 @@ impl Coordinator {
     /// Returns the local copy to another coordinator. If it cannot be read, that one waits until it is restored.
     pub(crate) fn fetch_or_restore(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         sender: Sender,
         key: &Bytes,
         room_and_digest: (Option<Room>, Option<u64>),
     ) {
-        if replica.on_fetch(env, sender, key, room_and_digest).is_err() {
-            self.restore(env, replica, key);
-            if !replica.restores_mut().wait(key, sender) {
-                replica.refuse_fetch(env, sender, key, Refusal::Unreadable);
+        if self.replica.on_fetch(self.env, sender, key, room_and_digest).is_err() {
+            self.restore(key);
+            if !self.replica.restores.wait(key, sender) {
+                self.replica.refuse_fetch(self.env, sender, key, Refusal::Unreadable);
             }
         }
     }
 
     /// Writes the merged answers of all other replicas.
-    fn end_restore(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        merged: &Object,
-    ) {
-        let Some(operation) = self.operations.remove(&correlation) else { return };
-        let Plan { key, partition, .. } = operation.plan;
-        let Some(waiting) = replica.restores_mut().end(&key, correlation) else { return };
-        let stored = match load(env, partition, &key) {
-            Ok(_) => self.store_or_restore(env, replica, &[(key.clone(), merged.clone())]),
-            Err(_) => replica.replace_damaged(env, partition, &key, merged),
+    fn end_restore(&mut self, correlation: CorrelationId, merged: &Object) {
+        let Some(entry) = self.open.remove(&correlation) else { return };
+        let Plan { key, partition, .. } = entry.call.plan;
+        let Some(waiting) = self.replica.restores.end(&key, correlation) else { return };
+        let stored = match load(self.env, partition, &key) {
+            Ok(_) => self.store_or_restore(&[(key.clone(), merged.clone())]),
+            Err(_) => self.replica.replace_damaged(self.env, partition, &key, merged),
         };
         if stored.is_err() {
             return; // The disk is full. The next request for the key starts again.
         }
         for sender in waiting {
-            self.fetch_or_restore(env, replica, sender, &key, (Some(Room::ANY), None));
+            self.fetch_or_restore(sender, &key, (Some(Room::ANY), None));
         }
-        self.resume_reads(env, replica, &key);
+        self.resume_reads(&key);
     }
 
     /// Continues the reads of this node that lack its own copy of a key.
-    fn resume_reads(&mut self, env: &mut Env<'_>, replica: &mut Replica, key: &Bytes) {
-        let lacks_own_copy = |operation: &Operation| {
-            operation.plan.key == *key
-                && matches!(operation.phase, Phase::Read)
-                && !operation.is_restore()
-                && operation.readers.is_asked(replica.id())
-                && !operation.readers.has_answered(replica.id())
+    fn resume_reads(&mut self, key: &Bytes) {
+        let lacks_own_copy = |entry: &Entry| {
+            entry.call.plan.key == *key
+                && matches!(entry.operation, Operation::Read(Read { phase: Phase::Asking, .. }))
+                && !entry.is_restore()
+                && entry.call.readers.awaits(self.replica.id())
         };
-        for correlation in self.operations.select(|operation| lacks_own_copy(operation)) {
-            let Some(operation) = self.operations.get_mut(&correlation) else { continue };
-            let Ok(found) = load(env, operation.plan.partition, key) else { return };
-            operation.add_own_copy(replica, found);
-            self.check_read(env, replica, correlation);
+        for correlation in self.open.select(|entry| lacks_own_copy(entry)) {
+            let Some((call, _)) = find(self.open, correlation) else { continue };
+            let Ok(found) = load(self.env, call.plan.partition, key) else { return };
+            call.add_own_copy(self.replica, found);
+            self.check_read(correlation);
         }
     }
 }

@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use super::plan::Plan;
-use super::quorum::{Group, StandIns};
+use super::quorum::{Quorum, StandIns};
 use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::eventual::Env;
@@ -23,9 +23,9 @@ use crate::model::version::{Clock, Object};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readers {
     me: NodeId,
-    quorum: Group,
+    quorum: Quorum,
     /// While the partition moves, the other owners.
-    others: Option<Group>,
+    others: Option<Quorum>,
     asked_at: Mono,
     spare: Spare,
     answers: Pairs<NodeId, Copy>,
@@ -61,16 +61,16 @@ impl Readers {
         let others = env.layout.other_readers(partition).map(|nodes| {
             let nodes = quorums.counted(nodes);
             let need = quorums.read.min(nodes.len() as u64);
-            Group { nodes, need, stand_ins: stand_ins.clone() }
+            Quorum { nodes, need, stand_ins: stand_ins.clone() }
         });
-        let quorum = Group { nodes, need, stand_ins };
+        let quorum = Quorum { nodes, need, stand_ins };
         Self { me, quorum, others, asked_at: env.now.mono, ..Self::default() }
     }
 
     /// The readers of a restore, which needs all of these nodes but this one.
     pub(super) fn all_except(me: NodeId, mut nodes: Vec<NodeId>, now: Mono) -> Self {
         nodes.retain(|node| *node != me);
-        let quorum = Group { need: nodes.len() as u64, nodes, stand_ins: StandIns::default() };
+        let quorum = Quorum { need: nodes.len() as u64, nodes, stand_ins: StandIns::default() };
         Self { me, quorum, asked_at: now, ..Self::default() }
     }
 
@@ -108,7 +108,7 @@ impl Readers {
     }
 
     /// The quorum, if it is the only one and has no stand-ins.
-    pub(super) fn plain_quorum(&self) -> Option<&Group> {
+    pub(super) fn plain_quorum(&self) -> Option<&Quorum> {
         let is_plain = self.others.is_none() && self.quorum.stand_ins.nodes().next().is_none();
         is_plain.then_some(&self.quorum)
     }
@@ -124,7 +124,7 @@ impl Readers {
 
     /// All nodes that are asked, each once.
     pub(super) fn asked(&self) -> impl Iterator<Item = NodeId> {
-        let others = self.others.iter().flat_map(|group| &group.nodes);
+        let others = self.others.iter().flat_map(|quorum| &quorum.nodes);
         let others = others.filter(|node| !self.quorum.nodes.contains(node));
         let readers = self.quorum.nodes.iter().filter(|node| !self.is_spare(**node));
         readers.chain(others).copied().chain(self.quorum.stand_ins.nodes())
@@ -136,6 +136,10 @@ impl Readers {
 
     pub(super) fn has_answered(&self, node: NodeId) -> bool {
         self.answers.contains(node)
+    }
+
+    pub(super) fn awaits(&self, node: NodeId) -> bool {
+        self.is_asked(node) && !self.has_answered(node)
     }
 
     pub(super) fn ask(
@@ -230,7 +234,7 @@ impl Readers {
 
     /// Whether the quorums hold the merged object, provided that no answer is stale. Only the other owners may lack it.
     pub(super) fn others_hold(&self, merged: &Object) -> bool {
-        let is_met = |group: &Group| group.need <= group.count(|node| self.has_answered(*node));
+        let is_met = |quorum: &Quorum| quorum.need <= quorum.count(|node| self.has_answered(*node));
         self.others.as_ref().is_none_or(is_met) || merged.is_equivalent_to(&Object::default())
     }
 
@@ -242,8 +246,8 @@ impl Readers {
     ) -> BlockingRepair {
         let mut holders = Set::new();
         holders.extend(self.answers.keys().filter(|node| !stale.contains(node)));
-        let groups = [&self.quorum].into_iter().chain(&self.others).cloned().collect();
-        BlockingRepair { merged, seen, holders, groups }
+        let quorums = [&self.quorum].into_iter().chain(&self.others).cloned().collect();
+        BlockingRepair { merged, seen, holders, quorums }
     }
 
     pub(super) fn timeout_error(&self) -> Unavailable {
@@ -265,7 +269,7 @@ pub(super) struct BlockingRepair {
     holders: Set<NodeId>,
     /// The readers and, while the partition moves, the other owners, each with how many must hold the
     /// object.
-    groups: Vec<Group>,
+    quorums: Vec<Quorum>,
 }
 
 impl BlockingRepair {
@@ -286,12 +290,12 @@ impl BlockingRepair {
         self.lacking().is_none().then(|| (self.merged.clone(), self.seen.clone()))
     }
 
-    /// The group that lacks the most replicas: how many of them hold the object, and how many must.
-    /// `None` if no group lacks any.
+    /// The quorum that lacks the most replicas: how many of them hold the object, and how many must.
+    /// `None` if no quorum lacks any.
     pub(super) fn lacking(&self) -> Option<(u64, u64)> {
-        let counts = self.groups.iter().map(|group| {
-            let held = group.count(|node| self.holders.contains(node));
-            (held, group.need)
+        let counts = self.quorums.iter().map(|quorum| {
+            let held = quorum.count(|node| self.holders.contains(node));
+            (held, quorum.need)
         });
         counts.filter(|(held, need)| held < need).max_by_key(|(held, need)| need - held)
     }

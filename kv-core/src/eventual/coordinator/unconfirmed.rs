@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::{Operation, Phase};
+use super::plan::Plan;
+use super::writers::Write;
 use crate::collections::Map;
 use crate::eventual::Env;
 use crate::eventual::repair::hints::Hints;
@@ -36,27 +37,23 @@ impl Unconfirmed {
     pub(super) fn track(
         &mut self,
         env: &Env<'_>,
-        write: CorrelationId,
-        operation: &Operation,
+        correlation: CorrelationId,
+        plan: &Plan,
+        write: &Write,
         hints: &mut Hints,
     ) {
-        let Phase::Write(writers) = &operation.phase else { return };
         if !becomes_hint(env.settings) {
             return;
         }
-        let Operation { receipt, plan, .. } = operation;
         let (partition, expires) = (plan.partition, plan.deadline);
-        let is_owed = |node: &&NodeId| {
-            !receipt.acknowledged.contains(node) && !receipt.stand_ins.contains(node)
-        };
-        for &owner in receipt.asked.iter().filter(is_owed) {
+        for &owner in write.unconfirmed() {
             // Copies, because a key may be part of a much larger buffer.
-            let keys: Vec<Bytes> = writers.keys().map(|key| Bytes::copy_from_slice(key)).collect();
+            let keys: Vec<Bytes> = write.keys().map(|key| Bytes::copy_from_slice(key)).collect();
             if !env.reachable.contains(&owner) {
                 hints.remember(env, owner, partition, &keys);
                 continue;
             }
-            self.0.insert((write, owner), Awaited { partition, keys, expires });
+            self.0.insert((correlation, owner), Awaited { partition, keys, expires });
         }
     }
 

@@ -6,69 +6,121 @@
 //!
 //! A node that is no owner forwards the write, and so does one whose disk refuses it.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::mem;
 
-use super::Coordinator;
-use super::operation::{Intent, Operation, Phase};
+use super::Steps;
+use super::operation::{Call, Entry, Operation, Phase, Purpose, Read, find};
 use super::plan::Plan;
 use super::quorum::StandIns;
-use super::writers::{Writers, acknowledge, reachable_groups};
-use crate::eventual::Env;
-use crate::eventual::replica::Replica;
+use super::writers::{Write, reachable_quorums};
 use crate::eventual::replica::changes::Failure;
+use crate::eventual::{Env, Outcome, deliver};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::Room;
-use crate::model::request::eventual::{Basis, EventualReply, EventualRequest};
+use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::time::Micros;
 use crate::model::version::Context;
 use crate::requests::Origin;
 
-impl Coordinator {
+impl Steps<'_, '_> {
+    /// Starts a write, or forwards its request if another node must coordinate it.
+    pub(super) fn start_write(
+        &mut self,
+        correlation: CorrelationId,
+        call: Call,
+        writes: Vec<KeyWrite>,
+        request: EventualRequest,
+    ) {
+        let partition = call.plan.partition;
+        match other_coordinator(self.env, self.replica.id(), &call, &writes) {
+            Err(cause) => {
+                deliver(self.env, call.origin, Some(partition), call.after, Err(cause.into()))
+            }
+            Ok(Some(to)) => {
+                forward(self.env, correlation, &call.plan, request, to);
+                let operation = Operation::Forwarded { writes, to, refused: Vec::new() };
+                self.open.insert(correlation, Box::new(Entry { call, operation }));
+            }
+            Ok(None) if must_wait(self.env, partition) => {
+                self.refuse(call.origin, RequestError::Busy)
+            }
+            Ok(None) if matches!(&writes[..], [write] if reads_first(write)) => {
+                self.start_read(correlation, call, Purpose::Write(writes));
+            }
+            Ok(None) => self.start_draft(correlation, call, writes),
+        }
+    }
+
+    /// Writes at once, or first reads all keys that have no context, in parallel.
+    fn start_draft(&mut self, correlation: CorrelationId, call: Call, writes: Vec<KeyWrite>) {
+        let options = call.plan.options(self.env.now.mono);
+        let unread = writes.iter().enumerate().filter(|(_, write)| reads_first(write));
+        let unread: Vec<_> = unread.map(|(number, write)| (number, write.key.clone())).collect();
+        let operation = Operation::Draft { writes, receipt: self.new_receipt() };
+        self.open.insert(correlation, Box::new(Entry { call, operation }));
+        if unread.is_empty() {
+            return self.begin_write(correlation, None);
+        }
+        for (write, key) in unread {
+            let origin = Origin::Batch { correlation, write };
+            self.start(origin, EventualRequest::Get { key, options }, None, Room::ANY);
+        }
+    }
+
+    /// Handles the result of one of these reads. After the last one, writes the batch.
+    pub(super) fn on_context(&mut self, correlation: CorrelationId, write: usize, result: Outcome) {
+        let Some((_, Operation::Draft { writes, .. })) = find(self.open, correlation) else {
+            return;
+        };
+        match result {
+            Ok(EventualReply::Read { context, .. }) => {
+                writes[write].basis = Basis::Context(context);
+                if !writes.iter().any(reads_first) {
+                    self.begin_write(correlation, None);
+                }
+            }
+            result => self.finish(correlation, result),
+        }
+    }
+
     /// Writes to the local copy, then asks the other owners to store the result. `seen` is what a read
     /// quorum held, if one was asked first.
-    pub(super) fn begin_write(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        seen: Option<Context>,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        let Plan { partition, limits, .. } = operation.plan;
-        let groups = match reachable_groups(env, &operation.plan) {
-            Ok(groups) => groups,
-            Err(error) => return self.finish(env, replica, correlation, Err(error)),
+    pub(super) fn begin_write(&mut self, correlation: CorrelationId, seen: Option<Context>) {
+        let Some((call, operation)) = find(self.open, correlation) else { return };
+        let Operation::Draft { writes, receipt } = operation else { return };
+        let Plan { partition, limits, .. } = call.plan;
+        let quorums = match reachable_quorums(self.env, &call.plan) {
+            Ok(quorums) => quorums,
+            Err(error) => return self.finish(correlation, Err(error)),
         };
-        let writes = operation.intent.writes();
-        let (written, at) = match replica.write(env, partition, writes, seen, limits) {
+        let (written, at) = match self.replica.write(self.env, partition, writes, seen, limits) {
             Ok(written) => written,
             Err(Failure { error, unreadable }) => {
                 if let Some(key) = unreadable {
-                    self.restore(env, replica, &key);
+                    self.restore(&key);
                 }
-                return self.pass_on_or_fail(env, replica, correlation, error, Vec::new());
+                return self.pass_on_or_fail(correlation, error, Vec::new());
             }
         };
-        operation.after = operation.after.max(awaited_position(at));
-        operation.receipt.acknowledged = alloc::vec![replica.id()];
-        operation.receipt.asked = alloc::vec![replica.id()];
+        call.after = call.after.max(awaited_position(at));
         for (key, _) in &written.objects {
-            self.hints.remember_missed(env, partition, key);
+            self.hints.remember_missed(self.env, partition, key);
         }
-        operation.phase = Phase::Write(Writers::new(written, groups));
-        operation.ask_writers(env, correlation, |_| true);
-        self.check_write(env, replica, correlation);
+        let mut write = Write::new(written, quorums, mem::take(receipt));
+        write.ask(self.env, correlation, call, |_| true);
+        *operation = Operation::Write(write);
+        self.check_write(correlation);
     }
 
     /// Handles the answer of a replica that was asked to store an object.
     pub(crate) fn on_stored(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         refused: Option<Refusal>,
@@ -76,19 +128,22 @@ impl Coordinator {
         if refused.is_none() {
             self.unconfirmed.confirm(correlation, from);
         }
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        match (&mut operation.phase, refused) {
-            (Phase::Write(_), None) => {
-                acknowledge(&mut operation.receipt, from);
-                self.check_write(env, replica, correlation);
+        let Some((_, operation)) = find(self.open, correlation) else { return };
+        match (operation, refused) {
+            (Operation::Write(write), None) => {
+                write.acknowledge(from);
+                self.check_write(correlation);
             }
-            (Phase::Write(writers), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
-                writers.refuse(from);
-                self.check_write(env, replica, correlation);
+            (
+                Operation::Write(write),
+                Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable),
+            ) => {
+                write.refuse(from);
+                self.check_write(correlation);
             }
-            (Phase::Repair(repair), None) => {
+            (Operation::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
                 repair.confirm(from);
-                self.check_repair(env, replica, correlation);
+                self.check_repair(correlation);
             }
             // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
             _ => {}
@@ -96,86 +151,11 @@ impl Coordinator {
     }
 
     /// Answers a write that has its quorums, or can no longer get them.
-    pub(super) fn check_write(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
-        if let Some(operation) = self.operations.get(&correlation)
-            && let Phase::Write(writers) = &operation.phase
-            && let Some(result) = writers.outcome(&operation.receipt)
+    pub(super) fn check_write(&mut self, correlation: CorrelationId) {
+        if let Some((_, Operation::Write(write))) = find(self.open, correlation)
+            && let Some(result) = write.outcome()
         {
-            self.finish(env, replica, correlation, result);
-        }
-    }
-
-    /// Reads all keys of a batch that have no context, in parallel.
-    pub(super) fn read_contexts(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        operation.phase = Phase::Contexts;
-        let options = operation.plan.options(env.now.mono);
-        let writes = operation.intent.writes().iter().enumerate();
-        let unread = writes.filter(|(_, write)| write.basis == Basis::ReadFirst);
-        let keys: Vec<_> = unread.map(|(number, write)| (number, write.key.clone())).collect();
-        for (write, key) in keys {
-            let origin = Origin::Batch { correlation, write };
-            self.start(
-                env,
-                replica,
-                origin,
-                EventualRequest::Get { key, options },
-                None,
-                Room::ANY,
-            );
-        }
-    }
-
-    /// Handles the result of one of these reads. After the last one, writes the batch.
-    pub(super) fn on_context(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        write: usize,
-        result: Result<EventualReply, RequestError>,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        match (&mut operation.intent, result) {
-            (Intent::Write(writes), Ok(EventualReply::Read { context, .. })) => {
-                writes[write].basis = Basis::Context(context);
-                if !operation.intent.reads_first() {
-                    self.begin_write(env, replica, correlation, None);
-                }
-            }
-            (_, result) => self.finish(env, replica, correlation, result),
-        }
-    }
-
-    pub(super) fn forward(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        correlation: CorrelationId,
-        request: EventualRequest,
-    ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
-        if let Origin::Peer(..) = operation.origin {
-            return self.finish(env, replica, correlation, Err(Unavailable::NotOwner.into()));
-        }
-        let target = other_reachable_owner(env, replica.id(), operation.plan.partition, &[])
-            .or_else(|| {
-                let stand_in = StandIns::choose(env, operation.plan.partition).nodes().next();
-                stand_in.filter(|_| operation.allows_stand_in_as_coordinator())
-            });
-        match target {
-            Some(to) => operation.forward(env, correlation, request, to, Vec::new()),
-            None => self.finish(env, replica, correlation, Err(Unavailable::NoOwner.into())),
+            self.finish(correlation, result);
         }
     }
 
@@ -183,104 +163,121 @@ impl Coordinator {
     /// forwards the write to an owner that has not `refused` it yet.
     fn pass_on_or_fail(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         correlation: CorrelationId,
         error: RequestError,
         refused: Vec<NodeId>,
     ) {
-        let Some(operation) = self.operations.get_mut(&correlation) else { return };
+        let Some((call, operation)) = find(self.open, correlation) else { return };
         let is_disk = matches!(
             error,
             RequestError::Full
                 | RequestError::Unavailable(Unavailable::Unreadable(_) | Unavailable::Undecodable)
         );
         let may_forward = is_disk
-            && matches!(operation.origin, Origin::Client(_))
-            && env.now.mono < operation.plan.deadline;
-        let next = other_reachable_owner(env, replica.id(), operation.plan.partition, &refused);
+            && matches!(call.origin, Origin::Client(_))
+            && self.env.now.mono < call.plan.deadline;
+        let next =
+            other_reachable_owner(self.env, self.replica.id(), call.plan.partition, &refused);
         let Some(to) = next.filter(|_| may_forward) else {
-            return self.finish(env, replica, correlation, Err(error));
+            return self.finish(correlation, Err(error));
         };
-        let (writes, options) =
-            (operation.intent.writes().to_vec(), operation.plan.options(env.now.mono));
-        operation.forward(
-            env,
-            correlation,
-            EventualRequest::Batch { writes, options },
-            to,
-            refused,
-        );
+        if let Operation::Draft { writes, .. } | Operation::Forwarded { writes, .. } = operation {
+            let options = call.plan.options(self.env.now.mono);
+            let request = EventualRequest::Batch { writes: writes.clone(), options };
+            forward(self.env, correlation, &call.plan, request, to);
+            *operation = Operation::Forwarded { writes: mem::take(writes), to, refused };
+        }
     }
 
     pub(crate) fn on_forward(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
         request: EventualRequest,
         timeout: Micros,
     ) {
-        if let Some(origin) = self.operations.accept_forwarded(env.layout, from, correlation) {
-            self.start(env, replica, origin, request, Some(timeout), Room::ANY);
+        if let Some(origin) = self.open.accept_forwarded(self.env.layout, from, correlation) {
+            self.start(origin, request, Some(timeout), Room::ANY);
         }
     }
 
     pub(crate) fn on_forwarded(
         &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
         from: NodeId,
         correlation: CorrelationId,
-        result: Result<EventualReply, RequestError>,
+        result: Outcome,
     ) {
-        let Some(operation) = self.operations.get(&correlation) else {
-            return replica.feed_mut().pass_on(env, correlation, result);
+        let Some(entry) = self.open.get(&correlation) else {
+            return self.replica.feed.pass_on(self.env, correlation, result);
         };
-        let Phase::Forward { to, refused } = &operation.phase else { return };
+        let Operation::Forwarded { to, refused, .. } = &entry.operation else { return };
         match result {
             // A repeated refusal says nothing about the owner that has the write now.
             _ if *to != from => {}
             Err(error) => {
                 let refused = [refused, &[from][..]].concat();
-                self.pass_on_or_fail(env, replica, correlation, error, refused);
+                self.pass_on_or_fail(correlation, error, refused);
             }
-            reply => self.finish(env, replica, correlation, reply),
+            reply => self.finish(correlation, reply),
         }
     }
 
     /// Starts a write again if the message that forwarded it never left.
-    pub(crate) fn on_unsent(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        peer: NodeId,
-        message: EventualMessage,
-    ) {
+    pub(crate) fn on_unsent(&mut self, peer: NodeId, message: EventualMessage) {
         let EventualMessage::Forward { correlation, request, .. } = message else { return };
-        let operation = self.operations.get(&correlation);
-        if operation.is_some_and(|it| it.is_forwarded_to(peer))
-            && let Some(operation) = self.operations.remove(&correlation)
+        if self.open.get(&correlation).is_some_and(|it| it.is_forwarded_to(peer))
+            && let Some(entry) = self.open.remove(&correlation)
         {
-            let time_left = operation.plan.deadline - env.now.mono;
-            self.start(env, replica, operation.origin, *request, Some(time_left), Room::ANY);
+            let time_left = entry.call.plan.deadline - self.env.now.mono;
+            self.start(entry.call.origin, *request, Some(time_left), Room::ANY);
         }
     }
 }
 
-/// Whether this node may coordinate a write: it is an owner, or it stands in while all owners are down.
-pub(super) fn may_coordinate(env: &Env<'_>, me: NodeId, operation: &Operation) -> bool {
-    let partition = operation.plan.partition;
+fn reads_first(write: &KeyWrite) -> bool {
+    write.basis == Basis::ReadFirst
+}
+
+/// The node that must coordinate a write. `None` if this one may: it is an owner, or stands in while all are down.
+fn other_coordinator(
+    env: &Env<'_>,
+    me: NodeId,
+    call: &Call,
+    writes: &[KeyWrite],
+) -> Result<Option<NodeId>, Unavailable> {
+    let partition = call.plan.partition;
+    let other_owner = || other_reachable_owner(env, me, partition, &[]);
     // A former owner has handed over its clock already, so nobody would learn of its later writes.
     let is_leaving = env.layout.moving.is_some()
-        && matches!(operation.origin, Origin::Client(_))
+        && matches!(call.origin, Origin::Client(_))
         && !env.layout.owners(partition).contains(&me)
-        && other_reachable_owner(env, me, partition, &[]).is_some();
-    env.layout.writers(partition).contains(&me) && !is_leaving
-        || operation.allows_stand_in_as_coordinator()
-            && other_reachable_owner(env, me, partition, &[]).is_none()
-            && StandIns::choose(env, partition).contains(me)
+        && other_owner().is_some();
+    if env.layout.writers(partition).contains(&me) && !is_leaving {
+        return Ok(None);
+    }
+    // A stand-in cannot find out what a delete without a context must remove.
+    let needs_owner = writes.iter().any(|write| write.value.is_none() && reads_first(write));
+    let owner = other_owner();
+    let stand_ins =
+        if owner.is_some() || needs_owner { StandIns::default() } else { call.plan.stand_ins(env) };
+    match call.origin {
+        _ if stand_ins.contains(me) => Ok(None),
+        Origin::Peer(..) => Err(Unavailable::NotOwner),
+        _ => owner.or_else(|| stand_ins.nodes().next()).map(Some).ok_or(Unavailable::NoOwner),
+    }
+}
+
+fn forward(
+    env: &mut Env<'_>,
+    correlation: CorrelationId,
+    plan: &Plan,
+    request: EventualRequest,
+    to: NodeId,
+) {
+    let (epoch, timeout) = (env.layout.epoch, plan.deadline - env.now.mono);
+    let message =
+        EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
+    env.out.send(to, Some(plan.partition), LogPosition::START, message);
 }
 
 /// An owner of a partition that can be reached, other than this node and those in `except`.
@@ -297,7 +294,7 @@ fn other_reachable_owner(
 }
 
 /// Whether a new write must wait, because this node or another owner is behind with the earlier ones.
-pub(super) fn must_wait(env: &Env<'_>, partition: PartitionId) -> bool {
+fn must_wait(env: &Env<'_>, partition: PartitionId) -> bool {
     env.store.is_behind()
         || !env.slow.is_empty()
             && env.layout.writers(partition).iter().any(|owner| env.slow.contains(owner))

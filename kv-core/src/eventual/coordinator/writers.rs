@@ -5,11 +5,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::plan::{Plan, Quorums};
-use super::quorum::{Group, StandIns};
+use super::operation::Call;
+use super::plan::{Plan, QuorumSizes};
+use super::quorum::{Quorum, StandIns};
 use crate::collections::Set;
-use crate::eventual::Env;
 use crate::eventual::replica::changes::Written;
+use crate::eventual::{Env, Outcome};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Epoch, NodeId};
@@ -20,27 +21,56 @@ use crate::model::settings::{Setting, Settings};
 
 /// A write that waits for its quorums. Its receipt lists those who have confirmed.
 #[derive(Clone, Debug)]
-pub(super) struct Writers {
+pub(super) struct Write {
     written: Written,
     /// The owners and, while the partition moves, the old owners, each with how many must confirm.
-    groups: Vec<Group>,
+    quorums: Vec<Quorum>,
     refused: Set<NodeId>,
+    receipt: Receipt,
 }
 
-impl Writers {
-    pub(super) fn new(written: Written, groups: Vec<Group>) -> Self {
-        Self { written, groups, refused: Set::new() }
+impl Write {
+    /// The coordinator's own copy counts at once.
+    pub(super) fn new(written: Written, quorums: Vec<Quorum>, mut receipt: Receipt) -> Self {
+        receipt.asked = [receipt.coordinator].into();
+        receipt.acknowledged = [receipt.coordinator].into();
+        Self { written, quorums, refused: Set::new(), receipt }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.written.objects.iter().map(|(key, _)| key)
     }
 
-    pub(super) fn stand_ins(&self) -> impl Iterator<Item = NodeId> {
-        self.groups.iter().take(1).flat_map(|group| group.stand_ins.nodes())
+    /// The owners that were asked and have not confirmed.
+    pub(super) fn unconfirmed(&self) -> impl Iterator<Item = &NodeId> {
+        let Receipt { asked, acknowledged, stand_ins, .. } = &self.receipt;
+        asked.iter().filter(|node| !acknowledged.contains(node) && !stand_ins.contains(node))
     }
 
-    pub(super) fn message(&self, correlation: CorrelationId, epoch: Epoch) -> EventualMessage {
+    /// Sends the objects to those of the writers that have not confirmed them.
+    pub(super) fn ask(
+        &mut self,
+        env: &mut Env<'_>,
+        correlation: CorrelationId,
+        call: &Call,
+        among: impl Fn(NodeId) -> bool,
+    ) {
+        let stand_ins = || self.quorums.iter().take(1).flat_map(|it| it.stand_ins.nodes());
+        self.receipt.stand_ins = stand_ins().collect();
+        for node in env.layout.writers(call.plan.partition).into_iter().chain(stand_ins()) {
+            let receipt = &mut self.receipt;
+            if receipt.acknowledged.contains(&node) || node == receipt.coordinator || !among(node) {
+                continue;
+            }
+            if !receipt.asked.contains(&node) {
+                receipt.asked.push(node);
+            }
+            let message = self.message(correlation, env.layout.epoch);
+            env.out.send(node, Some(call.plan.partition), call.after, message);
+        }
+    }
+
+    fn message(&self, correlation: CorrelationId, epoch: Epoch) -> EventualMessage {
         match &self.written.objects[..] {
             [(key, object)] => {
                 let (key, object) = (key.clone(), object.clone());
@@ -52,89 +82,96 @@ impl Writers {
         }
     }
 
+    /// Counts the confirmation of a node, once.
+    pub(super) fn acknowledge(&mut self, node: NodeId) {
+        if !self.receipt.acknowledged.contains(&node) || is_injected(Bug::DuplicateReplyCounts) {
+            self.receipt.acknowledged.push(node);
+        }
+    }
+
     pub(super) fn refuse(&mut self, node: NodeId) {
         self.refused.insert(node);
     }
 
     /// Continues with the quorums of a new layout.
-    pub(super) fn follow_layout(&mut self, env: &Env<'_>, plan: &Plan, receipt: &mut Receipt) {
-        self.groups = groups(env, plan, plan.quorums);
+    pub(super) fn follow_layout(&mut self, env: &Env<'_>, plan: &Plan) {
+        self.quorums = quorums(env, plan, plan.quorums);
         // A node that has confirmed may have lost its disk since, and been admitted with a new one.
+        let receipt = &mut self.receipt;
         let (asked_in, members) = (receipt.epoch, &env.layout.members);
         receipt.acknowledged.retain(|node| members.get(node).is_none_or(|it| it.since <= asked_in));
         receipt.epoch = env.layout.epoch;
     }
 
-    /// The answer, once the write has its quorums or can no longer get them.
-    pub(super) fn outcome(&self, receipt: &Receipt) -> Option<Result<EventualReply, RequestError>> {
-        if !self.groups.iter().all(|group| has_quorum(group, &receipt.acknowledged)) {
-            let is_lost = |it: &Group| it.count(|node| !self.refused.contains(node)) < it.need;
-            return self.groups.iter().any(is_lost).then(|| Err(Unknown::ReplicasRefused.into()));
+    /// The outcome is unknown, because the copies that were made remain.
+    pub(super) fn timeout_error(&self, plan: &Plan) -> RequestError {
+        if is_injected(Bug::UnknownReportedAsFailed) {
+            return Unavailable::TooFewAnswers.into();
         }
-        let needed = self.groups.iter().map(|group| group.need).max().unwrap_or_default();
+        let confirmed = self.receipt.acknowledged.len() as u32;
+        Unknown::WriteTimeout { confirmed, needed: plan.quorums.write as u32 }.into()
+    }
+
+    /// The answer, once the write has its quorums or can no longer get them.
+    pub(super) fn outcome(&self) -> Option<Outcome> {
+        if !self.quorums.iter().all(|quorum| is_met(quorum, &self.receipt.acknowledged)) {
+            let is_lost = |it: &Quorum| it.count(|node| !self.refused.contains(node)) < it.need;
+            return self.quorums.iter().any(is_lost).then(|| Err(Unknown::ReplicasRefused.into()));
+        }
+        let needed = self.quorums.iter().map(|quorum| quorum.need).max().unwrap_or_default();
         let (_, first) = &self.written.objects[0];
         Some(Ok(EventualReply::Written {
             dot: self.written.dot,
             context: self.written.context.clone(),
             siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),
-            receipt: Box::new(Receipt { needed, ..receipt.clone() }),
+            receipt: Box::new(Receipt { needed, ..self.receipt.clone() }),
         }))
     }
 }
 
-/// Counts the confirmation of a node, once.
-pub(super) fn acknowledge(receipt: &mut Receipt, node: NodeId) {
-    if !receipt.acknowledged.contains(&node) || is_injected(Bug::DuplicateReplyCounts) {
-        receipt.acknowledged.push(node);
-    }
-}
-
-fn has_quorum(group: &Group, confirmed: &[NodeId]) -> bool {
+fn is_met(quorum: &Quorum, confirmed: &[NodeId]) -> bool {
     let count = match is_injected(Bug::DuplicateReplyCounts) {
         true => confirmed.len() as u64,
-        false => group.count(|node| confirmed.contains(node)),
+        false => quorum.count(|node| confirmed.contains(node)),
     };
-    count + u64::from(is_injected(Bug::QuorumOneTooSmall)) >= group.need
+    count + u64::from(is_injected(Bug::QuorumOneTooSmall)) >= quorum.need
 }
 
-/// The groups of a new write. Refuses one that cannot reach its quorums, before anything has changed.
-pub(super) fn reachable_groups(env: &Env<'_>, plan: &Plan) -> Result<Vec<Group>, RequestError> {
-    let groups = groups(env, plan, pinned_quorums(plan, env.settings));
-    for group in &groups {
-        let reachable = group.count(|node| env.reachable.contains(node));
-        if reachable < group.need {
-            return Err(Unavailable::WriteQuorum {
-                reachable: reachable as u32,
-                replicas: group.nodes.len() as u32,
-                needed: group.need as u32,
-            }
-            .into());
+/// The quorums of a new write. Refuses one that cannot reach them, before anything has changed.
+pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum>, RequestError> {
+    let quorums = quorums(env, plan, pinned_sizes(plan, env.settings));
+    for quorum in &quorums {
+        let reachable = quorum.count(|node| env.reachable.contains(node));
+        if reachable < quorum.need {
+            let (replicas, needed) = (quorum.nodes.len() as u32, quorum.need as u32);
+            let cause = Unavailable::WriteQuorum { reachable: reachable as u32, replicas, needed };
+            return Err(cause.into());
         }
     }
-    Ok(groups)
+    Ok(quorums)
 }
 
-fn pinned_quorums(plan: &Plan, settings: &Settings) -> Quorums {
+fn pinned_sizes(plan: &Plan, settings: &Settings) -> QuorumSizes {
     match is_injected(Bug::SettingsReadTwice) {
-        true => Quorums { write: settings.get(Setting::WriteQuorum), ..plan.quorums },
+        true => QuorumSizes { write: settings.get(Setting::WriteQuorum), ..plan.quorums },
         false => plan.quorums,
     }
 }
 
-/// The groups of nodes that must confirm a write, each with how many of them.
-fn groups(env: &Env<'_>, plan: &Plan, quorums: Quorums) -> Vec<Group> {
+/// The nodes that must confirm a write, and how many of them.
+fn quorums(env: &Env<'_>, plan: &Plan, sizes: QuorumSizes) -> Vec<Quorum> {
     let partition = plan.partition;
     let owners = Some(env.layout.filled_owners(partition));
     let stand_ins = plan.stand_ins(env);
-    let group = |nodes: Vec<NodeId>, need: u64, stand_ins| {
-        let nodes = quorums.counted(nodes);
-        Group { need: need.min(nodes.len() as u64), nodes, stand_ins }
+    let quorum = |nodes: Vec<NodeId>, need: u64, stand_ins| {
+        let nodes = sizes.counted(nodes);
+        Quorum { need: need.min(nodes.len() as u64), nodes, stand_ins }
     };
     let all = || [owners.clone(), env.layout.old_owners(partition)].into_iter().flatten();
-    let mut groups: Vec<Group> =
-        all().map(|nodes| group(nodes, quorums.write, stand_ins.clone())).collect();
-    if quorums.owner_writes > 0 {
-        groups.extend(all().map(|nodes| group(nodes, quorums.owner_writes, StandIns::default())));
+    let mut quorums: Vec<Quorum> =
+        all().map(|nodes| quorum(nodes, sizes.write, stand_ins.clone())).collect();
+    if sizes.owner_writes > 0 {
+        quorums.extend(all().map(|nodes| quorum(nodes, sizes.owner_writes, StandIns::default())));
     }
-    groups
+    quorums
 }

@@ -17,7 +17,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::exchange::Exchange;
 use super::view::{ComparisonView, RepairView};
 use crate::collections::Map;
 use crate::eventual::replica::{Replica, STEP_OBJECTS, merkle};
@@ -126,17 +125,12 @@ impl Comparisons {
     }
 
     /// Compares with the reachable member after the last one, in the order of ids.
-    pub(super) fn compare_next(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &Replica,
-        exchange: &mut Exchange,
-    ) {
+    pub(super) fn compare_next(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let others = || env.reachable.iter().copied().filter(|node| *node != replica.id());
         let next = others().find(|node| *node > self.last_peer);
         if let Some(peer) = next.or_else(|| others().next()) {
             self.last_peer = peer;
-            self.send_roots(env, replica, exchange, peer, |_| true);
+            self.send_roots(env, replica, peer, |_| true);
         }
     }
 
@@ -144,8 +138,7 @@ impl Comparisons {
     fn send_roots(
         &mut self,
         env: &mut Env<'_>,
-        replica: &Replica,
-        exchange: &mut Exchange,
+        replica: &mut Replica,
         peer: NodeId,
         among: impl Fn(PartitionId) -> bool,
     ) {
@@ -165,17 +158,12 @@ impl Comparisons {
         if !roots.is_empty() {
             // The receiver may conclude that writes were replaced. So all of this must be durable first.
             let after = env.store.end();
-            exchange.send(env, peer, None, after, AntiEntropy::Roots(roots));
+            replica.traffic.send(env, peer, None, after, AntiEntropy::Roots(roots));
         }
     }
 
     /// Compares partitions again in which a difference was found.
-    pub(super) fn compare_again(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &Replica,
-        exchange: &mut Exchange,
-    ) {
+    pub(super) fn compare_again(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let mut due: Map<NodeId, Vec<PartitionId>> = Map::new();
         for (&(peer, partition), difference) in self.unconfirmed.iter_mut() {
             if difference.compare_at.is_some_and(|at| at <= env.now.mono) {
@@ -184,9 +172,7 @@ impl Comparisons {
             }
         }
         for (peer, partitions) in due {
-            self.send_roots(env, replica, exchange, peer, |partition| {
-                partitions.contains(&partition)
-            });
+            self.send_roots(env, replica, peer, |partition| partitions.contains(&partition));
         }
     }
 
@@ -194,7 +180,6 @@ impl Comparisons {
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
-        exchange: &mut Exchange,
         from: NodeId,
         roots: &[Root],
     ) {
@@ -213,7 +198,7 @@ impl Comparisons {
                 let buckets = env.settings.get(Setting::MerkleBuckets) as usize;
                 let (partition, hashes) = (*partition, tree.buckets(buckets));
                 let message = AntiEntropy::Buckets { partition, hashes };
-                exchange.send(env, from, Some(partition), LogPosition::START, message);
+                replica.traffic.send(env, from, Some(partition), LogPosition::START, message);
             } else {
                 skipped = skipped.or(Some(*partition));
             }
@@ -279,8 +264,7 @@ impl Comparisons {
     pub(super) fn list_versions(
         &mut self,
         env: &mut Env<'_>,
-        replica: &Replica,
-        exchange: &mut Exchange,
+        replica: &mut Replica,
     ) -> Option<NodeId> {
         let mut listing = self.listings.pop_front()?;
         let Listing { peer, partition, buckets, ref numbers, .. } = listing;
@@ -303,7 +287,7 @@ impl Comparisons {
             covers: Some(covered(end.clone())),
         };
         let after = env.store.end();
-        exchange.send(env, peer, Some(partition), after, AntiEntropy::Versions(versions));
+        replica.traffic.send(env, peer, Some(partition), after, AntiEntropy::Versions(versions));
         let Some(next) = end else { return Some(peer) };
         listing.next = next;
         self.listings.push_back(listing);

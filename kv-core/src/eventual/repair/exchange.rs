@@ -1,6 +1,4 @@
 //! The exchange that hints and anti-entropy share: one node lists its versions, and each sends what the other lacks.
-//!
-//! All messages of these repairs pass through here, so that their rate can be limited.
 
 use alloc::vec::Vec;
 
@@ -9,16 +7,12 @@ use bytes::Bytes;
 use crate::collections::{Map, Set};
 use crate::eventual::objects::load;
 use crate::eventual::replica::{Replica, merkle};
-use crate::eventual::throttle::Throttle;
 use crate::eventual::{Env, UNAWAITED};
-use crate::injected_bugs::{Bug, is_injected};
+use crate::hash;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId, PartitionId};
-use crate::model::message::eventual::EventualMessage;
+use crate::model::id::NodeId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
-use crate::model::settings::Setting;
 use crate::model::version::Object;
-use crate::{codec, hash};
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
 /// may hold more in the same range.
@@ -27,126 +21,68 @@ const COMPARED_MAX: usize = 4_096;
 /// The size of the objects to send at once, in bytes. The next comparison finds the rest.
 const SENT_MAX: usize = 1 << 20;
 
-/// The traffic of repairs, in both directions.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Exchange {
-    bytes: u64,
-    throttle: Throttle,
-}
-
 /// Objects by their keys and, if there are more, where they end.
 type Page = (Map<Bytes, Object>, Option<Bytes>);
 
-impl Exchange {
-    pub(super) fn bytes(&self) -> u64 {
-        self.bytes
-    }
-
-    /// Whether the rate allows another step.
-    pub(super) fn may_continue(&self, env: &Env<'_>) -> bool {
-        let rate = env.settings.get(Setting::RepairBytesPerSecond);
-        self.throttle.wait(env.now.mono, rate).is_none()
-    }
-
-    /// Sends a message of anti-entropy once the log is durable up to `after`.
-    pub(super) fn send(
-        &mut self,
-        env: &mut Env<'_>,
-        to: NodeId,
-        about: Option<PartitionId>,
-        after: LogPosition,
-        message: AntiEntropy,
-    ) {
-        self.record_traffic(env, &message);
-        if is_injected(Bug::ComparedDuringWrite) {
-            return env.out.send_unordered(
-                to,
-                LogPosition::START,
-                EventualMessage::AntiEntropy(message),
-            );
+/// Compares the versions of another node with those of this one. Sends what the other one lacks, and asks
+/// for what this one lacks. Fails with a key that must be restored first.
+pub(super) fn on_versions(
+    env: &mut Env<'_>,
+    replica: &mut Replica,
+    from: NodeId,
+    versions: Versions,
+) -> Result<(), Bytes> {
+    let Some((mine, end)) = counterparts(env, replica, &versions)? else { return Ok(()) };
+    let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
+    let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
+    let theirs: Map<Bytes, Object> =
+        objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
+    let seen = replica.seen(partition);
+    let (mut missing, mut sent, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let keys: Set<&Bytes> = mine.keys().chain(theirs.keys()).collect();
+    for key in keys {
+        // Whoever has seen a write but does not hold it knows that it was replaced.
+        let my_copy = mine.get(key).cloned().unwrap_or_default();
+        let their_copy = theirs.get(key).cloned().unwrap_or_default();
+        if my_copy.would_change(&their_copy.clone().widened(&their_seen), &seen) {
+            missing.push(key.clone());
         }
-        env.out.send(to, about, after, EventualMessage::AntiEntropy(message));
-    }
-
-    pub(super) fn record_traffic(&mut self, env: &Env<'_>, message: &AntiEntropy) {
-        let bytes = codec::encode(message).len() as u64;
-        self.bytes += bytes;
-        // The interval limits the hashes. If they counted for the rate, they could use all of it.
-        if !matches!(message, AntiEntropy::Roots(_) | AntiEntropy::Buckets { .. }) {
-            let rate = env.settings.get(Setting::RepairBytesPerSecond);
-            self.throttle.record(bytes, env.now.mono, rate);
+        let my_copy = my_copy.widened(&seen);
+        if bytes < SENT_MAX && their_copy.would_change(&my_copy, &their_seen) {
+            bytes += my_copy.value_bytes();
+            sent.push((key.clone(), my_copy));
         }
     }
+    let after = env.store.end();
+    if !sent.is_empty() {
+        report_repairs(env, replica, from, &sent);
+        replica.traffic.send(env, from, Some(partition), after, AntiEntropy::Objects(sent));
+    }
+    if !missing.is_empty() || correlation != UNAWAITED {
+        let message = AntiEntropy::Missing { correlation, keys: missing };
+        replica.traffic.send(env, from, Some(partition), after, message);
+    }
+    Ok(())
+}
 
-    /// Compares the versions of another node with those of this one. Sends what the other one lacks, and asks
-    /// for what this one lacks. Fails with a key that must be restored first.
-    pub(super) fn on_versions(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        from: NodeId,
-        versions: Versions,
-    ) -> Result<(), Bytes> {
-        let Some((mine, end)) = counterparts(env, replica, &versions)? else { return Ok(()) };
-        let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
-        let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
-        let theirs: Map<Bytes, Object> =
-            objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
-        let seen = replica.seen(partition);
-        let (mut missing, mut sent, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let keys: Set<&Bytes> = mine.keys().chain(theirs.keys()).collect();
-        for key in keys {
-            // Whoever has seen a write but does not hold it knows that it was replaced.
-            let my_copy = mine.get(key).cloned().unwrap_or_default();
-            let their_copy = theirs.get(key).cloned().unwrap_or_default();
-            if my_copy.would_change(&their_copy.clone().widened(&their_seen), &seen) {
-                missing.push(key.clone());
-            }
-            let my_copy = my_copy.widened(&seen);
-            if bytes < SENT_MAX && their_copy.would_change(&my_copy, &their_seen) {
-                bytes += my_copy.value_bytes();
-                sent.push((key.clone(), my_copy));
-            }
+/// Sends objects that another node lacks.
+pub(super) fn send_objects(env: &mut Env<'_>, replica: &mut Replica, to: NodeId, keys: &[Bytes]) {
+    let (mut objects, mut bytes) = (Vec::new(), 0);
+    for key in keys {
+        let partition = env.layout.ring.partition_of(key);
+        if bytes < SENT_MAX
+            && let Ok(found) = load(env, partition, key)
+        {
+            let object = found.map(|(object, _)| object).unwrap_or_default();
+            bytes += object.value_bytes();
+            let seen = replica.seen_for_owners(env.layout, partition);
+            objects.push((key.clone(), object.widened(&seen)));
         }
+    }
+    if !objects.is_empty() {
+        report_repairs(env, replica, to, &objects);
         let after = env.store.end();
-        if !sent.is_empty() {
-            report_repairs(env, replica, from, &sent);
-            self.send(env, from, Some(partition), after, AntiEntropy::Objects(sent));
-        }
-        if !missing.is_empty() || correlation != UNAWAITED {
-            let message = AntiEntropy::Missing { correlation, keys: missing };
-            self.send(env, from, Some(partition), after, message);
-        }
-        Ok(())
-    }
-
-    /// Sends objects that another node lacks.
-    pub(super) fn send_objects(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        to: NodeId,
-        keys: &[Bytes],
-    ) {
-        let (mut objects, mut bytes) = (Vec::new(), 0);
-        for key in keys {
-            let partition = env.layout.ring.partition_of(key);
-            if bytes < SENT_MAX
-                && let Ok(found) = load(env, partition, key)
-            {
-                let object = found.map(|(object, _)| object).unwrap_or_default();
-                bytes += object.value_bytes();
-                objects.push((
-                    key.clone(),
-                    object.widened(&replica.seen_for_owners(env.layout, partition)),
-                ));
-            }
-        }
-        if !objects.is_empty() {
-            report_repairs(env, replica, to, &objects);
-            let after = env.store.end();
-            self.send(env, to, None, after, AntiEntropy::Objects(objects));
-        }
+        replica.traffic.send(env, to, None, after, AntiEntropy::Objects(objects));
     }
 }
 
@@ -184,6 +120,6 @@ fn report_repairs(
 ) {
     for (key, object) in objects {
         env.out.event(EventKind::Repaired { replica: to, key: hash::of(key) });
-        replica.feed_mut().push_repaired(env, key, object);
+        replica.feed.push_repaired(env, key, object);
     }
 }

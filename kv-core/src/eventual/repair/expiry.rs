@@ -11,14 +11,17 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::eventual::Env;
+use crate::eventual::coordinator::Coordinator;
 use crate::eventual::objects::load;
 use crate::eventual::replica::Replica;
 use crate::model::id::PartitionId;
 use crate::model::limit::Limit;
+use crate::model::request::Room;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::Context;
+use crate::requests::Origin;
 
 /// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
 const GRACE: Micros = Micros::from_millis(10_000);
@@ -30,7 +33,7 @@ const STEP_KEYS: Limit = Limit { usual: 64, lowest: 1 };
 pub(super) fn delete_expired(
     env: &mut Env<'_>,
     replica: &mut Replica,
-    mut coordinate: impl FnMut(&mut Env<'_>, &mut Replica, EventualRequest),
+    coordinator: &mut Coordinator,
 ) -> bool {
     let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
     let write_quorum = env.settings.get(Setting::WriteQuorum);
@@ -57,7 +60,8 @@ pub(super) fn delete_expired(
         if let Ok(Some((object, _))) = load(env, *partition, key) {
             let basis = Basis::Context(Context::of(key, object.clock().clone()));
             let (key, options) = (key.clone(), QuorumOptions::default());
-            coordinate(env, replica, EventualRequest::Delete { key, basis, options });
+            let delete = EventualRequest::Delete { key, basis, options };
+            coordinator.with(env, replica).start(Origin::Nobody, delete, None, Room::ANY);
         }
     }
     // If the first one could not be deleted, for example because the disk is full, the others wait, too.

@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::exchange::Exchange;
 use crate::collections::{Map, Set};
 use crate::eventual::Env;
 use crate::eventual::objects::load;
@@ -191,31 +190,19 @@ impl Hints {
     }
 
     /// Begins the next delivery, unless there is one.
-    pub(super) fn deliver_next(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        exchange: &mut Exchange,
-    ) {
+    pub(super) fn deliver_next(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         if self.delivery.is_some() {
             return;
         }
         // These come first, because an owner with a full disk is sent what it has missed again and again.
-        if let Some((partition, start)) = self.unowned.pop_first() {
-            self.deliver_unowned(env, replica, exchange, partition, start);
-        }
+        self.deliver_unowned(env, replica);
         if self.delivery.is_none() {
-            self.deliver_missed(env, replica, exchange);
+            self.deliver_missed(env, replica);
         }
     }
 
     /// Begins to deliver writes that an owner has missed, if there are any.
-    fn deliver_missed(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        exchange: &mut Exchange,
-    ) {
+    fn deliver_missed(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let mut missed = self.missed.iter().filter(|(_, keys)| !keys.is_empty());
         let Some((&owner, keys)) = missed.find(|(owner, _)| env.reachable.contains(owner)) else {
             return;
@@ -233,18 +220,12 @@ impl Hints {
         let objects = keys.into_iter().map(outline).collect();
         self.delivery =
             Some(Delivery::new(partition, objects, [owner].into(), Purpose::Missed(owner)));
-        self.ask_what_is_missing(env, replica, exchange);
+        self.ask_what_is_missing(env, replica);
     }
 
-    /// Begins to hand over objects of a partition that this node does not own, from a key on.
-    fn deliver_unowned(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        exchange: &mut Exchange,
-        partition: PartitionId,
-        start: Bytes,
-    ) {
+    /// Begins to hand over the next objects of a partition that this node does not own, if there are any.
+    fn deliver_unowned(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
+        let Some((partition, start)) = self.unowned.pop_first() else { return };
         let covered = Covered::all_from(start);
         let Some((objects, next)) =
             replica.read_range(env, partition, &covered, env.settings.limit(STEP_OBJECTS))
@@ -259,7 +240,7 @@ impl Hints {
             let objects = objects.into_iter().map(|(key, object)| (key, object.outline()));
             let purpose = Purpose::Unowned { next, removes };
             self.delivery = Some(Delivery::new(partition, objects.collect(), owners, purpose));
-            self.ask_what_is_missing(env, replica, exchange);
+            self.ask_what_is_missing(env, replica);
             self.inject_early_removal(env, replica);
         }
     }
@@ -271,12 +252,7 @@ impl Hints {
     }
 
     /// Asks all owners of the current delivery what they lack.
-    fn ask_what_is_missing(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        exchange: &mut Exchange,
-    ) {
+    fn ask_what_is_missing(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let correlation = replica.new_correlation();
         let Some(delivery) = &mut self.delivery else { return };
         delivery.correlation = correlation;
@@ -290,7 +266,7 @@ impl Hints {
         let versions = Versions { correlation, partition, seen, objects, covers: None };
         for owner in owners {
             let message = AntiEntropy::Versions(versions.clone());
-            exchange.send(env, owner, Some(partition), after, message);
+            replica.traffic.send(env, owner, Some(partition), after, message);
         }
     }
 
@@ -299,7 +275,6 @@ impl Hints {
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
-        exchange: &mut Exchange,
         from: NodeId,
         correlation: CorrelationId,
         lacks_nothing: bool,
@@ -315,7 +290,7 @@ impl Hints {
         }
         if !delivery.complete {
             if delivery.attempts < ATTEMPTS {
-                self.ask_what_is_missing(env, replica, exchange);
+                self.ask_what_is_missing(env, replica);
             }
             // An owner that cannot store anything, for example because its disk is full, is asked again only
             // after the delivery has expired.

@@ -11,7 +11,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::exchange::Exchange;
 use crate::collections::{Map, Set};
 use crate::eventual::copies::{Copy, merge_all};
 use crate::eventual::objects::{Objects, OnDamage, object_key, range_of};
@@ -38,7 +37,7 @@ const PAGE_OBJECTS: Limit = Limit { usual: 500, lowest: 8 };
 
 /// The partitions to recover, and the recovery in progress.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Recoveries {
+pub(crate) struct Recoveries {
     damaged: Set<PartitionId>,
     current: Option<Recovery>,
 }
@@ -125,8 +124,8 @@ impl Recoveries {
             prefix: Bytes::new(),
             limit: env.settings.limit(PAGE_OBJECTS) as u32,
             values: true,
-            // If another owner is damaged, too, what it can still read is better than nothing.
             unowned: false,
+            // If another owner is damaged, too, what it can still read is better than nothing.
             salvages: true,
         };
         for node in &others {
@@ -139,39 +138,30 @@ impl Recoveries {
         self.current = Some(recovery);
     }
 
-    /// Handles what another owner holds. Returns it if it belongs to a scan.
-    pub(super) fn on_recovered(
+    /// Whether an answer belongs to the recovery, and not to a scan.
+    pub(crate) fn has_asked(&self, correlation: CorrelationId) -> bool {
+        self.current.as_ref().is_some_and(|it| it.correlation == correlation)
+    }
+
+    /// Handles what another owner holds of the current page.
+    pub(crate) fn on_scanned(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
-        exchange: &mut Exchange,
         from: NodeId,
-        correlation: CorrelationId,
         part: ScanPart,
-    ) -> Option<ScanPart> {
-        let Some(current) = &mut self.current else { return Some(part) };
-        if current.correlation != correlation {
-            return Some(part);
-        }
+    ) {
+        let Some(current) = &mut self.current else { return };
         if current.awaited.remove(&from) {
             current.parts.push(part);
         }
-        if current.awaited.is_empty()
-            && let Some(recovery) = self.current.take()
-        {
-            self.replace_page(env, replica, exchange, recovery);
+        if let Some(recovery) = self.current.take_if(|it| it.awaited.is_empty()) {
+            self.replace_page(env, replica, recovery);
         }
-        None
     }
 
     /// Replaces a page by what all owners hold together, and continues with the next one.
-    fn replace_page(
-        &mut self,
-        env: &mut Env<'_>,
-        replica: &mut Replica,
-        exchange: &mut Exchange,
-        mut recovery: Recovery,
-    ) {
+    fn replace_page(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut recovery: Recovery) {
         let partition = recovery.partition;
         let parts = core::mem::take(&mut recovery.parts);
         let next = parts.iter().filter_map(|part| part.next.clone()).min();
@@ -199,10 +189,10 @@ impl Recoveries {
         if write_page(env, replica, partition, &range, &objects, is_first, seen) {
             if is_damaged {
                 // Nobody can name a key that was unreadable here, and that the others have deleted.
-                replica.feed_mut().interrupt();
+                replica.feed.interrupt();
             }
             let changed: Vec<Bytes> = changed_keys(&before, &objects).cloned().collect();
-            record_recovered(env, replica, exchange, partition, &changed);
+            record_recovered(env, replica, partition, &changed);
             match next {
                 Some(start) => self.request_page(env, replica, Recovery { start, ..recovery }),
                 None => replica.rebuild_tree(partition),
@@ -216,15 +206,14 @@ impl Recoveries {
 fn record_recovered(
     env: &mut Env<'_>,
     replica: &mut Replica,
-    exchange: &mut Exchange,
     partition: PartitionId,
     keys: &[Bytes],
 ) {
-    keys.iter().for_each(|key| replica.feed_mut().push(env, key));
+    keys.iter().for_each(|key| replica.feed.push(env, key));
     for owner in env.layout.writers(partition) {
         if owner != replica.id() && !keys.is_empty() {
             let message = AntiEntropy::Missing { correlation: UNAWAITED, keys: keys.to_vec() };
-            exchange.send(env, owner, Some(partition), LogPosition::START, message);
+            replica.traffic.send(env, owner, Some(partition), LogPosition::START, message);
         }
     }
 }

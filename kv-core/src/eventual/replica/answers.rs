@@ -72,9 +72,7 @@ impl Replica {
             self.feed.push_repaired(env, key, held);
         }
         let (object, after) = match found {
-            Some((object, _)) if is_injected(Bug::ReadBeforeSync) => {
-                (Ok(Some(object)), LogPosition::START)
-            }
+            Some((object, _)) if reads_before_sync() => (Ok(Some(object)), LogPosition::START),
             Some((object, at)) if digest.is_some_and(|it| may_omit(env, &object, it)) => {
                 let message = EventualMessage::FetchedEqual { correlation, seen };
                 env.out.send(from, Some(partition), at.max(seen_at), message);
@@ -188,11 +186,7 @@ pub(crate) fn answer_store(
     partition: Option<PartitionId>,
     stored: Result<LogPosition, Refusal>,
 ) {
-    let (refused, after) = match stored {
-        Ok(_) if is_injected(Bug::AcknowledgeBeforeSync) => (None, LogPosition::START),
-        Ok(at) => (None, at),
-        Err(refusal) => (Some(refusal), LogPosition::START),
-    };
+    let (refused, after) = (stored.err(), stored.map_or(LogPosition::START, confirmed_after));
     env.out.send(from, partition, after, EventualMessage::Stored { correlation, refused });
 }
 
@@ -232,4 +226,12 @@ pub(crate) fn refuses_epoch(env: &mut Env<'_>, from: NodeId, epoch: Epoch) -> bo
         env.out.send(from, None, LogPosition::START, ClusterMessage::Adopt(layout));
     }
     stale
+}
+
+fn reads_before_sync() -> bool {
+    is_injected(Bug::ReadBeforeSync)
+}
+
+fn confirmed_after(stored_at: LogPosition) -> LogPosition {
+    if is_injected(Bug::AcknowledgeBeforeSync) { LogPosition::START } else { stored_at }
 }

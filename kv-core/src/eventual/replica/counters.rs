@@ -78,8 +78,7 @@ impl Counters {
             else {
                 return Ok(None);
             };
-            let reused = if is_injected(Bug::DotsReused) { RESERVED } else { 0 };
-            let used = u64::saturating_sub(end, reused);
+            let used = used_before_restart(end);
             *counters.reservation_mut(partition) =
                 Reservation { used, end, renewals, is_of_this_start: false, at: item.at };
         }
@@ -92,10 +91,7 @@ impl Counters {
         let reservation = self.reservation(partition);
         let counter = reservation.used + 1;
         if counter > reservation.end {
-            batch.put(
-                reservation_key(partition),
-                encode(reservation.end + RESERVED, reservation.renewals),
-            );
+            put_reservation(partition, reservation.end + RESERVED, reservation.renewals, batch);
         }
         counter
     }
@@ -138,8 +134,7 @@ impl Counters {
     pub(super) fn renew(&self, partition: PartitionId, batch: &mut Batch) {
         let reservation = self.reservation(partition);
         if reservation.end > 0 {
-            batch
-                .put(reservation_key(partition), encode(reservation.end, reservation.renewals + 1));
+            put_reservation(partition, reservation.end, reservation.renewals + 1, batch);
         }
     }
 
@@ -186,8 +181,7 @@ impl Counters {
         others: impl Fn(PartitionId) -> I,
     ) -> Vec<(PartitionId, Dot)> {
         let claimed = self.unclaimed.extract(|partition, unclaimed| {
-            others(*partition).all(|owner| unclaimed.equal.contains(&owner))
-                || is_injected(Bug::LostWritesClaimed)
+            others(*partition).all(|owner| has_no_lost_write(owner, unclaimed))
         });
         claimed.into_iter().filter_map(|(partition, it)| Some((partition, it.retired?))).collect()
     }
@@ -212,30 +206,32 @@ impl Counters {
 }
 
 fn reservation_key(partition: PartitionId) -> Vec<u8> {
-    let mut key = RESERVATIONS.to_vec();
-    key.extend_from_slice(&partition.0.to_be_bytes());
-    key
+    [&RESERVATIONS[..], &partition.0.to_be_bytes()].concat()
 }
 
 /// The partition of the reservation that is stored under this key.
 #[must_use]
 pub fn parse_reservation_key(bytes: &[u8]) -> Option<PartitionId> {
-    match bytes {
-        [first, high, low] if [*first] == *RESERVATIONS => {
-            Some(PartitionId(u16::from_be_bytes([*high, *low])))
-        }
-        _ => None,
-    }
+    Some(PartitionId(u16::from_be_bytes(bytes.strip_prefix(RESERVATIONS)?.try_into().ok()?)))
 }
 
-fn encode(end: u64, renewals: u64) -> Vec<u8> {
-    format::encode(&node::Reservation { end, renewals })
+fn put_reservation(partition: PartitionId, end: u64, renewals: u64, batch: &mut Batch) {
+    batch.put(reservation_key(partition), format::encode(&node::Reservation { end, renewals }));
 }
 
 /// Decodes a reservation: its last counter, and how often the node has become a new actor.
 #[must_use]
 pub fn parse_reservation(bytes: &[u8]) -> Option<(u64, u64)> {
     format::decode(bytes).map(|node::Reservation { end, renewals }| (end, renewals)).ok()
+}
+
+/// Any counter of a reservation may have been used.
+fn used_before_restart(end: u64) -> u64 {
+    if is_injected(Bug::DotsReused) { end.saturating_sub(RESERVED) } else { end }
+}
+
+fn has_no_lost_write(owner: NodeId, unclaimed: &Unclaimed) -> bool {
+    unclaimed.equal.contains(&owner) || is_injected(Bug::LostWritesClaimed)
 }
 
 #[cfg(test)]

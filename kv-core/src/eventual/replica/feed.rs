@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::collections::Map;
-use crate::eventual::{Env, deliver};
+use crate::eventual::{Env, Outcome, deliver};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
@@ -193,7 +193,7 @@ impl Feed {
         &mut self,
         env: &mut Env<'_>,
         correlation: CorrelationId,
-        result: Result<EventualReply, RequestError>,
+        result: Outcome,
     ) {
         if self.watches.get(&correlation).is_some_and(|watch| watch.is_forwarded)
             && let Some(watch) = self.watches.remove(&correlation)

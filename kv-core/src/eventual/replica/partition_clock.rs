@@ -74,18 +74,11 @@ impl PartitionClocks {
 
 /// The key under which the clock of a partition is stored.
 pub(crate) fn clock_key(partition: PartitionId) -> Vec<u8> {
-    let mut key = CLOCKS.to_vec();
-    key.extend_from_slice(&partition.0.to_be_bytes());
-    key
+    [&CLOCKS[..], &partition.0.to_be_bytes()].concat()
 }
 
 /// The partition of the clock that is stored under this key.
 #[must_use]
 pub fn parse_clock_key(bytes: &[u8]) -> Option<PartitionId> {
-    match bytes {
-        [first, high, low] if [*first] == *CLOCKS => {
-            Some(PartitionId(u16::from_be_bytes([*high, *low])))
-        }
-        _ => None,
-    }
+    Some(PartitionId(u16::from_be_bytes(bytes.strip_prefix(CLOCKS)?.try_into().ok()?)))
 }

@@ -1,0 +1,60 @@
+//! All messages of hints and anti-entropy pass through here, so that their rate can be limited.
+
+use crate::codec;
+use crate::eventual::Env;
+use crate::eventual::throttle::Throttle;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::{LogPosition, NodeId, PartitionId};
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::AntiEntropy;
+use crate::model::settings::Setting;
+
+/// The traffic of repairs, in both directions.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Traffic {
+    bytes: u64,
+    throttle: Throttle,
+}
+
+impl Traffic {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether the rate allows another step.
+    pub(crate) fn may_continue(&self, env: &Env<'_>) -> bool {
+        let rate = env.settings.get(Setting::RepairBytesPerSecond);
+        self.throttle.wait(env.now.mono, rate).is_none()
+    }
+
+    /// Sends a message of anti-entropy once the log is durable up to `after`.
+    pub(crate) fn send(
+        &mut self,
+        env: &mut Env<'_>,
+        to: NodeId,
+        about: Option<PartitionId>,
+        after: LogPosition,
+        message: AntiEntropy,
+    ) {
+        self.record(env, &message);
+        let message = EventualMessage::AntiEntropy(message);
+        match overtakes_writes() {
+            true => env.out.send_unordered(to, LogPosition::START, message),
+            false => env.out.send(to, about, after, message),
+        }
+    }
+
+    pub(crate) fn record(&mut self, env: &Env<'_>, message: &AntiEntropy) {
+        let bytes = codec::encode(message).len() as u64;
+        self.bytes += bytes;
+        // The interval limits the hashes. If they counted for the rate, they could use all of it.
+        if !matches!(message, AntiEntropy::Roots(_) | AntiEntropy::Buckets { .. }) {
+            let rate = env.settings.get(Setting::RepairBytesPerSecond);
+            self.throttle.record(bytes, env.now.mono, rate);
+        }
+    }
+}
+
+fn overtakes_writes() -> bool {
+    is_injected(Bug::ComparedDuringWrite)
+}
