@@ -51,7 +51,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::pins::Pins;
-use crate::requests::Origin;
+use crate::requests::{Origin, correlation_base};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use changes::Changes;
@@ -103,8 +103,7 @@ impl Causal {
     /// Creates the machine of a node that has just been opened.
     #[must_use]
     pub fn new(me: NodeId, incarnation: Incarnation, boot: BootCount) -> Self {
-        let router = Router::new(incarnation, boot);
-        Self { replica: Replica::new(me), router, changes: Changes::default() }
+        Self { replica: Replica::new(me, correlation_base(incarnation, boot)), ..Self::default() }
     }
 
     /// Starts a client's request.
@@ -129,7 +128,7 @@ impl Causal {
             }
         };
         match change.and_then(|change| self.changes.request(env, id, change, timeout)) {
-            Ok(()) => self.replica.timers().tick_soon(env.now.mono),
+            Ok(()) => self.replica.timers.tick_soon(env.now.mono),
             Err(error) => env.out.reply(id, LogPosition::START, Err(error)),
         }
     }
@@ -139,7 +138,6 @@ impl Causal {
         let Self { replica, router, changes } = self;
         let claims = replica.claims();
         let current = Some(claims.state().generation).filter(|_| claims.is_ready());
-        let new_id = &mut || router.new_correlation();
         match message {
             CausalMessage::Forward { correlation, request, timeout, room } => {
                 if let Some(origin) = router.accept(env.layout, from, correlation)
@@ -155,20 +153,20 @@ impl Causal {
                 replica.on_updates(env, updates);
                 router.resume(env, replica);
                 if replica.held() > 0 {
-                    replica.timers().tick_soon(env.now.mono);
+                    replica.timers.tick_soon(env.now.mono);
                 }
             }
             CausalMessage::Have(generation, seen) if Some(generation) == current => {
                 replica.on_have(env, from, *seen);
             }
-            CausalMessage::Behind => replica.copy_from(env, from, new_id),
+            CausalMessage::Behind => replica.copy_from(env, from),
             CausalMessage::Copy { correlation, generation, start, seen }
                 if Some(generation) == current =>
             {
                 replica.on_copy(env, from, correlation, &start, &seen);
             }
             CausalMessage::Page { correlation, updates, next, seen } => {
-                if replica.on_page(env, (from, correlation), &updates, next, *seen, new_id) {
+                if replica.on_page(env, (from, correlation), &updates, next, *seen) {
                     router.resume(env, replica);
                 }
             }
@@ -207,38 +205,38 @@ impl Causal {
 
     /// Continues under a new layout, or one with new reports.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
-        self.replica.follow_layout(env, &mut || self.router.new_correlation());
+        self.replica.follow_layout(env);
         self.changes.answer(env);
         self.router.resume(env, &mut self.replica);
         if !env.layout.causal.shards.is_empty() {
-            self.replica.timers().tick_soon(env.now.mono);
+            self.replica.timers.tick_soon(env.now.mono);
         }
     }
 
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.replica.next_deadline()
+        self.replica.timers.next()
     }
 
     /// Broadcasts the writes of this turn, and repeats what has not succeeded yet.
     pub fn on_timer(&mut self, env: &mut Env<'_>) {
         let (now, sharding) = (env.now.mono, &env.layout.causal);
-        if self.replica.timers().take_turn(now) {
+        if self.replica.timers.take_turn(now) {
             self.replica.end_turn(env);
         }
-        if !self.replica.timers().take_tick(now) {
+        if !self.replica.timers.take_tick(now) {
             return;
         }
-        self.replica.tick(env, &mut || self.router.new_correlation());
+        self.replica.tick(env);
         self.router.expire(env, &mut self.replica);
         self.router.resume(env, &mut self.replica);
         self.changes.answer(env);
         self.changes.repeat_proposals(env, self.replica.claims(), self.router.needs_shards());
         if self.operations() > 0 || self.held() > 0 || !sharding.is_settled() {
-            self.replica.timers().tick_soon(now);
+            self.replica.timers.tick_soon(now);
         } else if !sharding.shards.is_empty() {
-            self.replica.timers().tick_later(now);
+            self.replica.timers.tick_later(now);
         }
     }
 

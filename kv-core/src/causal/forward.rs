@@ -14,7 +14,7 @@ use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
-use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
+use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
 use crate::model::request::Room;
@@ -74,14 +74,6 @@ pub(super) struct Router {
 }
 
 impl Router {
-    pub(super) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
-        Self { operations: Requests::new(incarnation, boot) }
-    }
-
-    pub(super) fn new_correlation(&mut self) -> CorrelationId {
-        self.operations.new_correlation()
-    }
-
     /// The origin of a forwarded request, unless it must be dropped.
     pub(super) fn accept(
         &mut self,
@@ -139,28 +131,26 @@ impl Router {
 
     /// Tries again with the operations that wait on this node.
     pub(super) fn resume(&mut self, env: &mut Env<'_>, local: &mut Replica) {
-        let mut is_local =
-            |operation: &mut Operation| !matches!(operation.awaits, Awaited::Answer(_));
-        for operation in self.operations.extract(&mut is_local) {
+        for operation in self.operations.extract(&mut |it| it.waits_here()) {
             self.route(env, local, operation);
         }
     }
 
     fn route(&mut self, env: &mut Env<'_>, local: &mut Replica, mut operation: Operation) {
         let Operation { origin, partition, .. } = operation;
-        let correlation = self.operations.new_correlation();
+        let correlation = local.new_correlation();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == local.claims().me());
         if sharding.shards.is_empty() && is_scan(&operation.request) {
             // The keyspace may have begun without this node knowing.
-            match self.is_allowed(env, local, &mut operation) {
+            match operation.is_allowed(env, local) {
                 Ok(true) => return operation.skip_to(env.out, PARTITIONS),
                 Ok(false) => {}
                 Err(cause) => return fail(env.out, origin, cause.into()),
             }
         }
         let replica = if local.serves(partition) {
-            match self.serve_when_allowed(env, local, &mut operation) {
+            match operation.serve_when_allowed(env, local) {
                 Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {
@@ -188,46 +178,7 @@ impl Router {
             }
         };
         self.operations.insert(correlation, operation);
-        local.timers().tick_soon(env.now.mono);
-    }
-
-    /// Like [`Replica::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a
-    /// write, and what is read must fit its room.
-    fn serve_when_allowed(
-        &mut self,
-        env: &mut Env<'_>,
-        local: &mut Replica,
-        operation: &mut Operation,
-    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        if !self.is_allowed(env, local, operation)? {
-            return Ok(None);
-        }
-        let is_slow = |node| env.slow.contains(&node);
-        if operation.is_write()
-            && (env.store.is_behind()
-                || env.layout.causal.replicas(operation.partition).any(is_slow))
-        {
-            return Err(RequestError::Busy);
-        }
-        let served = local.serve(env, &operation.request, operation.partition)?;
-        if let Some((reply, _)) = served.as_ref().filter(|_| !operation.is_write()) {
-            operation.room.check(reply.bytes())?;
-        }
-        Ok(served)
-    }
-
-    fn is_allowed(
-        &mut self,
-        env: &mut Env<'_>,
-        local: &Replica,
-        operation: &mut Operation,
-    ) -> Result<bool, Unavailable> {
-        if operation.coverage() != Coverage::Complete {
-            return Ok(true);
-        }
-        operation.barrier.take_if(|barrier| barrier.generation() != env.layout.causal.generation);
-        let new = || Barrier::new(env, local.claims().me(), self.new_correlation());
-        operation.barrier.get_or_insert_with(new).passes(env, local.claims(), local.copies())
+        local.timers.tick_soon(env.now.mono);
     }
 
     /// Whether a request waits that starts the keyspace.
@@ -245,9 +196,8 @@ impl Router {
         seen: &Seen,
     ) {
         let span = local.claims().span();
-        for mut operation in self
-            .operations
-            .extract(&mut |it| it.barrier.is_some() && !matches!(it.awaits, Awaited::Answer(_)))
+        for mut operation in
+            self.operations.extract(&mut |it| it.barrier.is_some() && it.waits_here())
         {
             operation.barrier.iter_mut().for_each(|it| it.on_latest(from, correlation, seen, span));
             self.route(env, local, operation);
@@ -285,9 +235,7 @@ impl Router {
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
     pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, local: &mut Replica, peer: NodeId) {
-        for operation in
-            self.operations.extract(&mut |operation| operation.awaits == Awaited::Answer(peer))
-        {
+        for operation in self.operations.extract(&mut |it| it.awaits == Awaited::Answer(peer)) {
             self.retry(env, local, operation);
         }
     }
@@ -314,17 +262,45 @@ impl Router {
 }
 
 impl Operation {
+    /// Like [`Replica::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a
+    /// write, and what is read must fit its room.
+    fn serve_when_allowed(
+        &mut self,
+        env: &mut Env<'_>,
+        local: &mut Replica,
+    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
+        if !self.is_allowed(env, local)? {
+            return Ok(None);
+        }
+        let is_slow = |node| env.slow.contains(&node);
+        if self.is_write()
+            && (env.store.is_behind() || env.layout.causal.replicas(self.partition).any(is_slow))
+        {
+            return Err(RequestError::Busy);
+        }
+        let served = local.serve(env, &self.request, self.partition)?;
+        if let Some((reply, _)) = served.as_ref().filter(|_| !self.is_write()) {
+            self.room.check(reply.bytes())?;
+        }
+        Ok(served)
+    }
+
+    fn is_allowed(&mut self, env: &mut Env<'_>, local: &mut Replica) -> Result<bool, Unavailable> {
+        if self.coverage() != Coverage::Complete {
+            return Ok(true);
+        }
+        self.barrier.take_if(|barrier| barrier.generation() != env.layout.causal.generation);
+        let new = || Barrier::new(env, local.claims().me(), local.new_correlation());
+        self.barrier.get_or_insert_with(new).passes(env, local.claims(), local.copies())
+    }
+
     fn forward(&self, env: &mut Env<'_>, replica: NodeId, correlation: CorrelationId) -> Awaited {
         // The replica gives up a little earlier, so that the client learns that nothing was changed.
         let left = self.deadline - (env.now.mono + BUSY_TICK);
         let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
         let request = Box::new(self.request.clone());
-        send(
-            env.out,
-            replica,
-            LogPosition::START,
-            CausalMessage::Forward { correlation, request, timeout, room: self.room },
-        );
+        let message = CausalMessage::Forward { correlation, request, timeout, room: self.room };
+        send(env.out, replica, LogPosition::START, message);
         Awaited::Answer(replica)
     }
 
@@ -372,6 +348,10 @@ impl Operation {
             CausalRequest::Pin { coverage, .. } => *coverage,
             _ => Coverage::Usual,
         }
+    }
+
+    fn waits_here(&self) -> bool {
+        !matches!(self.awaits, Awaited::Answer(_))
     }
 
     fn is_write(&self) -> bool {

@@ -18,9 +18,6 @@ use crate::model::id::{Generation, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
 
-/// Returns an unused correlation id, to name a page of a copy.
-type NewId<'a> = &'a mut dyn FnMut() -> CorrelationId;
-
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
     claims: Claims,
@@ -29,12 +26,19 @@ pub(super) struct Replica {
     stability: Stability,
     tombstones: Tombstones,
     lag: Lag,
-    timers: Timers,
+    /// Requests that wait are tried again in the ticks of the replica.
+    pub(super) timers: Timers,
+    last_correlation: CorrelationId,
 }
 
 impl Replica {
-    pub(super) fn new(me: NodeId) -> Self {
-        Self { claims: Claims::new(me), ..Self::default() }
+    pub(super) fn new(me: NodeId, last_correlation: CorrelationId) -> Self {
+        Self { claims: Claims::new(me), last_correlation, ..Self::default() }
+    }
+
+    pub(super) fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
     }
 
     pub(super) fn claims(&self) -> &Claims {
@@ -53,17 +57,8 @@ impl Replica {
         self.broadcast.held(self.claims.state()).count()
     }
 
-    /// Requests that wait are tried again in the ticks of the replica.
-    pub(super) fn timers(&mut self) -> &mut Timers {
-        &mut self.timers
-    }
-
-    pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
-    }
-
     /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
-    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, new_id: NewId<'_>) {
+    pub(super) fn follow_layout(&mut self, env: &mut Env<'_>) {
         if self.claims.follows(env.layout) {
             return;
         }
@@ -76,7 +71,7 @@ impl Replica {
         let floor = self.claims.state().seen.floor(self.claims.span());
         if generation != Generation::FIRST && floor < generation {
             for &member in env.layout.members.keys().filter(|member| **member != me) {
-                self.copy_from(env, member, new_id);
+                self.copy_from(env, member);
             }
         }
         self.continue_copies(env);
@@ -89,13 +84,13 @@ impl Replica {
     }
 
     /// Looks after the stored data, and repeats what has not succeeded yet.
-    pub(super) fn tick(&mut self, env: &mut Env<'_>, new_id: NewId<'_>) {
+    pub(super) fn tick(&mut self, env: &mut Env<'_>) {
         let (start, end) = stored::range();
         if self.claims.is_ready() && env.store.has_suspects(&start, &end) {
             self.on_damage(env);
         }
         self.salvage(env);
-        self.follow_layout(env, new_id);
+        self.follow_layout(env);
         if self.claims.is_ready() {
             self.claims.clean(env);
         }

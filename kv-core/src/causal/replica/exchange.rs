@@ -5,7 +5,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{NewId, Replica};
+use super::Replica;
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
 use crate::model::causality::{Seen, Vector};
@@ -19,17 +19,17 @@ use crate::storage::Batch;
 
 impl Replica {
     /// Handles another replica's report of what it has on disk.
-    pub(in crate::causal) fn on_have(&mut self, env: &mut Env<'_>, from: NodeId, seen: Seen) {
+    pub(crate) fn on_have(&mut self, env: &mut Env<'_>, from: NodeId, seen: Seen) {
         self.stability.note_durable(from, seen.at(self.claims.span().start));
         self.lag.note_report(env, &self.claims, from, &seen);
         self.broadcast.on_have(env, &self.claims, from, seen);
     }
 
-    pub(in crate::causal) fn on_stable(&mut self, writes: &Vector) {
+    pub(crate) fn on_stable(&mut self, writes: &Vector) {
         self.stability.note_stable(writes);
     }
 
-    pub(in crate::causal) fn on_updates(&mut self, env: &mut Env<'_>, updates: Vec<Arc<Update>>) {
+    pub(crate) fn on_updates(&mut self, env: &mut Env<'_>, updates: Vec<Arc<Update>>) {
         let Some(me) = self.claims.actor() else { return };
         self.broadcast.receive(me, updates);
         self.apply_held(env);
@@ -68,19 +68,15 @@ impl Replica {
     }
 
     /// Begins to copy this node's partitions from a member, unless it already does.
-    pub(in crate::causal) fn copy_from(
-        &mut self,
-        env: &mut Env<'_>,
-        source: NodeId,
-        new_id: NewId<'_>,
-    ) {
+    pub(crate) fn copy_from(&mut self, env: &mut Env<'_>, source: NodeId) {
         if self.claims.actor().is_some() && !self.copies.sources().any(|it| *it == source) {
-            self.copies.begin_page(source, new_id(), Cursor::at(self.claims.span().start), None);
+            let correlation = self.new_correlation();
+            self.copies.begin_page(source, correlation, Cursor::at(self.claims.span().start), None);
             self.copies.ask_for_pages(env, self.claims.state());
         }
     }
 
-    pub(in crate::causal) fn on_copy(
+    pub(crate) fn on_copy(
         &mut self,
         env: &mut Env<'_>,
         from: NodeId,
@@ -101,14 +97,13 @@ impl Replica {
     }
 
     /// Stores a page. Returns whether that has ended its copy.
-    pub(in crate::causal) fn on_page(
+    pub(crate) fn on_page(
         &mut self,
         env: &mut Env<'_>,
         (from, correlation): (NodeId, CorrelationId),
         updates: &[Arc<Update>],
         next: Cursor,
         seen: Seen,
-        new_id: NewId<'_>,
     ) -> bool {
         let Some(theirs) = self.copies.on_page(env.now.mono, from, correlation, seen) else {
             return false;
@@ -127,7 +122,8 @@ impl Replica {
             self.continue_copies(env);
             self.apply_held(env);
         } else {
-            self.copies.begin_page(from, new_id(), next, Some(theirs));
+            let correlation = self.new_correlation();
+            self.copies.begin_page(from, correlation, next, Some(theirs));
             self.copies.ask_for_pages(env, self.claims.state());
         }
         is_last

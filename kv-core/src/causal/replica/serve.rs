@@ -26,13 +26,13 @@ use crate::model::time::Stamp;
 use crate::storage::Batch;
 
 impl Replica {
-    pub(in crate::causal) fn serves(&self, partition: u16) -> bool {
+    pub(crate) fn serves(&self, partition: u16) -> bool {
         self.claims.is_ready() && self.claims.state().serving.contains(partition)
     }
 
     /// Carries out a request. Returns the reply and the log position that it depends on, or `None` if the
     /// request must wait.
-    pub(in crate::causal) fn serve(
+    pub(crate) fn serve(
         &mut self,
         env: &mut Env<'_>,
         request: &CausalRequest,

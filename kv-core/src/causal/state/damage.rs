@@ -15,7 +15,7 @@ use crate::storage::{Batch, Unreadable};
 
 impl Claims {
     /// Reads from the store. Only what fails twice counts as damage.
-    pub(in crate::causal) fn read<T>(
+    pub(crate) fn read<T>(
         &mut self,
         env: &mut Env<'_>,
         read: impl Fn(&mut Env<'_>) -> Result<T, ReadFault>,
@@ -30,14 +30,14 @@ impl Claims {
     }
 
     /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
-    pub(in crate::causal) fn on_damage(&mut self, env: &mut Env<'_>) {
+    pub(crate) fn on_damage(&mut self, env: &mut Env<'_>) {
         if self.actor().is_none_or(|actor| !self.peers(env, actor.span.start).is_empty()) {
             self.give_up(env);
         }
     }
 
     /// Whether the claims were given up since the last [`Self::stop`].
-    pub(in crate::causal) fn are_given_up(&self) -> bool {
+    pub(crate) fn are_given_up(&self) -> bool {
         self.role == Role::Damaged
     }
 
@@ -54,7 +54,7 @@ impl Claims {
     }
 
     /// After damage, replaces the next page by what can be read of it. Returns whether it did.
-    pub(in crate::causal) fn salvage(&mut self, env: &mut Env<'_>) -> bool {
+    pub(crate) fn salvage(&mut self, env: &mut Env<'_>) -> bool {
         let Some(start) = &self.state.salvage else { return false };
         let Ok((updates, next)) = stored::page(env, start, PARTITIONS, true, &|_| true) else {
             return false;
