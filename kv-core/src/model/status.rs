@@ -158,9 +158,28 @@ pub struct PeerStatus {
     pub alive: bool,
     /// What it has last said about itself: `working`, `full`, `stalled` (its disk hangs), `stopping`, or
     /// `isolated` (it hears nobody).
-    pub condition: String,
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
+    #[cfg_attr(feature = "typescript", tsify(type = "string"))]
+    pub condition: MemberCondition,
     /// Milliseconds since its heartbeat last increased, if it ever did.
     pub silent_ms: Option<u64>,
+}
+
+/// What a member has last said about itself.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[allow(missing_docs, reason = "each is described in the `Condition` of a heartbeat")]
+pub enum MemberCondition {
+    Working,
+    Full,
+    Stalled,
+    Stopping,
+    Isolated,
+    Behind,
+    /// It is the node that answers, or the status comes from a release with more conditions.
+    #[default]
+    #[serde(rename = "", other)]
+    Unknown,
 }
 
 /// The shards of the `causal` keyspace.

@@ -64,7 +64,7 @@ impl NodeView {
             name: self.name_of(peer.node),
             linked: peer.linked,
             alive: peer.alive,
-            condition: peer.condition.name().into(),
+            condition: peer.condition.into(),
             silent_ms: peer.silent.map(Micros::as_millis),
         }
     }

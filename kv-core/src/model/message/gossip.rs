@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
 use crate::model::settings::SettingsDocument;
+use crate::model::status::MemberCondition;
 use crate::model::time::{Micros, Wall};
 
 /// A message of the gossip protocol.
@@ -81,17 +82,17 @@ impl Condition {
     pub fn takes_work(self) -> bool {
         matches!(self, Self::Working | Self::Full | Self::Behind)
     }
+}
 
-    /// The name of the condition in a status.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Working => "working",
-            Self::Full => "full",
-            Self::Stalled => "stalled",
-            Self::Stopping => "stopping",
-            Self::Isolated => "isolated",
-            Self::Behind => "behind",
+impl From<Condition> for MemberCondition {
+    fn from(condition: Condition) -> Self {
+        match condition {
+            Condition::Working => Self::Working,
+            Condition::Full => Self::Full,
+            Condition::Stalled => Self::Stalled,
+            Condition::Stopping => Self::Stopping,
+            Condition::Isolated => Self::Isolated,
+            Condition::Behind => Self::Behind,
         }
     }
 }

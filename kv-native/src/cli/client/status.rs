@@ -2,8 +2,8 @@
 
 use kv_core::health::Diagnosis;
 use kv_core::model::status::{
-    CausalStatus, ClusterStatus, GroupStatus, NodeIdentity, Quotient, RepairStatus, SettingsStatus,
-    StorageStatus,
+    CausalStatus, ClusterStatus, GroupStatus, MemberCondition, NodeIdentity, Quotient,
+    RepairStatus, SettingsStatus, StorageStatus,
 };
 use serde::Serialize;
 
@@ -97,10 +97,10 @@ fn clock_text(error_ms: i64) -> String {
 fn member_cells(member: &MemberStatus) -> Vec<String> {
     let state = match (member.alive, member.linked) {
         _ if member.this_node => "this node",
-        (true, true) if member.condition == "stalled" => "disk hangs",
-        (true, true) if member.condition == "full" => "disk full",
-        (true, true) if member.condition == "stopping" => "stopping",
-        (true, true) if member.condition == "isolated" => "hears nobody",
+        (true, true) if member.condition == MemberCondition::Stalled => "disk hangs",
+        (true, true) if member.condition == MemberCondition::Full => "disk full",
+        (true, true) if member.condition == MemberCondition::Stopping => "stopping",
+        (true, true) if member.condition == MemberCondition::Isolated => "hears nobody",
         (true, true) => "up",
         (true, false) => "no link",
         (false, _) => "suspected",

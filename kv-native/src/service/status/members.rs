@@ -1,6 +1,7 @@
 //! The members of a cluster, and which of them a node can reach.
 
 use kv_core::model::ring::layout::Layout;
+use kv_core::model::status::MemberCondition;
 use kv_core::node::NodeView;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -49,7 +50,8 @@ pub(crate) struct MemberStatus {
     /// `isolated` (it hears nobody). Empty for
     /// the node that answers.
     #[serde(default)]
-    pub(crate) condition: String,
+    #[schema(value_type = String)]
+    pub(crate) condition: MemberCondition,
     /// Milliseconds since its heartbeat last increased, if it ever did and is another node.
     pub(crate) silent_ms: Option<u64>,
     /// Whether it is being removed.
@@ -105,7 +107,7 @@ impl MemberList {
                 this_node,
                 linked: this_node || peer.is_some_and(|peer| peer.linked),
                 alive: this_node || peer.is_some_and(|peer| peer.alive),
-                condition: peer.map(|peer| peer.condition.name().to_owned()).unwrap_or_default(),
+                condition: peer.map(|peer| peer.condition.into()).unwrap_or_default(),
                 silent_ms: peer.and_then(|peer| peer.silent).map(|silent| silent.as_millis()),
                 leaving: member.leaving,
                 sole_holder_of: DataAtRisk {
