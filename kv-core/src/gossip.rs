@@ -538,6 +538,11 @@ impl Gossip {
         }
     }
 
+    fn is_slow(&self, node: NodeId) -> bool {
+        (self.congested.contains(&node) || self.condition(node) == Condition::Behind)
+            && !is_injected(Bug::SlowReplicaIgnored)
+    }
+
     fn refresh_reachable(&mut self) {
         self.others.clear();
         self.others.extend(self.peers.keys().filter(|node| self.linked.contains(node)));
@@ -550,11 +555,7 @@ impl Gossip {
             self.peers.iter().filter(|(_, peer)| is_stopping(peer)).map(|(node, _)| node).collect();
         self.reachable.clear();
         self.reachable.extend(self.others.iter().copied().filter(is_reachable));
-        let is_slow = |node: &NodeId| {
-            (self.congested.contains(node) || self.condition(*node) == Condition::Behind)
-                && !is_injected(Bug::SlowReplicaIgnored)
-        };
-        self.slow = self.reachable.iter().copied().filter(is_slow).collect();
+        self.slow = self.reachable.iter().copied().filter(|node| self.is_slow(*node)).collect();
         self.reachable.insert(self.me.node);
         // Without a majority, a member that may have begun to hear again is better than none.
         if 2 * self.reachable.len() <= self.peers.len() + 1 {

@@ -143,7 +143,7 @@ impl Witness {
 
     /// The random id of this start, as long as a member may still prove that the folder is outdated.
     pub fn unchecked_start(&mut self, layout: &Layout) -> Option<u64> {
-        if self.unheard.is_empty() || is_injected(Bug::LostDotsReused) {
+        if self.unheard.is_empty() || trusts_unchecked_folder() {
             return None;
         }
         self.unheard.retain(|node, incarnation| layout.is_member(*node, *incarnation));
@@ -219,8 +219,7 @@ impl Witness {
         let is_relevant = env.layout.is_none_or(|layout| {
             layout.is_member(from.node, from.incarnation) || layout.epoch < check.epoch
         });
-        let believes = !is_injected(Bug::MarksIgnored);
-        let lacks = |mark| believes && !self.record.past(env.store).includes(mark);
+        let lacks = |mark| believes_marks() && !self.record.past(env.store).includes(mark);
         if is_relevant && check.mark.is_some_and(lacks) {
             return true;
         }
@@ -231,7 +230,7 @@ impl Witness {
             return false;
         }
         let mark = self.record.mark(from);
-        if believes && mark.is_some_and(|mark| !check.past.includes(mark)) {
+        if believes_marks() && mark.is_some_and(|mark| !check.past.includes(mark)) {
             if state != LinkState::Outdated {
                 env.out.event(EventKind::PeerOutdated(from.node));
             }
@@ -378,4 +377,12 @@ pub fn checks_folders(node: &Hello) -> bool {
 /// Whether a node runs on its folder for the first time, and is in no cluster yet.
 fn is_new(node: &Hello) -> bool {
     node.boot == BootCount(1) && node.cluster.is_none()
+}
+
+fn believes_marks() -> bool {
+    !is_injected(Bug::MarksIgnored)
+}
+
+fn trusts_unchecked_folder() -> bool {
+    is_injected(Bug::LostDotsReused)
 }

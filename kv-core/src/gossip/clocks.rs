@@ -75,8 +75,7 @@ impl Clocks {
         let ranked = |rank: usize| {
             let below = rank.checked_sub(1).and_then(theirs).unwrap_or(Wall(0));
             let median = now.wall.clamp(below, theirs(rank).unwrap_or(Wall(u64::MAX)));
-            let is_close = median.0.abs_diff(now.wall.0) <= TOLERANCE.0;
-            if is_close || is_injected(Bug::OwnClockTrusted) { now.wall } else { median }
+            if is_trusted(now.wall, median) { now.wall } else { median }
         };
         let others = self.offsets.len();
         AgreedTime { earliest: ranked(others / 2), latest: ranked(others.div_ceil(2)) }
@@ -91,6 +90,10 @@ impl Clocks {
         let is_wrong = is_outvoted || self.offsets.len() == 1 && other != now.wall;
         is_wrong.then(|| ((i128::from(now.wall.0) - i128::from(other.0)) / 1_000) as i64)
     }
+}
+
+fn is_trusted(own: Wall, median: Wall) -> bool {
+    median.0.abs_diff(own.0) <= TOLERANCE.0 || is_injected(Bug::OwnClockTrusted)
 }
 
 #[cfg(test)]

@@ -133,8 +133,7 @@ impl Quorum {
     /// Whether one of the members that count has links to enough of them.
     fn is_among(&self, seen: &Observations<'_>, counts: &dyn Fn(u16) -> bool) -> bool {
         let reaches_enough = |coordinator: u16| {
-            let is_linked =
-                |member| seen.are_linked(coordinator, member) || is_injected(Bug::CutLinksIgnored);
+            let is_linked = |member| reaches(seen, coordinator, member);
             self.needs.iter().all(|(members, need)| {
                 *need <= members.iter().filter(|it| counts(**it) && is_linked(**it)).count() as u64
             })
@@ -181,4 +180,8 @@ fn of_group(seen: &Observations<'_>, shard: Option<u32>, assigned: &[u16]) -> Ve
         // The voters of the metadata group are among those that have not answered.
         None => vec![(seen.members().collect(), 1)],
     }
+}
+
+fn reaches(seen: &Observations<'_>, coordinator: u16, member: u16) -> bool {
+    seen.are_linked(coordinator, member) || is_injected(Bug::CutLinksIgnored)
 }

@@ -141,14 +141,15 @@ impl Vector {
     /// reach the replicas of that partition, so nobody may wait for them there.
     #[must_use]
     pub fn includes(&self, other: &Self, partition: u16) -> bool {
-        let concerns = |dot: &CausalDot| {
-            dot.actor.span.contains(partition) || is_injected(Bug::OtherShardAwaited)
-        };
-        let has = |dot: CausalDot| match is_injected(Bug::ClocksComparedForEquality) {
+        let mut needed = other.latest().filter(|dot| concerns(*dot, partition));
+        other.floor <= self.floor && needed.all(|dot| self.has_reached(dot))
+    }
+
+    fn has_reached(&self, dot: CausalDot) -> bool {
+        match is_injected(Bug::ClocksComparedForEquality) {
             true => self.counters.get(dot.actor) == Some(&dot.counter),
             false => self.covers(dot),
-        };
-        other.floor <= self.floor && other.latest().filter(concerns).all(has)
+        }
     }
 
     /// The first generation of which the set may lack writes.
@@ -281,6 +282,10 @@ impl Seen {
         let inner = self.later.keys().copied().filter(move |start| span.contains(*start));
         [span.start].into_iter().chain(inner)
     }
+}
+
+fn concerns(dot: CausalDot, partition: u16) -> bool {
+    dot.actor.span.contains(partition) || is_injected(Bug::OtherShardAwaited)
 }
 
 #[cfg(test)]

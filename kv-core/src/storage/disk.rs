@@ -39,6 +39,7 @@ pub trait Disk {
     /// The length of a file in bytes.
     fn len(&self, file: FileId) -> Result<u64, DiskError>;
 
+    /// Truncates a file to `length` bytes.
     fn truncate(&mut self, file: FileId, length: u64) -> Result<(), DiskError>;
 
     /// Removes a file. A crash may bring it back.

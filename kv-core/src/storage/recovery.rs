@@ -175,7 +175,7 @@ pub(super) fn read(root: &Root, disk: &dyn Disk) -> Result<Reading, OpenError> {
     let (chain, mut replay) = replay(root, disk)?;
     let cut = match replay.fault.take() {
         None => None,
-        Some(broken) if broken.before <= replay.durable_seq && !is_injected(Bug::DamageCutOff) => {
+        Some(broken) if was_durable(&broken, &replay) => {
             return Err(OpenError::Damaged(replay.damage(broken)));
         }
         Some(_) => Some(Cut { at: replay.end, bytes: chain.bytes_after(replay.end, disk)? }),
@@ -327,9 +327,7 @@ impl Chain {
             if end.segment < part.segment {
                 disk.remove(part.segment)?;
             } else if torn && part.segment == end.segment && end.offset < part.bytes {
-                let whole_blocks = is_injected(Bug::RecoveryCutsTooMuch);
-                let length = if whole_blocks { end.offset / BLOCK * BLOCK } else { end.offset };
-                disk.truncate(part.segment, length)?;
+                disk.truncate(part.segment, length_after_cut(end))?;
             }
         }
         Ok(())
@@ -555,4 +553,13 @@ impl Replay {
         let lost = lost.map(|(first, last)| (first, last.min(self.durable_seq))).collect();
         Damage { fault: broken.fault, at: broken.at, lost }
     }
+}
+
+/// Whether the log is broken where it had been synced, so that no crash explains it.
+fn was_durable(broken: &Broken, replay: &Replay) -> bool {
+    broken.before <= replay.durable_seq && !is_injected(Bug::DamageCutOff)
+}
+
+fn length_after_cut(end: LogPosition) -> u64 {
+    if is_injected(Bug::RecoveryCutsTooMuch) { end.offset / BLOCK * BLOCK } else { end.offset }
 }

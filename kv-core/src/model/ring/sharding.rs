@@ -164,7 +164,7 @@ impl Sharding {
         for number in 0..self.shards.len() {
             let has_lost = leaves && self.shards[number].remove(&node);
             let is_short = self.shards[number].len() < SHARD_NODES_MIN;
-            if (has_lost || is_short) && !is_injected(Bug::CausalReplicaNotReplaced) {
+            if (has_lost || is_short) && replaces_replicas() {
                 let spare = members.iter().copied().filter(|node| self.shard_of(*node).is_none());
                 let mut candidates: Vec<NodeId> = spare.collect();
                 if candidates.is_empty() && has_lost && is_short {
@@ -338,6 +338,10 @@ impl Sharding {
 
 fn require(condition: bool, problem: ShardingConflict) -> Result<(), RequestError> {
     if condition { Ok(()) } else { Err(Conflict::Sharding(problem).into()) }
+}
+
+fn replaces_replicas() -> bool {
+    !is_injected(Bug::CausalReplicaNotReplaced)
 }
 
 #[cfg(test)]

@@ -115,7 +115,7 @@ impl Store {
         let is_due = has_dead_range || self.is_worth_reclaiming(dead_bytes) || is_urgent;
         // A snapshot holds on to the dead data, so only a full disk cannot wait for its release.
         let may_begin = !self.reclaim.is_active() && (self.snapshots.is_empty() || self.is_full());
-        if is_due && may_begin && !is_injected(Bug::DeadDataKept) {
+        if is_due && may_begin && reclaims_by_itself() {
             self.begin_pass(if is_crowded && self.is_full() { 0 } else { DEAD_PERCENT });
         }
     }
@@ -211,4 +211,8 @@ impl Store {
         self.reclaim.pass = None;
         None
     }
+}
+
+fn reclaims_by_itself() -> bool {
+    !is_injected(Bug::DeadDataKept)
 }

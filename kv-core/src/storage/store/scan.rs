@@ -191,25 +191,25 @@ impl Scan<'_> {
 
     /// Returns the next key. After an error the scan is over, because keys may be missing from there on.
     pub fn next(&mut self, disk: &dyn Disk) -> Result<Option<Item<'_>>, Unreadable> {
-        let mut patience = usize::MAX;
-        Ok(match self.step(disk, &mut patience)? {
+        let mut scan_budget = usize::MAX;
+        Ok(match self.step(disk, &mut scan_budget)? {
             Some(Step::Found(item)) => Some(item),
             Some(Step::Passed(_)) | None => None,
         })
     }
 
     /// Like [`Self::next`], but a forward scan pauses in a long run of removed keys. Each version that it passes is
-    /// subtracted from `patience`, and it pauses when none is left.
+    /// subtracted from `scan_budget`, and it pauses when none is left.
     pub fn step(
         &mut self,
         disk: &dyn Disk,
-        patience: &mut usize,
+        scan_budget: &mut usize,
     ) -> Result<Option<Step<'_>>, Unreadable> {
         if self.state == State::Done {
             return Ok(None);
         }
         let reached = match self.direction {
-            Direction::Forward => self.find_forward(disk, patience),
+            Direction::Forward => self.find_forward(disk, scan_budget),
             Direction::Backward => self.find_backward(disk).map(|found| found.map(Reached::Found)),
         };
         let reached = reached.and_then(|it| self.check_suspects(it.is_some()).map(|()| it));
@@ -233,7 +233,7 @@ impl Scan<'_> {
     fn find_forward(
         &mut self,
         disk: &dyn Disk,
-        patience: &mut usize,
+        scan_budget: &mut usize,
     ) -> Result<Option<Reached>, Unreadable> {
         match self.state {
             State::Fresh => self.move_on(disk, Merge::settle)?,
@@ -252,11 +252,11 @@ impl Scan<'_> {
                 if version.value.is_some() && !self.is_removed(serial) {
                     return Ok(Some(Reached::Found(serial)));
                 }
-                if *patience == 0 {
+                if *scan_budget == 0 {
                     return Ok(Some(Reached::Pause));
                 }
             }
-            *patience = patience.saturating_sub(1);
+            *scan_budget = scan_budget.saturating_sub(1);
             self.move_on(disk, Merge::step)?;
         }
         Ok(None)

@@ -52,7 +52,7 @@ const GROUP: usize = 32;
 pub(in super::super) struct Index {
     /// The last separator of each group, one after the other. These are few enough to stay in the processor's cache.
     bounds: Vec<u8>,
-    groups: Vec<Group>,
+    groups: Vec<SeparatorGroup>,
     /// For each separator, the eight bytes after the prefix of its group.
     heads: Vec<u64>,
     bytes: Bytes,
@@ -66,7 +66,7 @@ pub(in super::super) struct Index {
 
 /// Consecutive separators.
 #[derive(Clone, Debug)]
-struct Group {
+struct SeparatorGroup {
     /// Where its last separator is in [`Index::bounds`].
     bound: Range<usize>,
     /// How many bytes all keys share that are greater than the bound of the previous group, and not than its own.
@@ -101,7 +101,7 @@ impl Index {
             let last = self.separator(blocks.end - 1);
             let shared = common(previous, last);
             heads.extend(blocks.map(|block| head(self.separator(block), shared)));
-            groups.push(Group { bound: bounds.len()..bounds.len() + last.len(), shared });
+            groups.push(SeparatorGroup { bound: bounds.len()..bounds.len() + last.len(), shared });
             bounds.extend_from_slice(last);
             previous = last;
         }

@@ -145,7 +145,7 @@ impl Cursor {
             return;
         }
         self.feeds.retain(|member, _| layout.members.contains_key(member));
-        if self.is_covered() || is_injected(Bug::GapNeverForgotten) {
+        if self.is_covered() || keeps_gaps_forever() {
             return;
         }
         let is_read = |member: &NodeId| self.read.contains(member);
@@ -250,4 +250,8 @@ fn owners_by_partition(layout: &Layout) -> impl Iterator<Item = Vec<NodeId>> {
 /// The epoch of the ring, or `None` during a move.
 fn settled_ring(layout: &Layout) -> Option<Epoch> {
     layout.moving.is_none().then_some(layout.ring_epoch)
+}
+
+fn keeps_gaps_forever() -> bool {
+    is_injected(Bug::GapNeverForgotten)
 }
