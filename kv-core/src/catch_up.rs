@@ -15,16 +15,16 @@ pub(crate) struct CatchUp<T> {
 }
 
 impl<T: Clone> CatchUp<T> {
-    /// Handles a report. `has` tells whether this replica has reached a position, and it may take `patience` to
+    /// Handles a report. `has` tells whether this replica has reached a position, and it may take `timeout` to
     /// do so.
     pub(crate) fn on_report(
         &mut self,
         now: Mono,
         position: &T,
-        patience: Micros,
+        timeout: Micros,
         has: impl Fn(&T) -> bool,
     ) {
-        let is_recent = self.target.as_ref().is_some_and(|(_, at)| now - *at <= patience);
+        let is_recent = self.target.as_ref().is_some_and(|(_, at)| now - *at <= timeout);
         if self.target.as_ref().is_none_or(|(target, _)| has(target)) {
             self.is_done = is_recent || has(position);
             self.target = Some((position.clone(), now));

@@ -28,7 +28,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use self::digest::{Hashing, PartDigest};
-use self::rounds::{Messages, PART_BYTES, PATIENCE, Rounds};
+use self::rounds::{Messages, PART_BYTES, Rounds, TIMEOUT};
 use self::stops::Stops;
 use crate::collections::{Map, Set};
 use crate::format::check::StopReason;
@@ -50,22 +50,17 @@ use crate::storage::disk::Disk;
 const STEP_PAUSE: Micros = Micros::from_millis(10);
 
 /// The parts of the node that the checks use during a call.
+#[allow(missing_docs, reason = "the other fields are described by their types")]
 pub struct Env<'a> {
-    /// The time of the input.
     pub now: Mono,
     /// This node with its data folder.
     pub me: Replica,
-    /// The current settings.
     pub settings: &'a Settings,
     /// The members that are not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
-    /// The Raft groups of this node.
     pub groups: &'a mut Groups,
-    /// The node's store.
     pub store: &'a mut Store,
-    /// The disk of the store.
     pub disk: &'a mut dyn Disk,
-    /// Where outputs go.
     pub out: &'a mut Outbox,
 }
 
@@ -262,7 +257,7 @@ impl Checks {
     pub fn review(&mut self, env: &mut Env<'_>) {
         self.stops.write(env.store, env.disk);
         let now = env.now;
-        for (_, task) in self.tasks.extract(|_, task| task.asked_at + PATIENCE + PATIENCE <= now) {
+        for (_, task) in self.tasks.extract(|_, task| task.asked_at + TIMEOUT + TIMEOUT <= now) {
             task.stage.release(env.store);
         }
         let verdicts = self.rounds.end(now, env.settings);

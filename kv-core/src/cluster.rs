@@ -36,19 +36,15 @@ use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
 use crate::model::ring::layout::Layout;
-use crate::model::ring::sharding::ContextKey;
-use crate::model::ring::sharding::ShardingChange;
+use crate::model::ring::sharding::{ContextKey, ShardingChange};
 use crate::model::ring::spread;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
-use crate::timers::TimerTable;
+use crate::timers::Timer;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
 const RETRY: Micros = Micros::from_millis(300);
-
-/// The slot of the timer for [`RETRY`].
-const RETRY_TIMER: usize = 0;
 
 /// How long a member of a large cluster waits before it reports its part of a move, for each member. Every
 /// report reaches all members, and the next node that joins makes it worthless.
@@ -91,7 +87,7 @@ pub struct Cluster {
     /// The commands that this node is to append to the log as the leader, with the epochs they were
     /// proposed under.
     proposals: Vec<(Epoch, ClusterCommand)>,
-    timers: TimerTable<1>,
+    retry_timer: Timer,
 }
 
 /// The maximum number of voters in the metadata group.
@@ -113,8 +109,6 @@ impl Cluster {
         let partitions = layout.as_ref().map_or(boot.partitions, |layout| layout.ring.partitions());
         let member =
             layout.as_ref().is_some_and(|layout| layout.is_member(me.node, me.incarnation));
-        let mut timers = TimerTable::default();
-        timers.set(RETRY_TIMER, now.mono + RETRY);
         Self {
             pending: pending::PendingChanges::new(me.node),
             me,
@@ -134,7 +128,7 @@ impl Cluster {
             leader: None,
             electorate: Arc::default(),
             proposals: Vec::new(),
-            timers,
+            retry_timer: Timer::at(now.mono + RETRY),
         }
     }
 
@@ -150,9 +144,16 @@ impl Cluster {
         self.layout.as_ref()
     }
 
-    /// Sets the log position at which the layout found in the data folder becomes durable.
-    pub fn layout_read(&mut self, at: LogPosition) {
-        self.layout_at = at;
+    /// The epoch of that layout, or zero without one.
+    #[must_use]
+    pub fn epoch(&self) -> Epoch {
+        self.layout().map_or(Epoch(0), |layout| layout.epoch)
+    }
+
+    /// Whether this node and another one, with this data folder, are members.
+    #[must_use]
+    pub fn has_member(&self, other: Replica) -> bool {
+        self.membership().is_some_and(|layout| layout.is_member(other.node, other.incarnation))
     }
 
     /// The nodes to which a link is up.
@@ -173,7 +174,7 @@ impl Cluster {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        self.retry_timer.deadline()
     }
 
     /// Repeats what has not succeeded yet, and gives up on changes that took too long. Returns a layout if
@@ -185,7 +186,7 @@ impl Cluster {
         replicas: u64,
         out: &mut Outbox,
     ) -> Option<Adoption> {
-        if !self.timers.take_due(RETRY_TIMER, now.mono) {
+        if !self.retry_timer.take_due(now.mono) {
             return None;
         }
         self.pending.expire(now.mono, self.layout.as_ref(), self.layout_at, out);
@@ -217,7 +218,7 @@ impl Cluster {
                 self.answer_fulfilled(out);
                 self.update_retry_timer(now.mono);
             }
-            Err(error) => out.reply(id, LogPosition::START, Err(error)),
+            Err(error) => out.refuse(id, error),
         }
     }
 
@@ -244,17 +245,12 @@ impl Cluster {
 
     /// Checks whether a change can be proposed now. Returns the leader, and the epoch to propose it under.
     pub fn check(&self, command: &ClusterCommand) -> Result<(NodeId, Epoch), RequestError> {
-        let Some(layout) = &self.layout else {
-            return Err(not_a_member());
-        };
+        let layout = self.layout.as_ref().ok_or(Unavailable::NotMember)?;
         change::changes(layout, command)?;
         let leader = self
             .leader
             .filter(|leader| *leader == self.me.node || self.linked.contains_key(leader));
-        let Some(leader) = leader else {
-            return Err(Unavailable::NoMetadataLeader.into());
-        };
-        Ok((leader, layout.epoch))
+        Ok((leader.ok_or(Unavailable::NoMetadataLeader)?, layout.epoch))
     }
 
     /// Takes in a command that a member has sent to this node as the leader.
@@ -384,8 +380,7 @@ impl Cluster {
             return None; // The keys stored here would no longer be found.
         }
         if mine.is_some_and(|mine| mine.cluster == layout.cluster) {
-            let me = Replica { node: self.me.node, incarnation: self.me.incarnation };
-            let newer = mine.is_some_and(|mine| layout.replaces(mine, me));
+            let newer = mine.is_some_and(|mine| layout.replaces(mine, self.me.replica()));
             return newer.then_some(Adoption { layout, switched: false });
         }
         // A cluster admits this node only if asked to. The node may have forgotten that in a restart.
@@ -571,13 +566,9 @@ impl Cluster {
             }
         };
         if !must_repeat {
-            self.timers.stop(RETRY_TIMER);
-        } else if !self.timers.is_set(RETRY_TIMER) {
-            self.timers.set(RETRY_TIMER, now + RETRY);
+            self.retry_timer.stop();
+        } else if self.retry_timer.deadline().is_none() {
+            self.retry_timer.set(now + RETRY);
         }
     }
-}
-
-fn not_a_member() -> RequestError {
-    Unavailable::NotMember.into()
 }

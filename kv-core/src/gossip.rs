@@ -36,7 +36,7 @@ use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{AgreedTime, Micros, Mono, Now, Wall};
 use crate::outbox::Outbox;
 use crate::rng::Rng;
-use crate::timers::TimerTable;
+use crate::timers::Timer;
 
 /// The number of members that a node gossips to per interval.
 const FAN_OUT: u64 = 3;
@@ -47,15 +47,12 @@ const PARTNER_SILENCE: u64 = 3;
 /// For how many rounds a node gossips to a member that has not heard of it.
 const EXTRA_ROUNDS: u64 = 10;
 
-/// The slot of the heartbeat timer.
-const HEARTBEAT_TIMER: usize = 0;
-
 /// The gossip machine of one node.
 #[derive(Clone, Debug)]
 pub struct Gossip {
     me: Heartbeat,
     rng: Rng,
-    timers: TimerTable<1>,
+    heartbeat_timer: Timer,
     last_heartbeat: Mono,
     /// The allowed time, to notice when it becomes shorter.
     allowed: Micros,
@@ -146,7 +143,7 @@ impl Gossip {
         Self {
             me: Heartbeat { node, incarnation, boot, version: 0, condition: Condition::Working },
             rng,
-            timers: TimerTable::default(),
+            heartbeat_timer: Timer::default(),
             last_heartbeat: Mono(0),
             allowed: Micros(0),
             peers: Pairs::default(),
@@ -180,17 +177,17 @@ impl Gossip {
         }
         self.clocks.retain(|node| layout.members.contains_key(&node));
         self.large = layout.is_large(settings).then(|| layout.members.keys().copied().collect());
-        if !self.timers.is_set(HEARTBEAT_TIMER) {
+        if self.heartbeat_timer.deadline().is_none() {
             self.last_heartbeat = now.mono;
             let phase = self.rng.below(settings.span(Setting::GossipIntervalMs).0);
-            self.timers.set(HEARTBEAT_TIMER, now.mono + Micros(phase));
+            self.heartbeat_timer.set(now.mono + Micros(phase));
         }
         self.refresh_reachable();
     }
 
     /// Stops the heartbeats of a node that is no longer a member, until [`Self::adopt`] starts them again.
     pub fn stop(&mut self) {
-        self.timers.stop(HEARTBEAT_TIMER);
+        self.heartbeat_timer.stop();
     }
 
     /// Records that a link came up or went down.
@@ -320,17 +317,17 @@ impl Gossip {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        self.heartbeat_timer.deadline()
     }
 
     /// Sends heartbeats if they are due, and suspects members that have been silent for too long.
     pub fn on_timer(&mut self, now: Now, epoch: Epoch, settings: &Settings, out: &mut Outbox) {
-        if !self.timers.take_due(HEARTBEAT_TIMER, now.mono) {
+        if !self.heartbeat_timer.take_due(now.mono) {
             return;
         }
         let interval = settings.span(Setting::GossipIntervalMs);
         self.discount_own_stall(now.mono, interval);
-        self.timers.set(HEARTBEAT_TIMER, now.mono + interval);
+        self.heartbeat_timer.set(now.mono + interval);
         self.me.version += 1;
         self.suspect_silent_members(now.mono, settings, out);
         self.check_clock(now, out);
@@ -494,8 +491,8 @@ impl Gossip {
             }
         }
         let soonest = now.mono + settings.span(Setting::GossipIntervalMs);
-        if self.timers.next().is_some_and(|deadline| deadline > soonest) {
-            self.timers.set(HEARTBEAT_TIMER, soonest);
+        if self.heartbeat_timer.deadline().is_some_and(|deadline| deadline > soonest) {
+            self.heartbeat_timer.set(soonest);
         }
     }
 
@@ -521,6 +518,11 @@ impl Gossip {
             }
         }
         self.last_heartbeat = now;
+    }
+
+    fn is_slow(&self, node: NodeId) -> bool {
+        (self.congested.contains(&node) || self.condition(node) == Condition::Behind)
+            && !is_injected(Bug::SlowReplicaIgnored)
     }
 
     fn suspect_silent_members(&mut self, now: Mono, settings: &Settings, out: &mut Outbox) {
@@ -550,11 +552,7 @@ impl Gossip {
             self.peers.iter().filter(|(_, peer)| is_stopping(peer)).map(|(node, _)| node).collect();
         self.reachable.clear();
         self.reachable.extend(self.others.iter().copied().filter(is_reachable));
-        let is_slow = |node: &NodeId| {
-            (self.congested.contains(node) || self.condition(*node) == Condition::Behind)
-                && !is_injected(Bug::SlowReplicaIgnored)
-        };
-        self.slow = self.reachable.iter().copied().filter(is_slow).collect();
+        self.slow = self.reachable.iter().copied().filter(|node| self.is_slow(*node)).collect();
         self.reachable.insert(self.me.node);
         // Without a majority, a member that may have begun to hear again is better than none.
         if 2 * self.reachable.len() <= self.peers.len() + 1 {

@@ -9,12 +9,12 @@
 //!
 //! Left out: the decisions of the protocols, and which part gets a message or a request ([`dispatch`]).
 
+mod admin;
 mod adoption;
 mod condition;
 pub mod describe;
 mod dispatch;
 mod early_requests;
-mod exports;
 mod inputs;
 mod inspect;
 mod known_users;
@@ -22,13 +22,10 @@ pub mod metadata;
 mod opening;
 mod queues;
 mod readiness;
-mod removal;
 mod report;
 mod settings;
 mod status;
-mod surveys;
 pub mod survivor;
-mod upgrade;
 mod upkeep;
 mod view;
 
@@ -37,13 +34,12 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 
+use self::admin::Admin;
 use self::condition::Condition;
 use self::early_requests::EarlyRequests;
-use self::exports::Exports;
 use self::known_users::KnownUsers;
 use self::metadata::{METADATA, Metadata, Received};
 use self::settings::SettingsInForce;
-use self::surveys::{Purpose, Surveys};
 use self::upkeep::Upkeep;
 use crate::causal::{self, Causal};
 use crate::checks::{self, Checks};
@@ -53,13 +49,14 @@ use crate::eventual::{Env, Eventual};
 use crate::format::keys::LAYOUT;
 use crate::gossip::Gossip;
 use crate::io::{Boot, Input, Output};
+use crate::model::error::Unavailable;
 use crate::model::event::{EventKind, raft};
 use crate::model::id::{JobId, LogPosition};
-use crate::model::message::CorrelationId;
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::gossip::Condition as Announced;
 use crate::model::release::ClusterVersion;
-use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::request::Reply;
+use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, SettingsDocument};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
@@ -69,7 +66,7 @@ use crate::raft::groups::Groups;
 use crate::rng::Rng;
 use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{Batch, JobResult, Outcome, Store};
-use crate::strong::{self, NewShard, Strong};
+use crate::strong::{self, Strong};
 use crate::timers::earliest;
 use crate::witness::{self, Witness};
 
@@ -124,10 +121,7 @@ pub struct Node {
     review_at: Mono,
     /// The states of shards that backups are reading here.
     pins: Pins,
-    exports: Exports,
-    surveys: Surveys,
-    /// The last id of a request that the node itself has sent. The ids of different starts are far apart.
-    correlation: CorrelationId,
+    admin: Admin,
     halted: Option<(Halt, String)>,
 }
 
@@ -142,8 +136,10 @@ impl Node {
     pub fn handle(&mut self, now: Now, input: Input, disk: &mut dyn Disk) {
         debug_assert!(self.out.is_drained(), "the outputs of the previous input have been polled");
         self.out.begin(now, inputs::cause_of(&input));
-        if self.halted.is_some() {
-            self.refuse(input);
+        if let Some((_, reason)) = &self.halted {
+            if let Input::Request { id, .. } = input {
+                self.out.refuse(id, Unavailable::Halted { reason: reason.as_str().into() });
+            }
             return;
         }
         self.known_users.on_input(now.mono);
@@ -164,7 +160,10 @@ impl Node {
             Input::Unsent(envelope) => self.on_unsent(now, *envelope, disk),
             Input::Unreachable { peer } if self.cluster.linked().contains_key(&peer) => {}
             Input::Unreachable { peer } => self.known_users.give_up(peer),
-            Input::Recall => self.recall(now, disk),
+            Input::Recall => {
+                self.early_requests.recall(&mut self.out);
+                self.with_strong(now, disk, Strong::recall);
+            }
         }
         if self.halted.is_none() {
             self.continue_after_checks(now, disk);
@@ -336,13 +335,41 @@ impl Node {
         run(settings, &mut settings::Env { now, cluster, gossip, groups, store, out })
     }
 
-    fn with_surveys<R>(
+    fn with_metadata<R>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut Surveys, &mut surveys::Env<'_>) -> R,
+        run: impl FnOnce(&mut Metadata, &mut metadata::Env<'_>) -> R,
     ) -> R {
-        let Self { surveys, settings, gossip, cluster, out, .. } = self;
-        run(surveys, &mut surveys::Env { now, settings, gossip, cluster, out })
+        let (now, reachable) = (now.mono, self.gossip.reachable());
+        let Self { metadata, settings, cluster, groups, checks, store, out, .. } = self;
+        run(
+            metadata,
+            &mut metadata::Env { now, settings, reachable, cluster, groups, checks, store, out },
+        )
+    }
+
+    fn with_admin<R>(
+        &mut self,
+        now: Now,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Admin, &mut admin::Env<'_>) -> R,
+    ) -> R {
+        let mut env = admin::Env {
+            now,
+            settings: &mut self.settings,
+            cluster: &mut self.cluster,
+            gossip: &mut self.gossip,
+            groups: &mut self.groups,
+            checks: &mut self.checks,
+            known_users: &mut self.known_users,
+            upkeep: &mut self.upkeep,
+            pins: &mut self.pins,
+            store: &mut self.store,
+            out: &mut self.out,
+            strong: &self.strong,
+            disk,
+        };
+        run(&mut self.admin, &mut env)
     }
 
     fn on_synced(&mut self, now: Now, upto: LogPosition, result: Result<(), DiskError>) {
@@ -390,25 +417,19 @@ impl Node {
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
             self.adopt(now, adoption, disk);
         }
-        self.with_eventual(now, disk, |eventual, env| eventual.on_timer(env));
-        self.with_strong(now, disk, |strong, env| strong.on_timer(env));
-        self.with_causal(now, disk, |causal, env| causal.on_timer(env));
+        self.with_eventual(now, disk, Eventual::on_timer);
+        self.with_strong(now, disk, Strong::on_timer);
+        self.with_causal(now, disk, Causal::on_timer);
         if self.review_at <= now.mono {
             self.metadata.request_review();
-            self.strong.request_review();
-            self.with_strong(now, disk, |strong, env| strong.review(env));
+            self.with_strong(now, disk, Strong::review);
             metadata::transfer_to_first_listed(now.mono, &mut self.groups, &self.cluster);
-            self.pins.expire(now.mono, &mut self.store);
-            self.exports.review(now.mono, self.gossip.reachable(), &mut self.out);
-            let leads = metadata::is_leader(&self.groups);
-            if self.with_surveys(now, |surveys, env| surveys.review(env, leads)) {
-                self.survey(now, Purpose::Finish, disk);
-            }
+            self.with_admin(now, disk, Admin::review);
             self.checks.forget_old(now.mono, &self.groups);
-            self.with_checks(now, disk, |checks, env| checks.review(env));
+            self.with_checks(now, disk, Checks::review);
             self.set_review_timer(now.mono + self.review_interval());
         }
-        self.with_checks(now, disk, |checks, env| checks.on_timer(env));
+        self.with_checks(now, disk, Checks::on_timer);
         self.groups.tick(now.mono);
         self.upkeep.on_timer(now.mono, &mut self.store, disk);
     }
@@ -444,7 +465,10 @@ impl Node {
             self.announce_condition(now);
         }
         self.upkeep.settle(now.mono, &mut self.store, &mut self.out);
-        self.answer_user_checks(now);
+        for (id, result) in self.known_users.take_answers(now.mono) {
+            let result = result.map(|()| Reply::Done).map_err(Into::into);
+            self.out.reply(id, LogPosition::START, result);
+        }
         if let Some(failure) = self.store.failure().cloned() {
             self.halt_with(Halt::Disk, &failure);
         } else if self.store.durable() < self.store.end() && self.halted.is_none() {
@@ -464,24 +488,18 @@ impl Node {
     /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
     fn settle_groups(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         self.groups.hand_over(now.mono, self.gossip.reachable());
-        metadata::propose(now.mono, &mut self.groups, &mut self.cluster, &self.checks);
-        self.with_strong(now, disk, |strong, env| strong.submit(env));
-        let reachable = self.gossip.reachable();
-        self.metadata.review_voters(now.mono, &mut self.groups, &self.cluster, reachable);
-        let settled = self.with_strong(now, disk, |strong, env| strong.review_voters(env));
+        self.with_metadata(now, Metadata::submit);
+        let settled = self.with_strong(now, disk, Strong::submit);
         for (shard, since) in settled.into_iter().flatten() {
             self.cluster.on_shard_settled(now, shard, since, &mut self.out);
         }
-        metadata::compact(now.mono, &mut self.groups);
-        self.metadata.send_snapshot(&mut self.groups, &self.cluster, &self.checks);
         self.groups.settle(now.mono, &mut self.store, disk, &mut self.out);
         self.report_group_events();
         let installed = self.install_metadata(now, disk);
         let applied = self.apply_metadata(now, disk);
         metadata::finish_reads(&mut self.groups, |read| self.known_users.on_read(read));
-        let reachable = self.gossip.reachable();
-        metadata::check(now.mono, &mut self.groups, &self.cluster, &mut self.checks, reachable);
-        self.with_strong(now, disk, |strong, env| strong.process_results(env));
+        self.with_metadata(now, |_, env| metadata::check(env));
+        self.with_strong(now, disk, Strong::process_results);
         installed || applied
     }
 
@@ -513,8 +531,7 @@ impl Node {
 
     /// Switches to the layout after all committed entries. Returns whether anything was applied.
     fn apply_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        let Self { metadata, groups, cluster, out, .. } = self;
-        let (entries, after) = metadata.take_committed(now.mono, groups, cluster.layout(), out);
+        let (entries, after) = self.with_metadata(now, Metadata::take_committed);
         let Some(layout) = after else { return !entries.is_empty() };
         let adopted = self.adopt_committed(now, layout, disk);
         if !adopted {
@@ -527,21 +544,18 @@ impl Node {
 
     /// Installs a received snapshot. Returns whether there was one.
     fn install_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        let Some(group) = self.groups.get(METADATA) else { return false };
-        let Self { metadata, cluster, checks, store, out, .. } = self;
-        let is_installed =
-            match metadata.received(group, cluster.layout(), checks, store, disk, out) {
-                Some(Received::Correction(layout)) => {
-                    let adopted = self.adopt(now, Adoption { layout, switched: false }, disk);
-                    if adopted {
-                        self.checks.on_replaced(now.mono, METADATA, &mut self.out);
-                    }
-                    adopted
+        let is_installed = match self.with_metadata(now, |it, env| it.received(env, disk)) {
+            Some(Received::Correction(layout)) => {
+                let adopted = self.adopt(now, Adoption { layout, switched: false }, disk);
+                if adopted {
+                    self.checks.on_replaced(now.mono, METADATA, &mut self.out);
                 }
-                Some(Received::Newer(layout)) => self.adopt_committed(now, layout, disk),
-                Some(Received::Covered) => true,
-                None => false,
-            };
+                adopted
+            }
+            Some(Received::Newer(layout)) => self.adopt_committed(now, layout, disk),
+            Some(Received::Covered) => true,
+            None => false,
+        };
         if is_installed && let Some(group) = self.groups.touch(METADATA) {
             group.installed();
             group.forget_chunks();
@@ -560,7 +574,7 @@ impl Node {
         let written = self.store.apply_always(&batch, disk);
         if let Ok(at) = written {
             self.cluster.layout_updated(layout, at, &mut self.out);
-            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
+            self.with_causal(now, disk, Causal::on_layout);
         }
         written.is_ok()
     }
@@ -572,17 +586,19 @@ impl Node {
             return false;
         }
         let mut batch = adoption::batch(self.cluster.layout(), &adoption);
-        let (me, end) = (self.replica(), self.store.end());
         let is_new_era =
             self.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
         let group = (adoption.switched || is_new_era).then(|| {
             let (layout, entropy) = (&adoption.layout, self.rng.any());
-            metadata::begin(now.mono, me, layout, &self.settings, entropy, end, &mut batch)
+            self.with_metadata(now, |_, env| metadata::begin(env, layout, entropy, &mut batch))
         });
-        let shards = match adoption.switched {
-            true => self.begin_shards(now, &adoption.layout, &mut batch, disk),
-            false => Vec::new(),
-        };
+        if adoption.switched {
+            self.with_strong(now, disk, |it, env| it.forget_shards(env, &mut batch));
+        }
+        let founds = adoption.switched && adoption::is_founder(&adoption.layout, self.replica());
+        let shards = self.with_strong_in(now, Some(&adoption.layout), disk, |_, env| {
+            if founds { strong::create_shards(env, &mut batch) } else { Vec::new() }
+        });
         let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
         if let Some(mut group) = group {
             group.written(at);
@@ -590,7 +606,7 @@ impl Node {
             self.groups.insert(group);
         }
         self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
-            strong.insert_shards(env, shards, at);
+            strong.insert_shards(env, shards.unwrap_or_default(), at);
         });
         let (layout, switched) = (adoption.layout.clone(), adoption.switched);
         let newcomers = adoption::newcomers(&layout, &self.cluster, &self.groups);
@@ -598,7 +614,7 @@ impl Node {
         if switched && self.cluster.layout().is_some() {
             self.gossip.replace_document(SettingsDocument::default());
         }
-        adoption::report(self.cluster.layout(), &adoption, me.node, &mut self.out);
+        adoption::report(self.cluster.layout(), &adoption, self.replica().node, &mut self.out);
         self.cluster.adopted(now, adoption, at, &mut self.out);
         self.note_users(now, switched);
         for node in newcomers {
@@ -609,12 +625,9 @@ impl Node {
         self.with_settings(now, SettingsInForce::refresh);
         self.gossip.adopt(now, &layout, &self.settings);
         if self.cluster.membership().is_some() {
-            self.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
-            self.with_causal(now, disk, |causal, env| causal.on_layout(env));
-            self.with_strong(now, disk, |strong, env| {
-                strong.on_layout(env);
-                strong.follow_layout(env);
-            });
+            self.with_eventual(now, disk, Eventual::on_layout);
+            self.with_causal(now, disk, Causal::on_layout);
+            self.with_strong(now, disk, Strong::on_layout);
         } else {
             self.gossip.stop();
             self.eventual.leave(&mut self.out);
@@ -622,25 +635,6 @@ impl Node {
             self.causal.leave(&mut self.out);
         }
         true
-    }
-
-    /// Removes the shards of the previous cluster, and creates those of a cluster that this node founds.
-    /// The caller writes the batch.
-    fn begin_shards(
-        &mut self,
-        now: Now,
-        layout: &Layout,
-        batch: &mut Batch,
-        disk: &mut dyn Disk,
-    ) -> Vec<NewShard> {
-        self.with_strong(now, disk, |strong, env| strong.forget_shards(env, batch));
-        let founds = layout.at == FOUNDED_AT && layout.founder == self.cluster.hello().node;
-        let found =
-            |strong: &mut Strong, env: &mut strong::Env<'_>| strong.create_shards(env, batch);
-        match founds {
-            true => self.with_strong_in(now, Some(layout), disk, found).unwrap_or_default(),
-            false => Vec::new(),
-        }
     }
 
     /// Takes note of the users and members of a new layout, which may be the first since a start or a join.

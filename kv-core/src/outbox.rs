@@ -102,18 +102,18 @@ impl Outbox {
         message: impl Into<Message>,
     ) {
         let message = message.into();
-        let lane = message.lane();
-        let output = self.wrap(to, message);
-        let after = after.max(self.floor);
-        self.push((to, lane, about), after, output);
+        let flow = (to, message.lane(), about);
+        let after = self.flows.get(&flow).copied().unwrap_or_default().max(after).max(self.floor);
+        if self.durable < after {
+            self.flows.insert(flow, after);
+        }
+        self.hold(after, self.wrap(to, message));
     }
 
     /// Sends a message once the log is durable up to `after`, whatever was sent before it. For machines
     /// that tolerate messages out of order.
     pub fn send_unordered(&mut self, to: NodeId, after: LogPosition, message: impl Into<Message>) {
-        let output = self.wrap(to, message.into());
-        let after = after.max(self.floor);
-        self.hold(after, output);
+        self.hold(after.max(self.floor), self.wrap(to, message.into()));
     }
 
     /// Answers a client, and records that as an event.
@@ -126,6 +126,11 @@ impl Outbox {
         let error = result.as_ref().err().cloned();
         self.hold(after, Output::Reply { id, result });
         self.event(EventKind::Answered { request: id, error });
+    }
+
+    /// Answers a client with an error, at once.
+    pub fn refuse(&mut self, id: RequestId, error: impl Into<RequestError>) {
+        self.reply(id, LogPosition::START, Err(error.into()));
     }
 
     /// Records an event.
@@ -154,9 +159,8 @@ impl Outbox {
     /// Releases the outputs that waited until the log was durable up to this position.
     pub fn release(&mut self, durable: LogPosition) {
         self.durable = self.durable.max(durable);
-        let early = is_injected(Bug::OutputsReleasedEarly);
         while let Some(((position, _), _)) = self.held.first_key_value()
-            && (*position <= self.durable || early)
+            && self.may_release(*position)
         {
             self.ready.extend(self.held.pop_first().map(|(_, output)| output));
         }
@@ -194,7 +198,7 @@ impl Outbox {
     pub fn fail_held_replies(&mut self, error: &RequestError) {
         for (_, output) in self.held.extract(|_, output| matches!(output, Output::Reply { .. })) {
             if let Output::Reply { id, .. } = output {
-                self.reply(id, LogPosition::START, Err(error.clone()));
+                self.refuse(id, error.clone());
             }
         }
     }
@@ -241,12 +245,8 @@ impl Outbox {
         Output::Send { lane: envelope.message.lane(), envelope }
     }
 
-    fn push(&mut self, flow: Flow, after: LogPosition, output: Output) {
-        let after = self.flows.get(&flow).copied().unwrap_or_default().max(after);
-        if self.durable < after {
-            self.flows.insert(flow, after);
-        }
-        self.hold(after, output);
+    fn may_release(&self, position: LogPosition) -> bool {
+        position <= self.durable || is_injected(Bug::OutputsReleasedEarly)
     }
 
     /// Holds an output until the log is durable up to `after`.

@@ -19,10 +19,10 @@ use crate::model::request::export::{ExportCursor, ExportPage};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Snapshot, Step, Store};
+use crate::storage::{Direction, Scan, Snapshot, Step, Store};
 
 /// How long a pin lasts without a read, and how long a page may take to arrive.
-pub const PATIENCE: Micros = Micros::from_millis(60_000);
+pub const TIMEOUT: Micros = Micros::from_millis(60_000);
 
 /// The most pins on a node. Another one replaces the one that has been idle for the longest time.
 const PINS_MAX: usize = 32;
@@ -103,7 +103,7 @@ impl Pins {
 
     /// Ends the pins that nobody reads any more.
     pub fn expire(&mut self, now: Mono, store: &mut Store) {
-        for (_, pin) in self.pins.extract(|_, pin| pin.read_at + PATIENCE <= now) {
+        for (_, pin) in self.pins.extract(|_, pin| pin.read_at + TIMEOUT <= now) {
             store.release(pin.snapshot);
         }
     }
@@ -131,16 +131,11 @@ impl Pin {
         disk: &dyn Disk,
     ) -> Result<(Bytes, Option<Bytes>), RequestError> {
         let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
-        let mut patience = settings.limit(PASSED_MAX);
+        let mut scan_budget = settings.limit(PASSED_MAX);
         for (start, end) in self.ranges.iter().filter(|(_, end)| from < end.as_slice()) {
-            let mut scan = match is_injected(Bug::PinIgnored) {
-                true => store.scan(from.max(start), Some(end), Direction::Forward),
-                false => {
-                    store.scan_at(&self.snapshot, from.max(start), Some(end), Direction::Forward)
-                }
-            };
+            let mut scan = self.scan(store, from.max(start), end);
             while next.is_none()
-                && let Some(step) = scan.step(disk, &mut patience)?
+                && let Some(step) = scan.step(disk, &mut scan_budget)?
             {
                 let last = match step {
                     Step::Found(item) => {
@@ -165,5 +160,12 @@ impl Pin {
         let mut encoded = Vec::with_capacity(bytes.len() + bytes.len() / 8);
         format::encode_onto(&page, &mut encoded);
         Ok((encoded.into(), next))
+    }
+
+    fn scan<'a>(&self, store: &'a Store, start: &[u8], end: &[u8]) -> Scan<'a> {
+        match is_injected(Bug::PinIgnored) {
+            true => store.scan(start, Some(end), Direction::Forward),
+            false => store.scan_at(&self.snapshot, start, Some(end), Direction::Forward),
+        }
     }
 }

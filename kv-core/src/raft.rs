@@ -51,13 +51,13 @@ mod progress;
 mod promises;
 mod quorum;
 mod snapshot;
+mod snapshot_calls;
 mod step;
 mod take_over;
 mod view;
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use bytes::Bytes;
 
@@ -74,13 +74,12 @@ use crate::collections::{Map, Set};
 pub use crate::format::raft::Promises;
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
-use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica, Term};
-use crate::model::message::raft::{
-    Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
-};
+use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
+use crate::model::message::raft::{Entry, EntryId, Membership, Payload, RaftBody, RaftMessage};
 pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::rng::Rng;
+use crate::timers::earliest;
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,7 +106,7 @@ pub struct Limits {
     /// The maximum number of unacknowledged snapshot chunks per replica.
     pub chunks_in_flight: u32,
     /// After how many heartbeats without an acknowledgement these chunks are sent again.
-    pub chunk_patience: u32,
+    pub chunk_timeout: u32,
     /// The size in bytes at which the log is compacted.
     pub log_bytes_max: u64,
     /// How many applied entries compaction keeps for replicas that are slightly behind. It keeps fewer if
@@ -128,7 +127,7 @@ impl Default for Limits {
             uncommitted_bytes_max: 64 << 20,
             command_bytes_max: 9 << 20,
             chunks_in_flight: 4,
-            chunk_patience: 1,
+            chunk_timeout: 1,
             log_bytes_max: 16 << 20,
             trailing_entries: 5_000,
             may_sleep: false,
@@ -205,9 +204,7 @@ impl Group {
     #[must_use]
     pub fn open(opened: Opened, limits: Limits, seed: u64, now: Mono) -> Self {
         let mut rng = Rng::stream(seed, opened.group.0);
-        // Start in the lower half of the range: the counter then never wraps, and later reads have higher
-        // numbers.
-        let attempts = if is_injected(Bug::ReadNumbersRestart) { 0 } else { rng.any() >> 1 };
+        let attempts = first_read_number(&mut rng);
         let mut core = Core {
             group: opened.group,
             era: opened.era,
@@ -287,10 +284,7 @@ impl Group {
             RaftBody::Removed => return self.on_removed(now),
             _ => {}
         }
-        let is_accepted = is_injected(Bug::OldAcknowledgementCounts)
-            && self.is_leader()
-            && matches!(body, RaftBody::AppendReply(_));
-        if term < self.core.term && !is_accepted {
+        if self.is_outdated(term, &body) {
             self.on_old_term(from, &body);
             return;
         }
@@ -307,6 +301,11 @@ impl Group {
         }
         self.on_current(now, from, body);
         self.settle_role(now);
+    }
+
+    fn is_outdated(&self, term: Term, body: &RaftBody) -> bool {
+        let acknowledges = self.is_leader() && matches!(body, RaftBody::AppendReply(_));
+        term < self.core.term && !(acknowledges && is_injected(Bug::OldAcknowledgementCounts))
     }
 
     /// Appends a command to the log of the leader. The command is committed when [`Self::next_committed`]
@@ -400,13 +399,13 @@ impl Group {
     /// When [`Self::tick`] must be called next, if at all.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        let election = self.may_campaign().then_some(self.core.deadline);
-        let (role, reads) = match &self.role {
-            Role::Leader(leader) => (Some(leader.next_deadline()), None),
-            Role::Candidate(_) => (election, None),
-            Role::Follower(follower) => (election, follower.next_read_deadline(&self.core)),
+        let election = || self.may_campaign().then_some(self.core.deadline);
+        let role = match &self.role {
+            Role::Leader(leader) => Some(leader.next_deadline()),
+            Role::Candidate(_) => election(),
+            Role::Follower(it) => earliest(election(), it.next_read_deadline(&self.core)),
         };
-        role.into_iter().chain(reads).chain(self.core.next_read_deadline()).min()
+        earliest(role, self.core.next_read_deadline())
     }
 
     /// Ends a turn. A leader now sends the entries and reads that the turn has gathered.
@@ -484,117 +483,6 @@ impl Group {
     /// Returns the next event.
     pub fn next_event(&mut self) -> Option<RaftEvent> {
         self.core.out.events.pop_front()
-    }
-
-    /// Returns the next snapshot chunk that a replica needs: the replica, the id of the snapshot and the
-    /// number of the chunk. Answer with [`Self::send_chunk`].
-    pub fn next_chunk(&mut self) -> Option<(Replica, u64, u32)> {
-        self.core.out.chunks.pop_front()
-    }
-
-    /// Whether a replica waits for a new snapshot or for a chunk of one.
-    #[must_use]
-    pub fn has_snapshot_requests(&self) -> bool {
-        self.core.out.snapshot_requested || !self.core.out.chunks.is_empty()
-    }
-
-    /// Sends a snapshot chunk to a replica.
-    pub fn send_chunk(&mut self, to: Replica, snapshot: u64, number: u32, bytes: Bytes) {
-        if let Role::Leader(leader) = &self.role {
-            leader.send_chunk(&mut self.core, to, (snapshot, number), bytes);
-        }
-    }
-
-    /// Whether the state machine must make a snapshot of what it has applied. Answer with
-    /// [`Self::offer_snapshot`]. The request is cleared.
-    pub fn take_snapshot_request(&mut self) -> bool {
-        ::core::mem::take(&mut self.core.out.snapshot_requested)
-    }
-
-    /// Offers a new snapshot to the replicas that need one. `index` is the last entry in the snapshot, and
-    /// `chunks` holds the hashes of its chunks. Keep the chunks until [`Self::drop_idle_snapshot`] returns
-    /// true.
-    pub fn offer_snapshot(&mut self, index: Index, chunks: Vec<u64>) -> Option<Manifest> {
-        let Role::Leader(leader) = &mut self.role else { return None };
-        let term = self.core.log.term(index)?;
-        let (at, membership) = self.core.log.membership_at(index);
-        let manifest = Manifest {
-            last: EntryId { term, index },
-            membership: (**membership).clone(),
-            membership_at: at,
-            chunks,
-        };
-        leader.on_snapshot(&mut self.core, manifest.clone());
-        Some(manifest)
-    }
-
-    /// Forgets the last snapshot if no replica needs it any more. Returns whether it was forgotten.
-    pub fn drop_idle_snapshot(&mut self) -> bool {
-        match &mut self.role {
-            Role::Leader(leader) => leader.drop_idle_snapshot(),
-            Role::Follower(_) | Role::Candidate(_) => true,
-        }
-    }
-
-    /// Whether all replicas that wait for a snapshot are on these nodes, and have accepted nothing for a long time.
-    #[must_use]
-    pub fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.only_stuck_replicas_wait(nodes))
-    }
-
-    /// Forgets the last snapshot. The replicas that were receiving it request a new one.
-    pub fn withdraw_snapshot(&mut self) {
-        if let Role::Leader(leader) = &mut self.role {
-            leader.withdraw_snapshot();
-        }
-    }
-
-    /// The received snapshot that the state machine must install. No entries follow until
-    /// [`Self::installed`] is called. The chunks stay in the owner's store until [`Self::forget_chunks`].
-    #[must_use]
-    pub fn to_install(&self) -> Option<&Manifest> {
-        // Until everything is written, some chunks may be missing from the store.
-        self.core.out.installed.as_ref().filter(|_| self.core.unwritten.is_empty())
-    }
-
-    /// The snapshot that is being received, and how many of its chunks have arrived.
-    #[must_use]
-    pub fn incoming(&self) -> Option<(&Manifest, u32)> {
-        self.core.incoming.as_ref().map(snapshot::Incoming::progress)
-    }
-
-    /// Reports that the state machine has installed the received snapshot.
-    pub fn installed(&mut self) {
-        self.core.out.installed = None;
-    }
-
-    /// Requests a snapshot from the leader because the state machine cannot read its own state, or a
-    /// snapshot that it received. No entries follow until [`Self::to_install`] returns the new snapshot.
-    /// The log stays, because the leader counts on it. A received snapshot that is not installed yet is
-    /// dropped.
-    pub fn request_snapshot(&mut self) {
-        self.core.awaits_snapshot = true;
-        if self.core.out.installed.take().is_some() {
-            // The chunks of the next snapshot replace these.
-            self.core.has_installed_chunks = false;
-        }
-    }
-
-    /// Reports that an installed snapshot is durable in the state machine. Its chunks can then be removed.
-    pub fn forget_chunks(&mut self) {
-        self.core.unwritten.forget |= self.core.has_installed_chunks;
-        self.core.has_installed_chunks = false;
-    }
-
-    /// Whether the chunks of a received snapshot are still in the store. See [`Self::forget_chunks`].
-    #[must_use]
-    pub fn has_installed_chunks(&self) -> bool {
-        self.core.has_installed_chunks
-    }
-
-    /// Repeats the request for a snapshot after the state machine could not make one.
-    pub fn repeat_snapshot_request(&mut self) {
-        self.core.out.snapshot_requested = true;
     }
 
     /// The last entry that was given to the state machine.
@@ -688,9 +576,26 @@ impl Group {
         &self.core.log
     }
 
+    /// What the owner must store before it removes this replica, if it may ever create it again.
+    #[must_use]
+    pub fn promises(&self) -> Promises {
+        let core = &self.core;
+        Promises {
+            era: core.era,
+            term: core.term,
+            vote: core.vote,
+            last: core.log.last().max(core.former_last),
+        }
+    }
+
     /// How often each kind of event has happened, by [`RaftEvent::name`].
     #[must_use]
     pub fn counters(&self) -> &Map<&'static str, u64> {
         &self.core.out.counters
     }
+}
+
+/// It is in the lower half of the range: the counter then never wraps, and later reads have higher numbers.
+fn first_read_number(rng: &mut Rng) -> u64 {
+    if is_injected(Bug::ReadNumbersRestart) { 0 } else { rng.any() >> 1 }
 }

@@ -44,21 +44,20 @@ use alloc::vec::Vec;
 pub use self::command::writes_in;
 use self::full_disk::SpaceGuard;
 pub use self::offline::Remains;
-pub use self::placement::NewShard;
 use self::placement::Placement;
 pub use self::placement::limits::limits;
+pub use self::placement::{NewShard, create_shards};
 use self::requests::Operations;
 pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
+pub use self::shard::records::{digest, peek};
 use self::shard::{Shards, records};
 pub use self::store_key::{data as data_key, describe_key, value_of};
 use crate::checks::Checks;
 use crate::collections::Set;
 use crate::model::id::{
-    BootCount, Epoch, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, RequestId,
-    Revision, ShardId,
+    BootCount, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
 };
 use crate::model::message::cluster::ReplicaReport;
-use crate::model::message::raft::RaftMessage;
 use crate::model::message::strong::StrongMessage;
 use crate::model::request::Room;
 use crate::model::request::strong::StrongRequest;
@@ -76,14 +75,13 @@ use crate::storage::{Batch, Store, Unreadable};
 use crate::timers::earliest;
 
 /// The parts of the node that the strong keyspace uses during a call.
+#[allow(missing_docs, reason = "the other fields are described by their types")]
 pub struct Env<'a> {
-    /// The time of the input.
     pub now: Now,
     /// This node with its data folder, as Raft groups identify it.
     pub me: Replica,
     /// The current layout. It may no longer contain this node, which then still hands over its shards.
     pub layout: &'a Layout,
-    /// The current settings.
     pub settings: &'a Settings,
     /// The members that are not suspected, including this node.
     pub reachable: &'a Set<NodeId>,
@@ -97,15 +95,11 @@ pub struct Env<'a> {
     pub groups: &'a mut Groups,
     /// The checks of these groups, which decide whether a replica may serve.
     pub checks: &'a mut Checks,
-    /// The node's random number generator.
     pub rng: &'a mut Rng,
     /// The states that are pinned for backups.
     pub pins: &'a mut Pins,
-    /// The node's store.
     pub store: &'a mut Store,
-    /// The disk of the store.
     pub disk: &'a mut dyn Disk,
-    /// Where outputs go.
     pub out: &'a mut Outbox,
 }
 
@@ -164,11 +158,12 @@ impl Strong {
         self.operations.fail_attempts(env, &mut self.shards, |node| node == peer);
     }
 
-    /// Handles a new layout. Nodes that are no longer members will not answer.
+    /// Handles a new layout. Nodes that are no longer members will not answer, and this one may get new shards.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         let members = &env.layout.members;
         self.operations.fail_attempts(env, &mut self.shards, |node| !members.contains_key(&node));
+        self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
     }
 
     /// Handles a client that no longer waits. A write that has begun continues.
@@ -207,7 +202,8 @@ impl Strong {
 
     /// Does the work that no input causes, or that has failed before. Call this about once a second.
     pub fn review(&mut self, env: &mut Env<'_>) {
-        self.follow_layout(env);
+        self.placement.request_review();
+        self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
         self.placement.leave_shards(env, &mut self.shards, &mut self.operations);
         self.shards.review(env);
     }
@@ -217,20 +213,9 @@ impl Strong {
         self.placement.open(env, &mut self.shards)
     }
 
-    /// Creates the shards of a cluster that this node founds. The caller writes the batch, then passes the
-    /// shards to [`Self::insert_shards`].
-    pub fn create_shards(&self, env: &mut Env<'_>, batch: &mut Batch) -> Vec<NewShard> {
-        placement::create_shards(env, batch)
-    }
-
     /// Adds new shards whose first records are in the log, which ended at `at` then.
     pub fn insert_shards(&mut self, env: &mut Env<'_>, shards: Vec<NewShard>, at: LogPosition) {
         placement::insert_shards(env, &mut self.shards, shards, at);
-    }
-
-    /// Creates the shards that the layout newly assigns to this node.
-    pub fn follow_layout(&mut self, env: &mut Env<'_>) {
-        self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
     }
 
     /// Removes all shards, because this node joins or founds another cluster. The caller writes the batch.
@@ -239,18 +224,7 @@ impl Strong {
         self.placement.forget_shards(env, &mut self.shards, &mut self.operations, batch);
     }
 
-    /// As the leader of shards, makes sure that the assigned members vote in their groups. Returns the
-    /// shards for which that is newly the case, each with the epoch of its placement.
-    pub fn review_voters(&mut self, env: &mut Env<'_>) -> Vec<(ShardId, Epoch)> {
-        self.placement.review_voters(env, &self.shards)
-    }
-
-    /// Makes [`Self::review_voters`] look at all shards.
-    pub fn request_review(&mut self) {
-        self.placement.request_review();
-    }
-
-    /// Whether [`Self::review_voters`] has something to do.
+    /// Whether [`Self::submit`] must review who votes.
     #[must_use]
     pub fn wants_review(&self) -> bool {
         self.placement.wants_review()
@@ -261,14 +235,9 @@ impl Strong {
         self.placement.on_raft_event(group, event);
     }
 
-    /// Drops the messages of past eras. One of the current era replaces an outdated replica.
-    pub fn sort_out_eras(&mut self, env: &mut Env<'_>, messages: &mut Vec<RaftMessage>) {
-        self.placement.sort_out_eras(env, &mut self.shards, &mut self.operations, messages);
-    }
-
     /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
-    pub fn report_replicas(&self, env: &Env<'_>) -> Vec<ReplicaReport> {
-        placement::era::report_replicas(env, &self.shards)
+    pub fn report_replicas(&self, groups: &Groups) -> Vec<ReplicaReport> {
+        placement::era::report_replicas(groups, &self.shards)
     }
 
     /// Whether a read or write waits for the answer of a node.
@@ -324,12 +293,6 @@ impl Strong {
         self.shards.get(shard).map(|replica| replica.state().revisions_kept())
     }
 
-    /// How many client sessions a shard remembers. `None` if this node does not hold the shard.
-    #[must_use]
-    pub fn sessions(&self, shard: ShardId) -> Option<u64> {
-        self.shards.get(shard).map(|replica| replica.state().sessions() as u64)
-    }
-
     /// Whether the store contains a key of any shard.
     pub fn has_keys(&self, store: &Store, disk: &dyn Disk) -> Result<bool, Unreadable> {
         for shard in self.shards() {
@@ -339,31 +302,5 @@ impl Strong {
             }
         }
         Ok(false)
-    }
-
-    /// The revision and the value under a key in the local state of a shard, which may be behind.
-    pub fn peek(
-        shard: ShardId,
-        key: &[u8],
-        store: &Store,
-        disk: &dyn Disk,
-    ) -> Option<(Revision, Vec<u8>)> {
-        let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
-        store_key::Stored::decode(&bytes)
-            .ok()
-            .map(|stored| (stored.revision, stored.value.to_vec()))
-    }
-
-    /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It
-    /// reads the whole state, so only tests and checkers use it.
-    pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
-        let mut rolling = crate::hash::Rolling::default();
-        let (start, end) = (store_key::prefix(shard), store_key::end(shard));
-        let mut scan = store.scan(&start, Some(&end), crate::storage::Direction::Forward);
-        while let Some(item) = scan.next(disk)? {
-            rolling.update(item.key);
-            rolling.update(item.value);
-        }
-        Ok(rolling.value())
     }
 }

@@ -1,66 +1,44 @@
-//! A fixed table of timers, with one slot for each purpose that a machine has.
+//! Timers. A machine has a field for each of its purposes, and tells the node the [`next`] deadline of all.
 //!
-//! A machine lists its timers in an enum, or numbers them, and keeps a table of that size. Setting a slot again
-//! moves its deadline. The next deadline is found by a scan, and nothing is allocated. Left out: timers of single
-//! requests, which are kept with the request.
-
-use core::marker::PhantomData;
+//! Left out: timers of single requests, which are kept with the request.
 
 use crate::model::time::Mono;
 
-/// A table of `N` timers, all of them stopped at first. An `S` names one of them.
-#[derive(Clone, Debug)]
-pub(crate) struct TimerTable<const N: usize, S = usize>([Option<Mono>; N], PhantomData<S>);
+/// A timer, which is stopped at first.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Timer(Option<Mono>);
 
-impl<const N: usize, S> Default for TimerTable<N, S> {
-    fn default() -> Self {
-        Self([None; N], PhantomData)
-    }
-}
-
-impl<const N: usize, S: Copy + Into<usize>> TimerTable<N, S> {
-    /// Sets the deadline of a timer. A slot that does not exist is ignored.
-    pub(crate) fn set(&mut self, slot: S, deadline: Mono) {
-        if let Some(timer) = self.0.get_mut(slot.into()) {
-            *timer = Some(deadline);
-        }
+impl Timer {
+    pub(crate) fn at(deadline: Mono) -> Self {
+        Self(Some(deadline))
     }
 
-    /// Sets the deadline of a timer, unless it already has an earlier one.
-    pub(crate) fn set_by(&mut self, slot: S, deadline: Mono) {
-        if let Some(timer) = self.0.get_mut(slot.into()) {
-            *timer = earliest(*timer, Some(deadline));
-        }
+    pub(crate) fn deadline(&self) -> Option<Mono> {
+        self.0
     }
 
-    /// Stops a timer.
-    pub(crate) fn stop(&mut self, slot: S) {
-        if let Some(timer) = self.0.get_mut(slot.into()) {
-            *timer = None;
-        }
+    pub(crate) fn set(&mut self, deadline: Mono) {
+        self.0 = Some(deadline);
     }
 
-    /// Whether the timer is running, due or not.
-    #[must_use]
-    pub(crate) fn is_set(&self, slot: S) -> bool {
-        self.0.get(slot.into()).is_some_and(Option::is_some)
+    /// Sets the deadline, unless the timer already has an earlier one.
+    pub(crate) fn set_by(&mut self, deadline: Mono) {
+        self.0 = earliest(self.0, Some(deadline));
+    }
+
+    pub(crate) fn stop(&mut self) {
+        self.0 = None;
     }
 
     /// Stops the timer if it is due. Returns whether it was.
-    pub(crate) fn take_due(&mut self, slot: S, now: Mono) -> bool {
-        let is_due =
-            self.0.get(slot.into()).copied().flatten().is_some_and(|deadline| deadline <= now);
-        if is_due {
-            self.stop(slot);
-        }
-        is_due
+    pub(crate) fn take_due(&mut self, now: Mono) -> bool {
+        self.0.take_if(|deadline| *deadline <= now).is_some()
     }
+}
 
-    /// The earliest deadline of all running timers.
-    #[must_use]
-    pub(crate) fn next(&self) -> Option<Mono> {
-        self.0.iter().copied().fold(None, earliest)
-    }
+/// The earliest deadline of the timers that are running.
+pub(crate) fn next(timers: &[&Timer]) -> Option<Mono> {
+    timers.iter().filter_map(|timer| timer.0).min()
 }
 
 /// The earlier of two deadlines, or the only one.
@@ -78,13 +56,11 @@ mod tests {
 
     #[test]
     fn a_timer_that_has_expired_is_returned_once() {
-        let mut table = TimerTable::<2>::default();
-        table.set(0, Mono(10));
-        table.set(1, Mono(5));
-        assert_eq!(table.next(), Some(Mono(5)));
-        assert!(table.take_due(1, Mono(5)));
-        assert!(!table.take_due(1, Mono(6)));
-        assert!(!table.take_due(0, Mono(9)));
-        assert_eq!(table.next(), Some(Mono(10)));
+        let (mut late, mut early) = (Timer::at(Mono(10)), Timer::at(Mono(5)));
+        assert_eq!(next(&[&late, &early]), Some(Mono(5)));
+        assert!(early.take_due(Mono(5)));
+        assert!(!early.take_due(Mono(6)));
+        assert!(!late.take_due(Mono(9)));
+        assert_eq!(next(&[&late, &early]), Some(Mono(10)));
     }
 }

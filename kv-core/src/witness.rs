@@ -32,7 +32,7 @@ use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::timers::TimerTable;
+use crate::timers::{self, Timer};
 
 /// How long a member that starts waits for the checks of the others, unless its shell needs longer.
 const START_WAIT: Micros = Micros::from_millis(300);
@@ -42,11 +42,6 @@ const ASK_AGAIN: Micros = Micros::from_millis(400);
 
 /// How long a changed mark may stay unsaved while its link is up.
 const SAVE_DELAY: Micros = Micros::from_millis(5_000);
-
-/// The slots of the timers for these three.
-const START_TIMER: usize = 0;
-const ASK_TIMER: usize = 1;
-const SAVE_TIMER: usize = 2;
 
 /// What the machine needs from its node.
 pub struct Env<'a> {
@@ -73,7 +68,9 @@ pub struct Witness {
     admitted: Vec<NodeId>,
     /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
     unheard: Map<NodeId, Incarnation>,
-    timers: TimerTable<3>,
+    start_timer: Timer,
+    ask_timer: Timer,
+    save_timer: Timer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,10 +102,10 @@ impl Witness {
     pub fn new(record: Record, now: Mono, me: &Hello, layout: Option<&Layout>) -> Self {
         let has_others =
             layout.is_some_and(|layout| layout.members.keys().any(|it| *it != me.node));
-        let (mut phase, mut timers) = (Phase::Running, TimerTable::default());
+        let (mut phase, mut start_timer) = (Phase::Running, Timer::default());
         if has_others && checks_folders(me) {
             phase = Phase::Opening;
-            timers.set(START_TIMER, now);
+            start_timer.set(now);
         }
         let members = layout.into_iter().flat_map(|layout| &layout.members);
         let others = members.filter(|(node, _)| **node != me.node);
@@ -120,7 +117,9 @@ impl Witness {
             links: Map::new(),
             admitted: Vec::new(),
             unheard,
-            timers,
+            start_timer,
+            ask_timer: Timer::default(),
+            save_timer: Timer::default(),
         }
     }
 
@@ -128,7 +127,7 @@ impl Witness {
     pub fn wait_at_start(&mut self, env: &Env<'_>, wait: Micros) {
         if env.layout.is_some() && BootCount(1) < env.me.boot && checks_folders(env.me) {
             (self.phase, self.start_wait) = (Phase::Opening, wait);
-            self.timers.set(START_TIMER, env.now);
+            self.start_timer.set(env.now);
         }
     }
 
@@ -167,7 +166,7 @@ impl Witness {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        timers::next(&[&self.start_timer, &self.ask_timer, &self.save_timer])
     }
 
     /// Begins the check of a new link. Two new folders need none, because they have no past.
@@ -183,7 +182,7 @@ impl Witness {
             self.send_check(env, node, false);
         }
         if can_check && !is_unknown {
-            self.timers.set_by(ASK_TIMER, env.now + ASK_AGAIN);
+            self.ask_timer.set_by(env.now + ASK_AGAIN);
         } else {
             self.open(node);
             self.end_start_if_checked(env);
@@ -222,8 +221,7 @@ impl Witness {
         let is_relevant = env.layout.is_none_or(|layout| {
             layout.is_member(from.node, from.incarnation) || layout.epoch < check.epoch
         });
-        let believes = !is_injected(Bug::MarksIgnored);
-        let lacks = |mark| believes && !self.record.past(env.store).includes(mark);
+        let lacks = |mark| believes_marks() && !self.record.past(env.store).includes(mark);
         if is_relevant && check.mark.is_some_and(lacks) {
             return true;
         }
@@ -234,7 +232,7 @@ impl Witness {
             return false;
         }
         let mark = self.record.mark(from);
-        if believes && mark.is_some_and(|mark| !check.past.includes(mark)) {
+        if believes_marks() && mark.is_some_and(|mark| !check.past.includes(mark)) {
             if state != LinkState::Outdated {
                 env.out.event(EventKind::PeerOutdated(from.node));
             }
@@ -262,21 +260,21 @@ impl Witness {
 
     /// Ends the wait of a start, asks for missing checks, and saves marks, as far as these are due.
     pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
-        if self.timers.take_due(START_TIMER, env.now) {
+        if self.start_timer.take_due(env.now) {
             if self.phase == Phase::Opening {
                 self.phase = Phase::Waiting;
-                self.timers.set(START_TIMER, env.now + self.start_wait);
+                self.start_timer.set(env.now + self.start_wait);
             } else {
                 self.end_start(env);
             }
         }
-        if self.timers.take_due(ASK_TIMER, env.now) {
+        if self.ask_timer.take_due(env.now) {
             for node in self.nodes(|state| !matches!(state, LinkState::Passed | LinkState::Open)) {
                 self.send_check(env, node, true);
-                self.timers.set(ASK_TIMER, env.now + ASK_AGAIN);
+                self.ask_timer.set(env.now + ASK_AGAIN);
             }
         }
-        if self.timers.take_due(SAVE_TIMER, env.now) {
+        if self.save_timer.take_due(env.now) {
             self.save(env, disk);
         }
     }
@@ -288,7 +286,7 @@ impl Witness {
             links.get(&of.node).is_some_and(|(peer, _)| peer.replica() == of)
                 || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
         });
-        self.timers.stop(SAVE_TIMER);
+        self.save_timer.stop();
         if may_store(layout) {
             self.record.save(env.store, disk);
             self.save_later(env.now);
@@ -301,7 +299,7 @@ impl Witness {
 
     fn save_later(&mut self, now: Mono) {
         if !self.record.is_saved() {
-            self.timers.set_by(SAVE_TIMER, now + SAVE_DELAY);
+            self.save_timer.set_by(now + SAVE_DELAY);
         }
     }
 
@@ -321,7 +319,7 @@ impl Witness {
 
     fn end_start(&mut self, env: &mut Env<'_>) {
         self.phase = Phase::Running;
-        self.timers.stop(START_TIMER);
+        self.start_timer.stop();
         for node in self.nodes(|_| true) {
             if self.links.get(&node).is_some_and(|(peer, _)| checks_folders(peer)) {
                 self.send_check(env, node, false);
@@ -381,4 +379,8 @@ pub fn checks_folders(node: &Hello) -> bool {
 /// Whether a node runs on its folder for the first time, and is in no cluster yet.
 fn is_new(node: &Hello) -> bool {
     node.boot == BootCount(1) && node.cluster.is_none()
+}
+
+fn believes_marks() -> bool {
+    !is_injected(Bug::MarksIgnored)
 }

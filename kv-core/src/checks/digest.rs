@@ -78,10 +78,10 @@ impl Hashing {
         store: &Store,
         disk: &dyn Disk,
     ) -> Result<Option<PartDigest>, Unreadable> {
-        let (mut patience, mut bytes) = (settings.limit(PASSED_MAX), 0);
+        let (mut scan_budget, mut bytes) = (settings.limit(PASSED_MAX), 0);
         let mut scan =
             store.scan_at(&self.snapshot, &self.from, Some(&self.end), Direction::Forward);
-        while let Some(step) = scan.step(disk, &mut patience)? {
+        while let Some(step) = scan.step(disk, &mut scan_budget)? {
             let last = match step {
                 Step::Found(item) => {
                     self.rolling.update(item.key);

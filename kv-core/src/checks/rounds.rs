@@ -32,7 +32,7 @@ const REST_MS: Limit = Limit { usual: 30_000, lowest: 300 };
 const IDLE_RESTS: u64 = 20;
 
 /// How long a check waits for replicas that are behind.
-pub(super) const PATIENCE: Micros = Micros::from_millis(10_000);
+pub(super) const TIMEOUT: Micros = Micros::from_millis(10_000);
 
 /// Messages, each with its receiver.
 pub(super) type Messages = Vec<(NodeId, CheckMessage)>;
@@ -116,7 +116,7 @@ impl Rounds {
             membership,
             answers: Map::new(),
             next: None,
-            deadline: now + PATIENCE,
+            deadline: now + TIMEOUT,
         });
         let ask = round.message(CheckBody::Ask(round.check.clone()));
         round.awaited.iter().map(|replica| (replica.node, ask.clone())).collect()

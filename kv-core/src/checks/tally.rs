@@ -27,7 +27,7 @@ pub(super) fn verdicts(
     let log = by_majority.and_then(|_| majority(|digests| digests.log)?.1.log);
     let is_split = votes().zip(votes().skip(1)).any(|(one, next)| one.1.state != next.1.state);
     let verdict = |own: &Digests| match by_majority.or(chosen) {
-        _ if is_injected(Bug::DigestsNotCompared) => Some(Verdict::Agrees),
+        _ if ignores_digests() => Some(Verdict::Agrees),
         None => is_split.then_some(Verdict::NoMajority),
         Some(_) if log.zip(own.log).is_some_and(|(log, own)| log != own) => {
             Some(Verdict::LogDiffers)
@@ -36,6 +36,10 @@ pub(super) fn verdicts(
         Some((source, _)) => Some(Verdict::StateDiffers { source: source.node }),
     };
     answers.iter().filter_map(|(replica, own)| Some((*replica, verdict(own)?))).collect()
+}
+
+fn ignores_digests() -> bool {
+    is_injected(Bug::DigestsNotCompared)
 }
 
 #[cfg(test)]

@@ -18,9 +18,10 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Cluster, RETRY, RETRY_TIMER};
+use super::{Cluster, RETRY};
 use crate::codec;
 use crate::collections::Set;
+use crate::format::keys::PROMISE;
 use crate::format::node::Promise;
 use crate::hash;
 use crate::io::Founding;
@@ -30,6 +31,8 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, Store};
 
 /// How long the other nodes of a list leave the founding to its first node.
 const FIRST_WAIT: Micros = Micros::from_millis(1_000);
@@ -155,7 +158,7 @@ impl Cluster {
         let ballot = &self.joining.ballot;
         let is_first = ballot.nodes.first().is_some_and(|(node, _)| *node == self.me.node);
         if is_first && self.free_nodes().len() == ballot.majority() {
-            self.timers.set(RETRY_TIMER, now);
+            self.retry_timer.set(now);
         }
     }
 
@@ -198,7 +201,7 @@ impl Cluster {
             Some((current, promised)) if *current == round => {
                 promised.insert(from);
                 if ballot.is_won() {
-                    self.timers.set(RETRY_TIMER, now);
+                    self.retry_timer.set(now);
                 }
             }
             _ => out.send(from, None, LogPosition::START, ClusterMessage::Released { round }),
@@ -217,24 +220,25 @@ impl Cluster {
         is_released
     }
 
-    /// The promise that is in the node's data folder, or is about to be written there.
-    #[must_use]
-    pub fn promise(&self) -> Option<Promise> {
-        self.joining.ballot.promise
-    }
-
-    /// Sets the promise that was found in the data folder. It is durable once the log is durable up to
-    /// `at`.
-    pub fn promise_read(&mut self, promise: Option<Promise>, at: LogPosition) {
+    /// Continues with the promise that was found in the data folder. It and the layout are durable once the log is
+    /// durable up to `at`.
+    pub fn resume(&mut self, promise: Option<Promise>, at: LogPosition) {
         let ballot = &mut self.joining.ballot;
         (ballot.promise, ballot.promise_at) = (promise, promise.map(|_| at));
+        self.layout_at = at;
     }
 
-    /// Handles a promise that is in the log, up to `at`. The node that it names is told once that is
-    /// durable.
-    pub fn promise_written(&mut self, at: LogPosition, out: &mut Outbox) {
-        self.promise_read(self.promise(), at);
-        if let Some(Promise { founder, round }) = self.promise() {
+    /// Writes the promise to the log, or removes it. The node that it names is told once that is durable.
+    pub fn write_promise(&mut self, store: &mut Store, disk: &mut dyn Disk, out: &mut Outbox) {
+        let (ballot, mut batch) = (&mut self.joining.ballot, Batch::default());
+        match &ballot.promise {
+            Some(promise) => batch.put_record(PROMISE, promise),
+            None => batch.remove(PROMISE),
+        }
+        // If the disk is full, nothing is promised, and the other node asks again.
+        let Ok(at) = store.apply_always(&batch, disk) else { return };
+        if let Some(Promise { founder, round }) = ballot.promise {
+            ballot.promise_at = Some(at);
             out.send(founder, None, at, ClusterMessage::Promised { round });
         }
     }

@@ -150,8 +150,7 @@ impl Cluster {
             out.send(who.node, None, LogPosition::START, ClusterMessage::JoinRefused(reason));
         };
         let Some(layout) = self.membership() else {
-            refuse(Unavailable::NotMember.into(), out);
-            return;
+            return refuse(Unavailable::NotMember.into(), out);
         };
         if layout.is_member(who.node, who.incarnation) {
             let layout = Box::new(layout.clone());
@@ -169,16 +168,13 @@ impl Cluster {
                 false => Unavailable::NoMetadataLeader.into(),
             };
             self.note_namesake(now, who);
-            refuse(reason, out);
-            return;
+            return refuse(reason, out);
         }
         if let Some(reason) = self.reason_to_refuse(who, size) {
-            refuse(reason.into(), out);
-            return;
+            return refuse(reason.into(), out);
         }
         if self.joining.is_merging() {
-            refuse(Unavailable::Merging.into(), out);
-            return;
+            return refuse(Unavailable::Merging.into(), out);
         }
         let command = ClusterCommand::AddMember {
             name: who.name.clone(),
@@ -323,7 +319,7 @@ impl Cluster {
     /// Refuses the requests of clients to merge with the cluster of another node.
     fn refuse_merges(&mut self, other: NodeId, reason: &RequestError, out: &mut Outbox) {
         for id in self.pending.take(&PendingChange::Merge(other)) {
-            out.reply(id, LogPosition::START, Err(reason.clone()));
+            out.refuse(id, reason.clone());
         }
     }
 
@@ -345,20 +341,14 @@ impl Cluster {
         peer: NodeId,
         out: &mut Outbox,
     ) {
-        let refuse = |error: RequestError, out: &mut Outbox| {
-            out.reply(id, LogPosition::START, Err(error));
-        };
         let Some(layout) = self.membership() else {
-            refuse(super::not_a_member(), out);
-            return;
+            return out.refuse(id, Unavailable::NotMember);
         };
         let Some(hello) = self.linked.get(&peer) else {
-            refuse(Unavailable::PeerUnreachable.into(), out);
-            return;
+            return out.refuse(id, Unavailable::PeerUnreachable);
         };
         if layout.is_member(peer, hello.incarnation) {
-            refuse(Conflict::AlreadyMember.into(), out);
-            return;
+            return out.refuse(id, Conflict::AlreadyMember);
         }
         let invite = ClusterMessage::Invite { size: self.size() };
         out.send(peer, None, self.layout_at, invite);

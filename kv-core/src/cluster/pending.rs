@@ -165,7 +165,7 @@ impl PendingChanges {
                 out.reply(id, at, Ok(Reply::InProgress));
                 continue;
             }
-            out.reply(id, LogPosition::START, Err(Unknown::ChangeTimeout.into()));
+            out.refuse(id, Unknown::ChangeTimeout);
         }
     }
 

@@ -7,8 +7,8 @@ use super::metadata;
 use crate::cluster::{Adoption, Cluster};
 use crate::format::keys;
 use crate::model::event::EventKind;
-use crate::model::id::NodeId;
-use crate::model::ring::layout::Layout;
+use crate::model::id::{NodeId, Replica};
+use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
 use crate::storage::Batch;
@@ -25,6 +25,11 @@ pub(super) fn batch(known: Option<&Layout>, adoption: &Adoption) -> Batch {
         batch.remove(keys::RESTORE);
     }
     batch
+}
+
+/// Whether this is the first layout of a cluster that this node founds.
+pub(super) fn is_founder(layout: &Layout, me: Replica) -> bool {
+    layout.at == FOUNDED_AT && layout.founder == me.node
 }
 
 pub(super) fn report(known: Option<&Layout>, adoption: &Adoption, me: NodeId, out: &mut Outbox) {

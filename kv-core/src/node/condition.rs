@@ -15,7 +15,7 @@ use crate::model::message::gossip::Condition as Announced;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
-use crate::timers::TimerTable;
+use crate::timers::{self, Timer};
 
 /// How often a stopping node asks the members that have not released it.
 const ASK_AGAIN: Micros = Micros::from_millis(20);
@@ -35,7 +35,12 @@ pub(super) struct Condition {
     is_full: bool,
     /// Since when the store has been behind, if it is.
     behind_since: Option<Mono>,
-    timers: TimerTable<3, Timer>,
+    /// When the outstanding sync counts as hung.
+    stall_timer: Timer,
+    /// When clients no longer wait for it.
+    give_up_timer: Timer,
+    /// When a stopping node asks others to release it.
+    ask_timer: Timer,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -55,22 +60,6 @@ enum SyncState {
     Stalled,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Timer {
-    /// The outstanding sync counts as hung.
-    Stall,
-    /// Clients no longer wait for it.
-    GiveUp,
-    /// A stopping node asks others to release it.
-    Ask,
-}
-
-impl From<Timer> for usize {
-    fn from(timer: Timer) -> Self {
-        timer as Self
-    }
-}
-
 impl Condition {
     pub(super) fn is_stopping(&self) -> bool {
         matches!(self.phase, Phase::Stopping(_))
@@ -87,7 +76,7 @@ impl Condition {
     pub(super) fn begin_stop(&mut self, now: Mono) {
         if !self.is_stopping() && !skips_hand_over() {
             self.phase = Phase::Stopping(Set::new());
-            self.timers.set(Timer::Ask, now + ASK_AGAIN);
+            self.ask_timer.set(now + ASK_AGAIN);
         }
     }
 
@@ -114,14 +103,14 @@ impl Condition {
             out.sync(upto);
             let stalls = now + settings.span(Setting::ElectionTimeoutMs);
             let times_out = now + settings.span(Setting::RequestTimeoutMs);
-            self.timers.set(Timer::Stall, stalls);
-            self.timers.set(Timer::GiveUp, stalls.max(times_out));
+            self.stall_timer.set(stalls);
+            self.give_up_timer.set(stalls.max(times_out));
         }
     }
 
     pub(super) fn on_synced(&mut self, out: &mut Outbox) {
-        self.timers.stop(Timer::Stall);
-        self.timers.stop(Timer::GiveUp);
+        self.stall_timer.stop();
+        self.give_up_timer.stop();
         if core::mem::take(&mut self.sync) == SyncState::Stalled {
             out.event(EventKind::DiskResumed);
         }
@@ -141,22 +130,22 @@ impl Condition {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        timers::next(&[&self.stall_timer, &self.give_up_timer, &self.ask_timer])
     }
 
     /// Returns whether it is time to ask the members that have not released this node.
     pub(super) fn on_timer(&mut self, now: Mono, out: &mut Outbox) -> bool {
-        if self.timers.take_due(Timer::Stall, now) && notices_hung_disk() {
+        if self.stall_timer.take_due(now) && notices_hung_disk() {
             self.sync = SyncState::Stalled;
             out.event(EventKind::DiskStalled);
         }
-        if self.timers.take_due(Timer::GiveUp, now) {
+        if self.give_up_timer.take_due(now) {
             out.fail_held_replies(&Unknown::DiskStalled.into());
-            self.timers.set(Timer::GiveUp, now + GIVE_UP_AGAIN);
+            self.give_up_timer.set(now + GIVE_UP_AGAIN);
         }
-        let asks = self.timers.take_due(Timer::Ask, now);
+        let asks = self.ask_timer.take_due(now);
         if asks {
-            self.timers.set(Timer::Ask, now + ASK_AGAIN);
+            self.ask_timer.set(now + ASK_AGAIN);
         }
         asks
     }
@@ -186,11 +175,11 @@ fn notices_hung_disk() -> bool {
 mod tests {
     use super::*;
     use crate::model::id::Incarnation;
-    use crate::model::time::{Now, Wall};
+    use crate::model::time::Now;
 
     #[test]
     fn a_disk_counts_as_hung_until_its_sync_ends() {
-        let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now { mono: Mono(0), wall: Wall(0) });
+        let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
         let mut condition = Condition::default();
         condition.sync(Mono(0), LogPosition::START, &Settings::default(), out);
         let late = condition.next_deadline().unwrap();

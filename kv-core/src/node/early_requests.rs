@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 
 use crate::model::error::Unavailable;
-use crate::model::id::{LogPosition, RequestId};
+use crate::model::id::RequestId;
 use crate::model::request::admin::AdminRequest;
 use crate::model::request::{Request, Room};
 use crate::outbox::Outbox;
@@ -32,7 +32,7 @@ impl EarlyRequests {
         self.0.retain(|(id, request, _)| {
             let stays = matches!(request, Request::Admin(AdminRequest::CheckUsers(_)));
             if !stays {
-                out.reply(*id, LogPosition::START, Err(Unavailable::UsersOutdated.into()));
+                out.refuse(*id, Unavailable::UsersOutdated);
             }
             stays
         });
@@ -41,7 +41,7 @@ impl EarlyRequests {
     pub(super) fn on_halt(&mut self, reason: &str, out: &mut Outbox) {
         for (id, ..) in core::mem::take(&mut self.0) {
             let error = Unavailable::Halted { reason: reason.into() };
-            out.reply(id, LogPosition::START, Err(error.into()));
+            out.refuse(id, error);
         }
     }
 }

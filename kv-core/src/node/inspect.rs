@@ -5,9 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::metadata::METADATA;
-use super::{
-    Halt, Node, NodeView, NotReady, PeerView, Queue, REVIEW, condition, queues, readiness, report,
-};
+use super::{Halt, Node, NodeView, NotReady, Queue, REVIEW, condition, queues, readiness, report};
 use crate::causal;
 use crate::collections::Set;
 use crate::eventual::{self, Eventual, TreeView};
@@ -20,13 +18,13 @@ use crate::model::message::Hello;
 use crate::model::message::folder::{Mark, Past};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
-use crate::model::status::{Agreement, NodeStatus};
+use crate::model::status::NodeStatus;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Dot, Object};
 use crate::raft::Group;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::strong::{self, Strong};
+use crate::strong::{self};
 
 impl Node {
     /// What this node sends first on every link.
@@ -50,7 +48,7 @@ impl Node {
     /// have changed.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        self.cluster.layout().map_or(Epoch(0), |layout| layout.epoch)
+        self.cluster.epoch()
     }
 
     /// What the node knows of itself and its cluster. It contains no secrets.
@@ -74,8 +72,7 @@ impl Node {
     /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
     /// members, and that it has caught up.
     pub fn readiness(&self) -> Result<(), NotReady> {
-        let Self { condition, halted, cluster, gossip, groups, checks, causal, .. } = self;
-        readiness::check(condition, halted.is_some(), cluster, gossip, groups, checks, causal)
+        readiness::check(self)
     }
 
     /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
@@ -154,93 +151,19 @@ impl Node {
     /// Returns the current state of the node.
     #[must_use]
     pub fn view(&self, now: Mono) -> NodeView {
-        let hello = self.cluster.hello();
-        let group_view = |group: &Group| {
-            let mut view = group.view();
-            view.applied.0 = view.applied.0.saturating_sub(self.groups.unapplied(group.id()));
-            view
-        };
-        NodeView {
-            node: hello.node,
-            disagreements: self
-                .groups
-                .iter()
-                .map(|group| (group.id(), self.checks.agreement(group.id())))
-                .filter(|(_, agreement)| *agreement != Agreement::Agrees)
-                .collect(),
-            name: hello.name.clone(),
-            address: hello.address.clone(),
-            incarnation: hello.incarnation,
-            boot: hello.boot,
-            layout: self.cluster.layout().cloned(),
-            peers: self
-                .gossip
-                .peers(now)
-                .map(|(node, linked, alive, silent)| PeerView {
-                    node,
-                    linked,
-                    alive,
-                    silent,
-                    condition: self.gossip.condition(node),
-                })
-                .collect(),
-            causal_view: self
-                .cluster
-                .layout()
-                .map(|layout| layout.view(self.gossip.reachable()))
-                .unwrap_or_default(),
-            settings: Settings::clone(&self.settings),
-            choices: self.gossip.document().clone(),
-            storage: self.store.view(),
-            repairs: self
-                .cluster
-                .membership()
-                .map(|layout| self.eventual.repairs(layout, self.gossip.reachable(), now))
-                .unwrap_or_default(),
-            requests_open: self.eventual.open_requests()
-                + self.strong.open_requests()
-                + self.causal.operations() as u64,
-            outputs_held: self.out.held(),
-            counters: self.out.counters(),
-            groups: self.groups.iter().map(group_view).collect(),
-            waits_for: self.cluster.layout().is_none().then(|| self.cluster.waits_for()),
-            halted: self.halted().map(Into::into),
-            not_ready: self.readiness().err(),
-            clock_error_ms: self.gossip.clock_error_ms(),
-            causal_lag: self.causal.lag(),
-        }
+        NodeView::of(self, now)
     }
 
     /// The node's view of itself and of its links, without vitals. `None` unless it is a member.
     #[must_use]
     pub fn report(&self, now: Mono) -> Option<MemberReport> {
-        let (layout, view) = (self.cluster.membership()?, self.view(now));
-        let votes = |group: &Group| group.membership().is_voter(group.me());
-        let groups = self.groups.iter().zip(&view.groups).filter(|(group, _)| votes(group));
-        let groups = groups.map(|(group, view)| {
-            report::group(view, layout, readiness::is_behind(group, &self.groups, &self.gossip))
-        });
-        let node = view.node;
-        let is_copying = layout.causal.shard_of(node).is_some()
-            && !layout.causal.is_settled()
-            && !layout.causal.progress.contains_key(&node);
-        let lags = is_copying || self.causal.is_behind(layout, |node| self.gossip.is_trusted(node));
-        Some(MemberReport {
-            stopping: self.condition.is_stopping() || self.halted.is_some(),
-            disk_hangs: self.condition.is_stalled(),
-            disk_full: self.condition.is_full(),
-            groups: groups.collect(),
-            causal_lag: lags.then_some(view.causal_lag),
-            namesakes: self.cluster.namesakes(now),
-            unadmitted: report::unadmitted(&self.cluster, layout),
-            ..report::member(&view, layout)
-        })
+        Some(report::member(self, self.cluster.membership()?, now))
     }
 
     /// All queues of the node.
     #[must_use]
     pub fn queues(&self) -> [Queue; 7] {
-        queues::all(&self.eventual, &self.strong, &self.causal, &self.store, &self.out)
+        queues::all(self)
     }
 
     /// The number of Raft log entries that the node has in memory.
@@ -311,7 +234,7 @@ impl Node {
     /// The revision and the value that this node itself has applied under a key of the strong keyspace.
     #[must_use]
     pub fn strong_value(&self, key: &[u8], disk: &dyn Disk) -> Option<(Revision, Vec<u8>)> {
-        Strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
+        strong::peek(self.cluster.layout()?.shard_of(key)?, key, &self.store, disk)
     }
 
     /// Whether this node is an owner of a key of the eventual keyspace.
@@ -343,7 +266,7 @@ impl Node {
     /// reads all of that state, so it is for checkers only.
     #[must_use]
     pub fn shards(&self, disk: &dyn Disk) -> Vec<(ShardId, Index, u64)> {
-        let digest = |shard| Strong::digest(shard, &self.store, disk).ok();
+        let digest = |shard| strong::digest(shard, &self.store, disk).ok();
         let shard = |shard| Some((shard, self.strong.applied(shard)?, digest(shard)?));
         self.strong.shards().filter_map(shard).collect()
     }

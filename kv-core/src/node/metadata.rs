@@ -69,6 +69,18 @@ pub(super) struct Metadata {
     undecodable_at: Option<Index>,
 }
 
+/// What the metadata group borrows from the node.
+pub(super) struct Env<'a> {
+    pub now: Mono,
+    pub settings: &'a Settings,
+    pub reachable: &'a Set<NodeId>,
+    pub cluster: &'a mut Cluster,
+    pub groups: &'a mut Groups,
+    pub checks: &'a mut Checks,
+    pub store: &'a mut Store,
+    pub out: &'a mut Outbox,
+}
+
 /// What a received snapshot means for the known layout.
 pub(super) enum Received {
     /// The known one differs from those of the other replicas, so this one replaces it.
@@ -87,28 +99,36 @@ impl Metadata {
         self.voters_due
     }
 
-    /// As the leader, makes sure that the right members vote.
-    pub(super) fn review_voters(
-        &mut self,
-        now: Mono,
-        groups: &mut Groups,
-        cluster: &Cluster,
-        reachable: &Set<NodeId>,
-    ) {
-        if !self.voters_due {
-            return;
+    /// Gives the group its work, before the groups of the node settle.
+    pub(super) fn submit(&mut self, env: &mut Env<'_>) {
+        propose(env);
+        if self.voters_due {
+            self.review_voters(env);
         }
-        let Some(group) = groups.get(METADATA).filter(|group| group.is_leader()) else {
+        let Some(group) = env.groups.get(METADATA) else { return };
+        let (is_long, is_requested) = (group.log_is_long(), group.has_snapshot_requests());
+        if is_long && let Some(group) = env.groups.touch(METADATA) {
+            // The layout was written before these entries are removed, so it never lacks them.
+            group.compact(env.now, Index(u64::MAX), false);
+        }
+        if is_requested && !env.checks.is_stopped(METADATA) {
+            self.send_snapshot(env);
+        }
+    }
+
+    /// As the leader, makes sure that the right members vote.
+    fn review_voters(&mut self, env: &mut Env<'_>) {
+        let Some(group) = env.groups.get(METADATA).filter(|group| group.is_leader()) else {
             self.voters_due = false;
             return;
         };
         let membership = group.membership();
-        let (voters, learners) = cluster.voters(&membership.voters, reachable);
+        let (voters, learners) = env.cluster.voters(&membership.voters, env.reachable);
         if !membership.is_joint() && membership.voters == voters && membership.learners == learners
         {
             self.voters_due = false;
-        } else if let Some(group) = groups.touch(METADATA)
-            && group.change(now, voters, learners).is_ok()
+        } else if let Some(group) = env.groups.touch(METADATA)
+            && group.change(env.now, voters, learners).is_ok()
         {
             self.voters_due = false;
         }
@@ -116,22 +136,16 @@ impl Metadata {
 
     /// Takes all committed entries, with the layout after the last if they change it. If a hundred nodes join at
     /// once, this avoids writing a hundred layouts.
-    pub(super) fn take_committed(
-        &mut self,
-        now: Mono,
-        groups: &mut Groups,
-        known: Option<&Layout>,
-        out: &mut Outbox,
-    ) -> (Vec<Entry>, Option<Layout>) {
+    pub(super) fn take_committed(&mut self, env: &mut Env<'_>) -> (Vec<Entry>, Option<Layout>) {
         let (mut entries, mut after) = (Vec::new(), None);
-        while let Some(entry) = groups.next_committed(METADATA) {
-            let before = after.as_ref().or(known);
+        while let Some(entry) = env.groups.next_committed(METADATA) {
+            let before = after.as_ref().or_else(|| env.cluster.layout());
             match before.map_or(Ok(None), |before| layout_after(before, &entry)) {
                 Ok(layout) => after = layout.or(after),
                 // Later entries wait until the leader has sent a layout that covers this one.
                 Err(fault) => {
-                    self.report_undecodable(entry.id.index, &fault, out);
-                    groups.put_back(now, METADATA, entry);
+                    self.report_undecodable(entry.id.index, &fault, env.out);
+                    env.groups.put_back(env.now, METADATA, entry);
                     break;
                 }
             }
@@ -141,19 +155,12 @@ impl Metadata {
     }
 
     /// The snapshot that waits to be installed, if it can be read.
-    pub(super) fn received(
-        &mut self,
-        group: &Group,
-        known: Option<&Layout>,
-        checks: &Checks,
-        store: &mut Store,
-        disk: &mut dyn Disk,
-        out: &mut Outbox,
-    ) -> Option<Received> {
+    pub(super) fn received(&mut self, env: &mut Env<'_>, disk: &dyn Disk) -> Option<Received> {
+        let (group, known) = (env.groups.get(METADATA)?, env.cluster.layout());
         let last = group.to_install()?.last.index;
         // An unreadable chunk is read again with the next input. Until then, nothing is applied.
-        let chunk = group.received_chunk(0, store, disk).ok()?;
-        let differs = checks.agreement(METADATA) == Agreement::Differs;
+        let chunk = group.received_chunk(0, env.store, disk).ok()?;
+        let differs = env.checks.agreement(METADATA) == Agreement::Differs;
         let is_newer =
             |new: &Layout| known.is_some_and(|it| it.cluster == new.cluster && it.at < new.at);
         match chunk.map(|bytes| format::decode::<Layout>(&bytes)) {
@@ -161,7 +168,7 @@ impl Metadata {
             Some(Ok(layout)) if is_newer(&layout) => Some(Received::Newer(layout)),
             Some(Err(_)) if known.is_none_or(|known| known.at < last) => {
                 let fault = ReadFault::Undecodable("a snapshot of the metadata group");
-                self.report_undecodable(last, &fault, out);
+                self.report_undecodable(last, &fault, env.out);
                 None
             }
             _ => Some(Received::Covered),
@@ -169,30 +176,19 @@ impl Metadata {
     }
 
     /// As the leader, makes a snapshot for replicas that lack entries, and sends it.
-    pub(super) fn send_snapshot(
-        &mut self,
-        groups: &mut Groups,
-        cluster: &Cluster,
-        checks: &Checks,
-    ) {
-        let Some(layout) = cluster.layout() else { return };
-        let is_needed = groups.get(METADATA).is_some_and(Group::has_snapshot_requests);
-        if !is_needed || checks.is_stopped(METADATA) {
-            return;
-        }
-        let Some(group) = groups.touch(METADATA) else { return };
+    fn send_snapshot(&mut self, env: &mut Env<'_>) {
+        let Some(layout) = env.cluster.layout() else { return };
+        let Some(group) = env.groups.touch(METADATA) else { return };
         if group.take_snapshot_request() {
             let bytes = Bytes::from(format::encode(layout));
             self.snapshot = group
                 .offer_snapshot(group.applied(), [hash::of(&bytes)].into())
                 .map(|made| (made, bytes));
         }
-        while let Some((to, snapshot, number)) = group.next_chunk() {
-            let made = |(manifest, _): &&(Manifest, Bytes)| manifest.id() == snapshot;
-            if let Some((_, bytes)) = self.snapshot.as_ref().filter(made) {
-                group.send_chunk(to, snapshot, number, bytes.clone());
-            }
-        }
+        group.send_chunks(|snapshot, _| {
+            let (manifest, bytes) = self.snapshot.as_ref()?;
+            (manifest.id() == snapshot).then(|| bytes.clone())
+        });
     }
 
     /// Reports an entry or a snapshot that cannot be decoded, but only once.
@@ -217,25 +213,18 @@ pub(super) fn read(
 
 /// Creates the metadata group of a cluster that this node has just founded or joined, or of a new
 /// era. The batch removes the previous group, and writes the new one.
-pub(super) fn begin(
-    now: Mono,
-    me: Replica,
-    layout: &Layout,
-    settings: &Settings,
-    entropy: u64,
-    end: LogPosition,
-    batch: &mut Batch,
-) -> Group {
+pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Batch) -> Group {
     Group::remove(METADATA, batch);
-    let founded = layout.at == FOUNDED_AT && layout.founder == me.node;
+    let (me, end) = (env.cluster.hello().replica(), env.store.end());
+    let founded = super::adoption::is_founder(layout, me);
     let mut opened = empty(me, layout, end);
     if founded {
         let first = EntryId { term: Term(1), index: FOUNDED_AT };
         opened = Opened::starting_after(METADATA, me, first, Membership::of([me]), end);
     }
-    let mut group = Group::open(opened, limits(settings, Some(layout)), entropy, now);
+    let mut group = Group::open(opened, limits(env.settings, Some(layout)), entropy, env.now);
     if founded {
-        group.campaign(now);
+        group.campaign(env.now);
     }
     group.write(batch);
     group
@@ -250,14 +239,14 @@ pub(super) fn is_leader(groups: &Groups) -> bool {
 }
 
 /// Appends the commands of this node, and those that it was sent as the leader, to the log.
-pub(super) fn propose(now: Mono, groups: &mut Groups, cluster: &mut Cluster, checks: &Checks) {
-    for (epoch, command) in cluster.take_proposals() {
+fn propose(env: &mut Env<'_>) {
+    for (epoch, command) in env.cluster.take_proposals() {
         let proposal = Proposal { epoch, command };
-        if !checks.is_stopped(METADATA)
-            && let Some(group) = groups.touch(METADATA)
+        if !env.checks.is_stopped(METADATA)
+            && let Some(group) = env.groups.touch(METADATA)
         {
             // If the command is refused, the member that needs it proposes it again.
-            let _ = group.propose(now, Bytes::from(format::encode(&proposal)));
+            let _ = group.propose(env.now, Bytes::from(format::encode(&proposal)));
         }
     }
 }
@@ -279,45 +268,29 @@ pub(super) fn transfer_to_first_listed(now: Mono, groups: &mut Groups, cluster: 
     }
 }
 
-pub(super) fn compact(now: Mono, groups: &mut Groups) {
-    let Some(group) = groups.get(METADATA) else { return };
-    if group.log_is_long()
-        && let Some(group) = groups.touch(METADATA)
-    {
-        // The layout was written before these entries are removed, so it never lacks them.
-        group.compact(now, Index(u64::MAX), false);
-    }
-}
-
 /// Gives a check the digest of the layout, and replaces a layout that differs.
-pub(super) fn check(
-    now: Mono,
-    groups: &mut Groups,
-    cluster: &Cluster,
-    checks: &mut Checks,
-    reachable: &Set<NodeId>,
-) {
-    let (Some(group), Some(layout)) = (groups.get(METADATA), cluster.layout()) else {
+pub(super) fn check(env: &mut Env<'_>) {
+    let (Some(group), Some(layout)) = (env.groups.get(METADATA), env.cluster.layout()) else {
         return;
     };
-    let is_settled = groups.unapplied(METADATA) == 0 && !group.is_installing();
-    if let Some(at) = checks.wanted_at(METADATA)
-        && is_settled
+    if let Some(at) = env.checks.wanted_at(METADATA)
+        && env.groups.unapplied(METADATA) == 0
+        && !group.is_installing()
         && at <= group.applied()
     {
         // A layout that came in a message may be ahead of the log.
         let is_there = at == group.applied() && layout.at <= at;
-        checks.digest_value(group, is_there.then(|| hash::of_value(layout)));
+        env.checks.digest_value(group, is_there.then(|| hash::of_value(layout)));
     }
-    if checks.agreement(METADATA) != Agreement::Differs {
+    if env.checks.agreement(METADATA) != Agreement::Differs {
         return;
     }
     if !group.awaits_snapshot() && !group.is_installing() {
-        groups.request_snapshot(METADATA);
-    } else if let Some(successor) = checks.successor(group, reachable)
-        && let Some(group) = groups.touch(METADATA).filter(|it| !it.is_handing_over())
+        env.groups.request_snapshot(METADATA);
+    } else if let Some(successor) = env.checks.successor(group, env.reachable)
+        && let Some(group) = env.groups.touch(METADATA).filter(|it| !it.is_handing_over())
     {
-        group.hand_over(now, successor);
+        group.hand_over(env.now, successor);
     }
 }
 

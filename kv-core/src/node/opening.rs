@@ -11,9 +11,7 @@ use core::fmt;
 use serde::de::DeserializeOwned;
 
 use super::metadata::{self, Metadata};
-use super::{
-    Condition, EarlyRequests, Exports, KnownUsers, Node, SettingsInForce, Surveys, Upkeep,
-};
+use super::{Admin, Condition, EarlyRequests, KnownUsers, Node, SettingsInForce, Upkeep};
 use crate::causal::Causal;
 use crate::checks::Checks;
 use crate::cluster::Cluster;
@@ -223,9 +221,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         condition: Condition::default(),
         upkeep: Upkeep::new(now.mono),
         pins: Pins::new(me, correlation),
-        exports: Exports::default(),
-        surveys: Surveys::default(),
-        correlation,
+        admin: Admin::new(correlation),
         halted: None,
     };
     if let Some((description, has_causal_keys)) = &restored {
@@ -336,15 +332,14 @@ fn resume(
 ) -> Result<(), OpenError> {
     node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
     let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
-    node.cluster.promise_read(promise, at);
-    node.cluster.layout_read(at);
+    node.cluster.resume(promise, at);
     node.gossip.document_written(at);
     node.note_users(now, true);
     if let Some(layout) = node.cluster.membership().cloned() {
         node.gossip.adopt(now, &layout, &node.settings);
         node.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
         node.with_causal(now, disk, |causal, env| causal.on_layout(env));
-        node.with_strong(now, disk, |strong, env| strong.follow_layout(env));
+        node.with_strong(now, disk, Strong::on_layout);
     } else {
         let entropy = node.rng.any();
         let replicas = node.settings.get(Setting::Replicas);

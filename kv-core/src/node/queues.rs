@@ -1,10 +1,7 @@
 //! The queues of a node and their limits: every queue that load or faults can fill has one.
 
-use crate::causal::{self, Causal};
-use crate::eventual::{self, Eventual};
-use crate::outbox::Outbox;
-use crate::storage::{self, Store};
-use crate::strong::{self, Strong};
+use super::Node;
+use crate::{causal, eventual, storage, strong};
 
 /// A queue in a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,28 +19,18 @@ pub struct Queue {
 /// No more outputs than this wait for one sync. Nothing enforces it: each operation has only a few.
 const HELD_MAX: usize = 10_000;
 
-pub(super) fn all(
-    eventual: &Eventual,
-    strong: &Strong,
-    causal: &Causal,
-    store: &Store,
-    out: &Outbox,
-) -> [Queue; 7] {
+pub(super) fn all(Node { eventual, strong, causal, store, out, .. }: &Node) -> [Queue; 7] {
     let queue = |name, length, limit, drains| Queue { name, length, limit, drains };
     let [frozen, level_0] = store.waiting_for_jobs();
+    let frozen_max = storage::MEMTABLES_HARD_LIMIT + 1;
     [
         queue("operations", eventual.operations(), eventual::OPERATIONS_MAX, true),
         queue("strong operations", strong.operations(), strong::OPERATIONS_MAX, true),
         queue("causal operations", causal.operations(), causal::OPERATIONS_MAX, true),
         queue("watches", strong.watches(), strong::WATCHES_MAX, true),
         queue("outputs waiting for a sync", out.held() as usize, HELD_MAX, true),
-        queue("memtables to be flushed", frozen, storage::MEMTABLES_HARD_LIMIT + 1, false),
+        queue("memtables to be flushed", frozen, frozen_max, false),
         // Each memtable that is still to be flushed becomes another table.
-        queue(
-            "tables to be merged",
-            level_0,
-            storage::LEVEL_0_MAX + storage::MEMTABLES_HARD_LIMIT + 1,
-            false,
-        ),
+        queue("tables to be merged", level_0, storage::LEVEL_0_MAX + frozen_max, false),
     ]
 }

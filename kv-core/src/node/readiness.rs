@@ -7,10 +7,7 @@ use alloc::boxed::Box;
 
 use thiserror::Error;
 
-use super::condition::Condition;
-use crate::causal::Causal;
-use crate::checks::Checks;
-use crate::cluster::Cluster;
+use super::Node;
 use crate::gossip::Gossip;
 use crate::model::error::Code;
 use crate::model::id::{GroupId, ShardId};
@@ -62,15 +59,8 @@ impl NotReady {
 }
 
 /// Finds the first reason why a node is not ready.
-pub(super) fn check(
-    condition: &Condition,
-    is_halted: bool,
-    cluster: &Cluster,
-    gossip: &Gossip,
-    groups: &Groups,
-    checks: &Checks,
-    causal: &Causal,
-) -> Result<(), NotReady> {
+pub(super) fn check(node: &Node) -> Result<(), NotReady> {
+    let Node { condition, halted, cluster, gossip, groups, checks, causal, .. } = node;
     let Some(layout) = cluster.membership() else {
         return Err(match cluster.layout() {
             None => NotReady::Joining { waits_for: cluster.waits_for().into() },
@@ -81,7 +71,7 @@ pub(super) fn check(
     if layout.leaving().any(|node| node == cluster.hello().node) {
         return Err(NotReady::Leaving);
     }
-    if condition.is_stopping() || is_halted {
+    if condition.is_stopping() || halted.is_some() {
         return Err(NotReady::Stopping);
     }
     if condition.is_stalled() {

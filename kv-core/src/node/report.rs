@@ -1,52 +1,60 @@
 //! Builds the report that a node contributes to the [health](crate::health) of its cluster.
 
 use alloc::format;
-use alloc::string::String;
-use alloc::vec::Vec;
 
-use super::NodeView;
-use crate::cluster::{Cluster, claims_place};
+use super::readiness::is_behind;
+use super::{Node, PeerView};
+use crate::cluster::claims_place;
 use crate::collections::Set;
 use crate::health::{Disagreement, GroupReport, MemberReport};
 use crate::model::id::{Replica, ShardId};
 use crate::model::ring::layout::Layout;
-use crate::model::time::Micros;
-use crate::raft::GroupView;
+use crate::model::time::{Micros, Mono};
+use crate::raft::{Group, GroupView};
 
 /// Fewer entries than these are usually just under way.
 const LAG_MIN: u64 = 32;
 
-/// The part of the report that follows from the view of the node.
-pub(super) fn member(view: &NodeView, layout: &Layout) -> MemberReport {
-    let suspected = view.peers.iter().filter(|peer| !peer.alive);
+pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
+    let Node { cluster, gossip, groups, causal, condition, .. } = node;
+    let view = node.view(now);
+    let name = |peer: &PeerView| layout.name_of(peer.node);
+    let silence = |peer: &PeerView| (name(peer), peer.silent.map_or(0, Micros::as_millis));
+    let disagreements = view.disagreements.iter().map(|(group, &agreement)| Disagreement {
+        shard: ShardId::of_group(*group).map(|shard| shard.0),
+        agreement,
+    });
+    let votes = |group: &Group| group.membership().is_voter(group.me());
+    let voting = groups.iter().zip(&view.groups).filter(|(it, _)| votes(it));
+    let is_copying = layout.causal.shard_of(view.node).is_some()
+        && !layout.causal.is_settled()
+        && !layout.causal.progress.contains_key(&view.node);
+    let lags = is_copying || causal.is_behind(layout, |node| gossip.is_trusted(node));
+    let linked = cluster.linked().values();
+    let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
     MemberReport {
         name: view.name.clone(),
+        stopping: condition.is_stopping() || node.halted.is_some(),
+        disk_hangs: condition.is_stalled(),
+        disk_full: condition.is_full(),
         settings_digest: format!("{:016x}", view.choices.digest()),
         damaged_ranges: view.storage.suspects.len() as u64,
         clock_error_ms: view.clock_error_ms,
-        unlinked: view
-            .peers
-            .iter()
-            .filter(|peer| !peer.linked)
-            .map(|peer| layout.name_of(peer.node))
+        unlinked: view.peers.iter().filter(|peer| !peer.linked).map(name).collect(),
+        suspected: view.peers.iter().filter(|peer| !peer.alive).map(silence).collect(),
+        groups: voting
+            .map(|(it, view)| group(view, layout, is_behind(it, groups, gossip)))
             .collect(),
-        suspected: suspected
-            .map(|peer| (layout.name_of(peer.node), peer.silent.map_or(0, Micros::as_millis)))
-            .collect(),
-        disagreements: view
-            .disagreements
-            .iter()
-            .map(|(group, &agreement)| Disagreement {
-                shard: ShardId::of_group(*group).map(|shard| shard.0),
-                agreement,
-            })
-            .collect(),
+        disagreements: disagreements.collect(),
         missed_writes: view.repairs.missed_writes(),
+        causal_lag: lags.then_some(view.causal_lag),
+        namesakes: cluster.namesakes(now),
+        unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
         ..MemberReport::default()
     }
 }
 
-pub(super) fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
+fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
     let names =
         |replicas: &Set<Replica>| replicas.iter().map(|it| layout.name_of(it.node)).collect();
     GroupReport {
@@ -65,10 +73,4 @@ pub(super) fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> Group
         outgoing: names(&view.membership.outgoing),
         lag: is_behind.then(|| view.leader_commit.0.saturating_sub(view.applied.0)),
     }
-}
-
-/// The linked nodes without a cluster that claim the place of a member.
-pub(super) fn unadmitted(cluster: &Cluster, layout: &Layout) -> Vec<String> {
-    let new = cluster.linked().values().filter(|peer| peer.cluster.is_none());
-    new.filter(|peer| claims_place(layout, peer)).map(|peer| peer.name.clone()).collect()
 }

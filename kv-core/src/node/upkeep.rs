@@ -9,7 +9,7 @@ use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::disk::Disk;
 use crate::storage::{Outcome, Store, Suspect};
-use crate::timers::TimerTable;
+use crate::timers::{self, Timer};
 
 /// How long after the last sync the node writes a marker that its whole log is durable.
 const IDLE: Micros = Micros::from_millis(1_000);
@@ -20,31 +20,18 @@ const RETRY: Micros = Micros::from_millis(1_000);
 /// How often the next table is read through to find damage.
 const SCRUB: Micros = Micros::from_millis(10_000);
 
-#[derive(Clone, Copy, Debug)]
-enum Timer {
-    Idle,
-    Retry,
-    Scrub,
-}
-
-impl From<Timer> for usize {
-    fn from(timer: Timer) -> Self {
-        timer as Self
-    }
-}
-
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Upkeep {
-    timers: TimerTable<3, Timer>,
+    idle_timer: Timer,
+    retry_timer: Timer,
+    scrub_timer: Timer,
     /// The requests that wait until the store has reclaimed its space.
     compactions: Set<RequestId>,
 }
 
 impl Upkeep {
     pub(super) fn new(now: Mono) -> Self {
-        let mut timers = TimerTable::default();
-        timers.set(Timer::Scrub, now + SCRUB);
-        Self { timers, compactions: Set::new() }
+        Self { scrub_timer: Timer::at(now + SCRUB), ..Self::default() }
     }
 
     pub(super) fn compact(&mut self, id: RequestId, store: &mut Store, disk: &mut dyn Disk) {
@@ -58,24 +45,24 @@ impl Upkeep {
     }
 
     pub(super) fn on_synced(&mut self, now: Mono) {
-        self.timers.set(Timer::Idle, now + IDLE);
+        self.idle_timer.set(now + IDLE);
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        timers::next(&[&self.idle_timer, &self.retry_timer, &self.scrub_timer])
     }
 
     pub(super) fn on_timer(&mut self, now: Mono, store: &mut Store, disk: &mut dyn Disk) {
-        if self.timers.take_due(Timer::Scrub, now) {
+        if self.scrub_timer.take_due(now) {
             store.scrub();
             store.reclaim_if_due();
-            self.timers.set(Timer::Scrub, now + SCRUB);
+            self.scrub_timer.set(now + SCRUB);
         }
-        if self.timers.take_due(Timer::Retry, now) {
+        if self.retry_timer.take_due(now) {
             store.retry(disk);
             store.reclaim_if_due();
         }
-        if self.timers.take_due(Timer::Idle, now) {
+        if self.idle_timer.take_due(now) {
             // If the disk is full, nothing is lost. The next write leads to another attempt.
             let _ = store.mark_durable(disk);
         }
@@ -83,8 +70,8 @@ impl Upkeep {
 
     /// Starts the jobs of the store, and answers the requests to compact once it has finished.
     pub(super) fn settle(&mut self, now: Mono, store: &mut Store, out: &mut Outbox) {
-        if store.wants_retry() && !self.timers.is_set(Timer::Retry) {
-            self.timers.set(Timer::Retry, now + RETRY);
+        if store.wants_retry() && self.retry_timer.deadline().is_none() {
+            self.retry_timer.set(now + RETRY);
         }
         while let Some((id, job)) = store.next_job() {
             out.job(id, job);

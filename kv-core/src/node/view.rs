@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::NotReady;
+use super::{Node, NotReady};
 use crate::collections::{Map, Set};
 use crate::eventual::RepairView;
 use crate::model::id::{BootCount, GroupId, Incarnation, NodeId};
@@ -14,8 +14,8 @@ use crate::model::message::gossip::Condition;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Settings, SettingsDocument};
 use crate::model::status::Agreement;
-use crate::model::time::Micros;
-use crate::raft::GroupView;
+use crate::model::time::{Micros, Mono};
+use crate::raft::{Group, GroupView};
 use crate::storage::StoreView;
 
 /// The current state of a node.
@@ -83,6 +83,48 @@ pub struct PeerView {
 }
 
 impl NodeView {
+    pub(super) fn of(node: &Node, now: Mono) -> Self {
+        let Node { cluster, gossip, groups, eventual, strong, causal, .. } = node;
+        let (hello, reachable) = (cluster.hello(), gossip.reachable());
+        let group_view = |group: &Group| {
+            let mut view = group.view();
+            view.applied.0 = view.applied.0.saturating_sub(groups.unapplied(group.id()));
+            view
+        };
+        let peers = gossip.peers(now).map(|(node, linked, alive, silent)| {
+            let condition = gossip.condition(node);
+            PeerView { node, linked, alive, silent, condition }
+        });
+        let agreements = groups.iter().map(|group| (group.id(), node.checks.agreement(group.id())));
+        let repairs = cluster.membership().map(|layout| eventual.repairs(layout, reachable, now));
+        Self {
+            node: hello.node,
+            name: hello.name.clone(),
+            address: hello.address.clone(),
+            incarnation: hello.incarnation,
+            boot: hello.boot,
+            layout: cluster.layout().cloned(),
+            peers: peers.collect(),
+            causal_view: cluster.layout().map(|layout| layout.view(reachable)).unwrap_or_default(),
+            settings: Settings::clone(&node.settings),
+            choices: gossip.document().clone(),
+            storage: node.store.view(),
+            repairs: repairs.unwrap_or_default(),
+            requests_open: eventual.open_requests()
+                + strong.open_requests()
+                + causal.operations() as u64,
+            outputs_held: node.out.held(),
+            counters: node.out.counters(),
+            groups: groups.iter().map(group_view).collect(),
+            disagreements: agreements.filter(|(_, it)| *it != Agreement::Agrees).collect(),
+            waits_for: cluster.layout().is_none().then(|| cluster.waits_for()),
+            halted: node.halted().map(Into::into),
+            not_ready: node.readiness().err(),
+            clock_error_ms: gossip.clock_error_ms(),
+            causal_lag: causal.lag(),
+        }
+    }
+
     /// The members that take requests from this node, including itself.
     #[must_use]
     pub fn reachable(&self) -> Set<NodeId> {

@@ -140,13 +140,7 @@ impl Core {
     /// Sends a message with a term that may differ from this replica's own.
     pub(super) fn send_in(&mut self, term: Term, to: Replica, after: After, body: RaftBody) {
         assert!(to != self.me, "a replica does not send messages to itself");
-        let is_early = match &body {
-            RaftBody::VoteReply { .. } => is_injected(Bug::VoteUnsynced),
-            RaftBody::Vote { .. } => is_injected(Bug::CandidacyUnsynced),
-            RaftBody::AppendReply(_) => is_injected(Bug::EntriesUnsynced),
-            _ => false,
-        };
-        let after = if is_early { After::Nothing } else { after };
+        let after = if leaves_unsynced(&body) { After::Nothing } else { after };
         let message =
             RaftMessage { group: self.group, era: self.era, to: to.incarnation, term, body };
         self.out.messages.push_back((to, after, message));
@@ -230,8 +224,8 @@ impl Core {
     /// Notes the commit index of the leader, which may be beyond this log.
     pub(super) fn note_leader_commit(&mut self, now: Mono, commit: Index) {
         self.leader_commit = commit;
-        let (applied, patience) = (self.applied, self.limits.election_timeout);
-        self.catch_up.on_report(now, &commit, patience, |index| *index <= applied);
+        let (applied, timeout) = (self.applied, self.limits.election_timeout);
+        self.catch_up.on_report(now, &commit, timeout, |index| *index <= applied);
     }
 
     /// The last entry that the state machine may apply.
@@ -310,5 +304,14 @@ impl Core {
         self.log.written(at);
         self.unwritten = Unwritten::default();
         self.stuck = false;
+    }
+}
+
+fn leaves_unsynced(body: &RaftBody) -> bool {
+    match body {
+        RaftBody::VoteReply { .. } => is_injected(Bug::VoteUnsynced),
+        RaftBody::Vote { .. } => is_injected(Bug::CandidacyUnsynced),
+        RaftBody::AppendReply(_) => is_injected(Bug::EntriesUnsynced),
+        _ => false,
     }
 }

@@ -86,7 +86,7 @@ impl Follower {
         let Some((id, _)) = self.pending_reads.remove(&attempt) else { return };
         // A leader confirms reads only at an entry of its own term.
         let confirmed = EntryId { term: core.term, index };
-        if !is_injected(Bug::ReadBeforeFirstCommit) && core.finds_conflict(confirmed, &[]) {
+        if checks_confirmed_entry() && core.finds_conflict(confirmed, &[]) {
             core.out.reads.push_back((id, Err(ReadError::NoLeader)));
             return;
         }
@@ -127,11 +127,7 @@ pub(super) fn may_vote(core: &Core, from: Replica, term: Term, last: EntryId) ->
     let has_free_vote = core.term < term
         || core.vote == Some(from)
         || (core.vote.is_none() && core.leader.is_none());
-    let own = core.log.last().max(core.former_last);
-    if is_injected(Bug::LongerLogIsNewer) {
-        return has_free_vote && own.index <= last.index;
-    }
-    has_free_vote && own <= last
+    has_free_vote && is_as_new(last, core.log.last().max(core.former_last))
 }
 
 /// Whether these entries can follow `prev` in a log of this term.
@@ -156,7 +152,7 @@ const INDEX_MAX: u64 = 1 << 60;
 fn append_missing(core: &mut Core, entries: Vec<Entry>) {
     for entry in entries {
         if entry.id.index <= core.log.base().index || core.log.matches(entry.id) {
-            if is_injected(Bug::MatchingSuffixCut) && core.commit < entry.id.index {
+            if cuts_matching_entries() && core.commit < entry.id.index {
                 core.cut(entry.id.index);
                 core.push(entry);
             }
@@ -167,4 +163,16 @@ fn append_missing(core: &mut Core, entries: Vec<Entry>) {
         }
         core.push(entry);
     }
+}
+
+fn checks_confirmed_entry() -> bool {
+    !is_injected(Bug::ReadBeforeFirstCommit)
+}
+
+fn cuts_matching_entries() -> bool {
+    is_injected(Bug::MatchingSuffixCut)
+}
+
+fn is_as_new(last: EntryId, own: EntryId) -> bool {
+    if is_injected(Bug::LongerLogIsNewer) { own.index <= last.index } else { own <= last }
 }

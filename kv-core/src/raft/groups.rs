@@ -147,7 +147,7 @@ impl Groups {
     /// When [`Self::tick`] must be called next, if at all.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.deadlines.first().map(|(at, _)| *at).into_iter().chain(self.retry_at).min()
+        earliest(self.deadlines.first().map(|(at, _)| *at), self.retry_at)
     }
 
     /// Reports that the node's log is durable up to `upto`.
@@ -343,22 +343,23 @@ impl Frames {
     }
 
     fn send(self, out: &mut Outbox) {
-        for ((to, at, _), messages) in self.0 {
-            let (mut batch, mut bytes) = (Vec::new(), 0);
-            for message in messages {
-                // A frame can contain one value of the maximum size, but not several.
-                let payload_bytes = message.payload_bytes();
-                if bytes > 0 && FRAME_BYTES < bytes + payload_bytes {
-                    let full = core::mem::take(&mut batch);
-                    out.send_unordered(to, at, Message::Raft(full));
-                    bytes = 0;
-                }
-                bytes += payload_bytes;
-                batch.push(message);
+        for ((to, at, _), mut messages) in self.0 {
+            while let Some(end) = end_of_frame(&messages) {
+                out.send_unordered(to, at, Message::Raft(messages.drain(..end).collect()));
             }
-            out.send_unordered(to, at, Message::Raft(batch));
+            out.send_unordered(to, at, Message::Raft(messages));
         }
     }
+}
+
+/// The first message that needs another frame. A frame can contain one value of the maximum size, but not several.
+fn end_of_frame(messages: &[RaftMessage]) -> Option<usize> {
+    let mut bytes = 0;
+    messages.iter().position(|message| {
+        let before = bytes;
+        bytes += message.payload_bytes();
+        before > 0 && FRAME_BYTES < bytes
+    })
 }
 
 #[cfg(test)]

@@ -134,9 +134,7 @@ impl Leader {
             if replica == core.me { own } else { self.matched(replica) }
         };
         let reached = quorum::reached(core.membership(), stored);
-        let is_own_term =
-            core.log.term(reached) == Some(core.term) || is_injected(Bug::OldTermCommitted);
-        if reached <= core.commit || !is_own_term {
+        if reached <= core.commit || !is_of_own_term(core, reached) {
             return Leadership::Leads;
         }
         // `on_commit` has work only when two entries have become committed: that of the current membership
@@ -157,14 +155,14 @@ impl Leader {
         if self.quorum_at <= now {
             self.quorum_at = now + core.limits.election_timeout;
             let since = Mono(now.0.saturating_sub(core.limits.election_timeout.0));
-            if !self.has_heard_quorum(core, since) && !is_injected(Bug::LeaderWithoutQuorum) {
+            if !self.has_heard_quorum(core, since) && needs_quorum() {
                 return Leadership::StepsDown;
             }
         }
         self.give_up_change(core, now);
         if self.heartbeat_at <= now {
-            let (last, patience) = (core.log.last().index, core.limits.chunk_patience);
-            self.peers.values_mut().for_each(|progress| progress.check_stalled(last, patience));
+            let (last, timeout) = (core.log.last().index, core.limits.chunk_timeout);
+            self.peers.values_mut().for_each(|progress| progress.check_stalled(last, timeout));
             if !self.try_to_sleep(core, now) {
                 self.asleep_since = None;
                 self.heartbeat_at = now + core.limits.heartbeat;
@@ -223,4 +221,12 @@ impl Leader {
             core.send(*peer, After::Nothing, heartbeat);
         }
     }
+}
+
+fn is_of_own_term(core: &Core, index: Index) -> bool {
+    core.log.term(index) == Some(core.term) || is_injected(Bug::OldTermCommitted)
+}
+
+fn needs_quorum() -> bool {
+    !is_injected(Bug::LeaderWithoutQuorum)
 }

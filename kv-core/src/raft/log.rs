@@ -189,9 +189,7 @@ impl Log {
         }
         let last = self.last().index;
         self.durable = self.durable.min(last);
-        for (_, upto) in
-            self.unsynced.iter_mut().filter(|_| !is_injected(Bug::LateSyncCoversNewEntries))
-        {
+        for (_, upto) in self.unsynced.iter_mut().filter(|_| cuts_pending_syncs()) {
             *upto = (*upto).min(last);
         }
     }
@@ -231,6 +229,10 @@ impl Log {
             self.durable = self.durable.max(index);
         }
     }
+}
+
+fn cuts_pending_syncs() -> bool {
+    !is_injected(Bug::LateSyncCoversNewEntries)
 }
 
 #[cfg(test)]

@@ -133,10 +133,7 @@ impl Opened {
             return Ok(None);
         };
         let state = read_value(store, disk, &key(group, STATE), "the term")?;
-        let Ballot { term, mut vote } = state.unwrap_or_default();
-        if is_injected(Bug::VoteForgotten) {
-            vote = None;
-        }
+        let Ballot { term, vote } = remembered(state.unwrap_or_default());
         let entries = entries(group, base, store, disk)?;
         let manifest: Option<Manifest> =
             read_value(store, disk, &key(group, INCOMING), "a snapshot manifest")?;
@@ -394,6 +391,10 @@ fn count_chunks(group: GroupId, store: &Store, disk: &dyn Disk) -> u32 {
         count += 1;
     }
     count
+}
+
+fn remembered(ballot: Ballot) -> Ballot {
+    if is_injected(Bug::VoteForgotten) { Ballot { vote: None, ..ballot } } else { ballot }
 }
 
 #[cfg(test)]

@@ -101,16 +101,16 @@ impl Progress {
     }
 
     /// Compares the progress with the last regular heartbeat. `last` is the end of the leader's log.
-    pub(super) fn check_stalled(&mut self, last: Index, chunk_patience: u32) {
-        let (acked, is_behind, patience) = match &self.flow {
+    pub(super) fn check_stalled(&mut self, last: Index, chunk_timeout: u32) {
+        let (acked, is_behind, timeout) = match &self.flow {
             // It may have all entries and lack only the snapshot.
-            Flow::Snapshot(transfer) => (transfer.acked, true, chunk_patience),
+            Flow::Snapshot(transfer) => (transfer.acked, true, chunk_timeout),
             Flow::Probe { .. } | Flow::Replicate(_) => (0, self.matched < last, 1),
         };
         let checkpoint = (self.matched, self.next, acked);
         let is_unmoved = is_behind && self.checkpoint == checkpoint;
         self.unmoved = if is_unmoved { self.unmoved.saturating_add(1) } else { 0 };
-        self.stalled = patience <= self.unmoved;
+        self.stalled = timeout <= self.unmoved;
         self.checkpoint = checkpoint;
         self.idle = if is_behind { self.idle.saturating_add(1) } else { 0 };
     }
@@ -201,18 +201,21 @@ impl Progress {
     /// Handles a heartbeat reply. If nothing has moved since the heartbeat before, the leader must ask the
     /// replica what it has. Returns whether that is so.
     pub(super) fn must_ask(&mut self) -> bool {
-        let is_stuck = match self.flow {
-            Flow::Probe { .. } => is_injected(Bug::ProbeNeverRepeated),
-            Flow::Replicate(_) => is_injected(Bug::WindowNeverDrains),
-            Flow::Snapshot(_) => false,
-        };
-        if !core::mem::take(&mut self.stalled) || is_stuck {
+        if !core::mem::take(&mut self.stalled) || self.never_asks() {
             return false;
         }
         if let Flow::Snapshot(transfer) = &mut self.flow {
             (transfer.is_in_doubt, self.unmoved) = (true, 0);
         }
         true
+    }
+
+    fn never_asks(&self) -> bool {
+        match self.flow {
+            Flow::Probe { .. } => is_injected(Bug::ProbeNeverRepeated),
+            Flow::Replicate(_) => is_injected(Bug::WindowNeverDrains),
+            Flow::Snapshot(_) => false,
+        }
     }
 }
 

@@ -4,21 +4,7 @@
 //! added again and begins with nothing, the two would elect a leader that lacks committed entries. So it keeps its term
 //! and its vote, and votes as if it still had its last entry.
 
-use super::{Group, Opened, Promises};
-
-impl Group {
-    /// What the owner must store before it removes this replica, if it may ever create it again.
-    #[must_use]
-    pub fn promises(&self) -> Promises {
-        let core = &self.core;
-        Promises {
-            era: core.era,
-            term: core.term,
-            vote: core.vote,
-            last: core.log.last().max(core.former_last),
-        }
-    }
-}
+use super::{Opened, Promises};
 
 impl Opened {
     /// Binds this replica to the promises of its predecessor. The owner calls this whenever it opens the replica.
@@ -42,7 +28,7 @@ mod tests {
     use crate::model::message::raft::EntryId;
     use crate::model::message::raft::{Membership, RaftBody, RaftMessage};
     use crate::model::time::Mono;
-    use crate::raft::Limits;
+    use crate::raft::{Group, Limits};
 
     fn replica(number: u64) -> Replica {
         Replica { node: NodeId(number), incarnation: Incarnation(number) }

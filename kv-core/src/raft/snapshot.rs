@@ -130,8 +130,7 @@ fn continue_transfer(core: &mut Core, from: Replica) {
     let manifest = now.manifest;
     let upto = covered_up_to(core, &manifest);
     let replaces_state = core::mem::take(&mut core.awaits_snapshot);
-    if let Some(upto) = upto.filter(|_| !replaces_state && !is_injected(Bug::SnapshotOverCommitted))
-    {
+    if let Some(upto) = upto.filter(|_| !replaces_state && keeps_committed_entries()) {
         // Entries have arrived meanwhile, and some after the snapshot may already be committed.
         core.forget_incoming();
         core.send(from, After::Log, RaftBody::AppendReply(Appended::UpTo(upto)));
@@ -142,7 +141,7 @@ fn continue_transfer(core: &mut Core, from: Replica) {
     } else {
         core.log.restart(manifest.last, (manifest.membership_at, manifest.membership.clone()));
         core.unwritten.entries = None;
-        core.unwritten.cut = !is_injected(Bug::SnapshotKeepsEntries);
+        core.unwritten.cut = removes_replaced_entries();
         core.commit = manifest.last.index;
     }
     core.unwritten.base = true;
@@ -152,4 +151,12 @@ fn continue_transfer(core: &mut Core, from: Replica) {
     core.send(from, After::Log, RaftBody::AppendReply(Appended::UpTo(manifest.last.index)));
     core.has_installed_chunks = true;
     core.out.installed = Some(manifest);
+}
+
+fn keeps_committed_entries() -> bool {
+    !is_injected(Bug::SnapshotOverCommitted)
+}
+
+fn removes_replaced_entries() -> bool {
+    !is_injected(Bug::SnapshotKeepsEntries)
 }

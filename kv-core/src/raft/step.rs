@@ -281,7 +281,7 @@ impl Group {
         if !self.may_campaign() {
             return;
         }
-        if is_injected(Bug::PreVoteSkipped) {
+        if skips_pre_vote() {
             self.start_election(now, false);
             return;
         }
@@ -323,4 +323,8 @@ impl Group {
             }
         }
     }
+}
+
+fn skips_pre_vote() -> bool {
+    is_injected(Bug::PreVoteSkipped)
 }

@@ -66,13 +66,6 @@ pub struct PeerView {
 }
 
 impl Group {
-    /// Whether the log begins after a received snapshot that the state machine does not have yet. While the store is
-    /// busy, that is so before [`Self::to_install`] returns it.
-    #[must_use]
-    pub fn is_installing(&self) -> bool {
-        self.core.out.installed.is_some()
-    }
-
     /// Returns a view of this replica.
     #[must_use]
     pub fn view(&self) -> GroupView {

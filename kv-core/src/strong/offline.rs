@@ -51,7 +51,7 @@ impl Remains {
             fault.map_or(Ok(remains), |fault| Err(fault.into()))
         });
         remains.unwrap_or_else(|fault| {
-            if !is_injected(Bug::DamagedIndexesSaved) {
+            if rebuilds_indexes() {
                 rebuild_indexes(shard, store, disk);
             }
             Self::Damaged(fault)
@@ -124,7 +124,7 @@ fn replay(
     let mut state = State::open(shard, stream, store, disk)?;
     group.resume_at(state.applied());
     group.resume_commit(commits::noted(shard, store, disk));
-    for entry in group.log().from(Index(0)).filter(|_| !is_injected(Bug::RaftLogNotSaved)) {
+    for entry in group.log().from(Index(0)).filter(|_| applies_log()) {
         if state.applied() < entry.id.index {
             apply(&mut state, entry, store, disk)?;
         }
@@ -198,4 +198,12 @@ fn rebuild_indexes(shard: ShardId, store: &mut Store, disk: &dyn Disk) {
         batch.put(store_key::expiring(shard, at, Expiring::Key(&item.key[prefix.len()..])), []);
     }
     store.apply_in_memory(&batch);
+}
+
+fn rebuilds_indexes() -> bool {
+    !is_injected(Bug::DamagedIndexesSaved)
+}
+
+fn applies_log() -> bool {
+    !is_injected(Bug::RaftLogNotSaved)
 }

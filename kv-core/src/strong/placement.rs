@@ -26,6 +26,9 @@ use crate::raft::{Group, OpenError, Opened, Promises, RaftEvent};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
 
+/// The log of a new shard begins after this entry, so every other replica needs a snapshot.
+const FIRST: EntryId = EntryId { term: Term(1), index: FOUNDED_AT };
+
 /// A new shard on this node. It is added once its first record is written.
 #[derive(Debug)]
 pub struct NewShard {
@@ -125,13 +128,8 @@ impl Placement {
         records::remove_state(shard, &mut batch);
         Group::remove(shard.group(), &mut batch);
         batch.remove(commits::commit_key(shard));
-        let opened = Opened::starting_after(
-            shard.group(),
-            env.me,
-            base,
-            Membership::default(),
-            env.store.end(),
-        );
+        let (voters, end) = (Membership::default(), env.store.end());
+        let opened = Opened::starting_after(shard.group(), env.me, base, voters, end);
         let mut opened = opened.in_era(env.layout.era_of(shard));
         if let Some(promises) = self.promises.get(&shard) {
             opened.keep(*promises);
@@ -176,10 +174,8 @@ impl Placement {
                 continue;
             }
             self.promises.insert(shard, promises);
-            let mut batch = Batch::default();
-            self.forget_shard(env, shards, operations, shard, &mut batch);
             // If a crash restores the shard, the other replicas report again that this node has left.
-            let _ = env.store.apply_always(&batch, env.disk);
+            self.discard(env, shards, operations, shard);
             env.out.event(EventKind::ShardLeft(shard));
         }
     }
@@ -289,13 +285,12 @@ impl Placement {
 }
 
 /// Creates the shards of a cluster that this node founds. The caller writes the batch, then passes the
-/// shards to [`insert_shards`].
-pub(super) fn create_shards(env: &mut Env<'_>, batch: &mut Batch) -> Vec<NewShard> {
-    let first = EntryId { term: Term(1), index: FOUNDED_AT };
+/// shards to [`Strong::insert_shards`](super::Strong::insert_shards).
+pub fn create_shards(env: &mut Env<'_>, batch: &mut Batch) -> Vec<NewShard> {
     let shards = env.layout.shards.len() as u32;
     let create = |shard: ShardId| {
         let (me, end) = (env.me, env.store.end());
-        let opened = Opened::starting_after(shard.group(), me, first, Membership::of([me]), end);
+        let opened = Opened::starting_after(shard.group(), me, FIRST, Membership::of([me]), end);
         let mut new = create_shard(env, opened, shard, batch);
         new.group.campaign(env.now.mono);
         new.group.write(batch);

@@ -151,12 +151,10 @@ impl Strong {
         }
     }
 
-    /// Drops the entries and snapshot chunks for which there is no space. The senders repeat them.
-    pub fn drop_entries_without_space(
-        &mut self,
-        env: &mut Env<'_>,
-        messages: &mut Vec<RaftMessage>,
-    ) {
+    /// Drops the messages of past eras, and the entries and snapshot chunks for which there is no space. The senders
+    /// repeat the latter.
+    pub fn filter_raft_messages(&mut self, env: &mut Env<'_>, messages: &mut Vec<RaftMessage>) {
+        self.placement.sort_out_eras(env, &mut self.shards, &mut self.operations, messages);
         self.shards.set_now(env.now.mono);
         let mut bytes = 0;
         messages.retain(|message| {
@@ -208,14 +206,8 @@ impl Strong {
         replica.set_refuses_entries(!fits);
         if !fits {
             let leader = replica.leader();
-            for correlation in replica.reads.take_all() {
-                self.operations.on_failed_attempt(
-                    env,
-                    &mut self.shards,
-                    correlation,
-                    false,
-                    leader,
-                );
+            for read in replica.reads.take_all() {
+                self.operations.on_failed_attempt(env, &mut self.shards, read, false, leader);
             }
         }
     }

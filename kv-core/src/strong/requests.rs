@@ -37,6 +37,8 @@ pub const OPERATIONS_MAX: usize = 20_000;
 /// The maximum number of open watches on a node.
 pub const WATCHES_MAX: usize = 1 << 17;
 
+type Answer = Result<StrongReply, StrongRefusal>;
+
 #[derive(Clone, Debug)]
 pub(super) struct Operations {
     me: NodeId,
@@ -85,19 +87,15 @@ impl Operations {
     ) {
         let operation = match Operation::new(env, origin, request, timeout, room) {
             Ok(operation) if self.has_capacity(&operation, env.settings) => operation,
-            Ok(_) => {
-                self.answer(env, origin, Err(StrongRefusal::Error(RequestError::Busy)));
-                return;
-            }
-            Err(error) => {
-                self.answer(env, origin, Err(StrongRefusal::Error(error)));
-                return;
+            refused => {
+                let error = refused.err().unwrap_or(RequestError::Busy);
+                return self.answer(env, origin, Err(StrongRefusal::Error(error)));
             }
         };
-        let correlation = self.open.new_correlation();
+        let id = self.open.new_correlation();
         self.watches += usize::from(operation.is_watch());
-        self.open.insert(correlation, Box::new(operation));
-        self.route(env, shards, correlation);
+        self.open.insert(id, Box::new(operation));
+        self.route(env, shards, id);
     }
 
     /// Whether another operation may be opened. Watches have their own limit, and the last eighth of it is
@@ -134,14 +132,14 @@ impl Operations {
     }
 
     /// Handles a client that no longer waits. A write that has begun continues.
-    pub(super) fn cancel(&mut self, shards: &mut Shards, id: RequestId) {
-        let Some(correlation) = self.open.detach(id) else { return };
-        let Some(operation) = self.open.get(&correlation) else { return };
+    pub(super) fn cancel(&mut self, shards: &mut Shards, request: RequestId) {
+        let Some(id) = self.open.detach(request) else { return };
+        let Some(operation) = self.open.get(&id) else { return };
         if let StrongRequest::Watch { shard, keys, .. } = &operation.request {
             if let Some(replica) = shards.get_mut(*shard) {
-                replica.watches.remove(&keys.prefix(), correlation);
+                replica.watches.remove(&keys.prefix(), id);
             }
-            self.forget(correlation);
+            self.forget(id);
         }
     }
 
@@ -149,7 +147,7 @@ impl Operations {
     pub(super) fn leave(&mut self, out: &mut Outbox) {
         for operation in self.open.take_all() {
             if let Origin::Client(id) = operation.origin {
-                out.reply(id, LogPosition::START, Err(operation.removal_error()));
+                out.refuse(id, operation.removal_error());
             }
         }
         self.watches = 0;
@@ -164,9 +162,9 @@ impl Operations {
             matches!((operation.origin, operation.phase), (Origin::Client(_), Phase::Waiting(_)))
                 && !operation.in_doubt
         });
-        for correlation in waiting {
+        for id in waiting {
             let refusal = StrongRefusal::Error(Unavailable::UsersOutdated.into());
-            self.finish(env, correlation, Err(refusal));
+            self.finish(env, id, Err(refusal));
         }
     }
 
@@ -176,21 +174,21 @@ impl Operations {
 
     pub(super) fn on_timer(&mut self, env: &mut Env<'_>, shards: &mut Shards) {
         let now = env.now.mono;
-        while let Some(&(at, correlation)) = self.retries.first()
+        while let Some(&(at, id)) = self.retries.first()
             && at <= now
         {
             self.retries.pop_first();
-            self.try_again(env, shards, correlation);
+            self.try_again(env, shards, id);
         }
-        while let Some(correlation) = self.open.pop_expired(now) {
-            self.expire(env, shards, correlation);
+        while let Some(id) = self.open.pop_expired(now) {
+            self.expire(env, shards, id);
         }
     }
 
-    fn expire(&mut self, env: &mut Env<'_>, shards: &mut Shards, correlation: CorrelationId) {
-        let Some(operation) = self.open.get(&correlation) else { return };
+    fn expire(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get(&id) else { return };
         if operation.is_watch() && operation.phase == Phase::Here {
-            self.end_watch(env, shards, correlation);
+            self.end_watch(env, shards, id);
             return;
         }
         let blocked_by = shards.get(operation.shard).and_then(|it| it.blocked_by().cloned());
@@ -202,17 +200,12 @@ impl Operations {
             }
             (error, _) => error,
         };
-        self.fail(env, correlation, error);
+        self.fail(env, id, error);
     }
 
     /// Answers an operation and removes it.
-    fn finish(
-        &mut self,
-        env: &mut Env<'_>,
-        correlation: CorrelationId,
-        result: Result<StrongReply, StrongRefusal>,
-    ) {
-        let Some(operation) = self.open.get(&correlation) else { return };
+    fn finish(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
+        let Some(operation) = self.open.get(&id) else { return };
         let in_doubt = operation.in_doubt && operation.has_effect();
         // An error of the last attempt says nothing about earlier ones that may have taken effect.
         let result = result.map_err(|refusal| match refusal {
@@ -222,16 +215,16 @@ impl Operations {
             refusal => refusal,
         });
         let origin = operation.origin;
-        self.forget(correlation);
+        self.forget(id);
         self.answer(env, origin, result);
     }
 
-    fn fail(&mut self, env: &mut Env<'_>, correlation: CorrelationId, error: RequestError) {
-        self.finish(env, correlation, Err(StrongRefusal::Error(error)));
+    fn fail(&mut self, env: &mut Env<'_>, id: CorrelationId, error: RequestError) {
+        self.finish(env, id, Err(StrongRefusal::Error(error)));
     }
 
-    fn forget(&mut self, correlation: CorrelationId) {
-        let Some(operation) = self.open.remove(&correlation) else { return };
+    fn forget(&mut self, id: CorrelationId) {
+        let Some(operation) = self.open.remove(&id) else { return };
         self.watches -= usize::from(operation.is_watch());
         for attempt in &operation.overdue {
             self.attempts.remove(attempt);
@@ -240,16 +233,11 @@ impl Operations {
             self.attempts.remove(&attempt);
         }
         if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
-            self.retries.remove(&(at, correlation));
+            self.retries.remove(&(at, id));
         }
     }
 
-    fn answer(
-        &mut self,
-        env: &mut Env<'_>,
-        origin: Origin,
-        result: Result<StrongReply, StrongRefusal>,
-    ) {
+    fn answer(&mut self, env: &mut Env<'_>, origin: Origin, result: Answer) {
         match origin {
             Origin::Batch { .. } | Origin::Nobody => {}
             Origin::Client(id) => {

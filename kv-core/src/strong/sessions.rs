@@ -59,7 +59,7 @@ impl Sessions {
             return SessionCheck::Refused(Conflict::SessionExpired.into());
         };
         if let Some(reply) = session.replies.get(&id.seq)
-            && !is_injected(Bug::SessionForgotten)
+            && remembers_replies()
         {
             return SessionCheck::Repeated(reply.clone());
         }
@@ -139,11 +139,6 @@ impl Sessions {
     pub(super) fn ids(&self) -> impl Iterator<Item = Index> + '_ {
         self.all.keys().copied()
     }
-
-    /// The number of sessions.
-    pub(super) fn len(&self) -> usize {
-        self.all.len()
-    }
 }
 
 impl Session {
@@ -161,6 +156,10 @@ impl Session {
         self.last_active = clock;
         self.replies.insert(seq, reply);
     }
+}
+
+fn remembers_replies() -> bool {
+    !is_injected(Bug::SessionForgotten)
 }
 
 #[cfg(test)]
@@ -223,7 +222,7 @@ mod tests {
         assert_eq!(sessions.expired(LogTime(2 + SESSION_TTL.0)), [NAME]);
         sessions.remove(NAME);
         assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
-        assert_eq!(sessions.len(), 0);
+        assert_eq!(sessions.all.len(), 0);
     }
 
     /// The maximum number of sessions, opened one microsecond apart. Every tenth has an answer.

@@ -174,11 +174,6 @@ impl State {
         self.info.clock
     }
 
-    /// The number of client sessions.
-    pub(super) fn sessions(&self) -> usize {
-        self.sessions.len()
-    }
-
     /// Gives access to the records. Their remaining time to live is counted from `now`.
     pub(super) fn view<'a>(
         &self,

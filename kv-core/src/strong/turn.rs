@@ -14,14 +14,15 @@ use super::shard::proposals::NotProposed;
 use super::shard::replica::ShardReplica;
 use super::state::NotApplied;
 use super::{Env, Strong};
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{Epoch, Index, ShardId};
 use crate::model::message::raft::EntryId;
 use crate::raft::{ProposeError, ReadId};
 
 impl Strong {
     /// Passes the writes and reads that have gathered to the Raft groups of their shards. They are written
-    /// and sent when the groups settle.
-    pub fn submit(&mut self, env: &mut Env<'_>) {
+    /// and sent when the groups settle. Then reviews who votes, and returns the shards that have just reached their
+    /// placement, each with its epoch.
+    pub fn submit(&mut self, env: &mut Env<'_>) -> Vec<(ShardId, Epoch)> {
         self.shards.set_now(env.now.mono);
         if self.turn_ended {
             let proposals = self.shards.next_proposals(env, |write| self.operations.change(write));
@@ -35,15 +36,18 @@ impl Strong {
         if self.turn_ended {
             self.shards.start_rounds(env);
         }
+        self.placement.review_voters(env, &self.shards)
     }
 
     /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
     pub fn process_results(&mut self, env: &mut Env<'_>) {
         self.shards.set_now(env.now.mono);
         self.follow_checks(env);
-        let mut active = self.shards.transferring().clone();
-        active.extend(env.groups.take_active().into_iter().filter_map(ShardId::of_group));
-        for shard in active {
+        let mut active = env.groups.take_active();
+        for shard in self.shards.transferring() {
+            active.insert(shard.group());
+        }
+        for shard in active.iter().copied().filter_map(ShardId::of_group) {
             if self.shards.follow_leader(env, shard) {
                 self.operations.retry_waiting(env, &mut self.shards, shard);
             }

@@ -5,7 +5,7 @@ use super::*;
 const A: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
 const ID: RequestId = RequestId(1);
-const PATIENCE: Micros = Micros::from_millis(4_000);
+const TIMEOUT: Micros = Micros::from_millis(4_000);
 
 fn at(millis: u64) -> Mono {
     Mono(millis * 1_000)
@@ -42,8 +42,8 @@ fn a_starting_node_awaits_every_member_that_it_can_reach() {
 #[test]
 fn a_node_that_reaches_nobody_serves_but_changes_nothing() {
     for mut known in [started(), running()] {
-        known.check(at(0), ID, Certainty::Current, PATIENCE);
-        known.check(at(0), RequestId(2), Certainty::Confirmed, PATIENCE);
+        known.check(at(0), ID, Certainty::Current, TIMEOUT);
+        known.check(at(0), RequestId(2), Certainty::Confirmed, TIMEOUT);
         [A, B].into_iter().for_each(|node| known.give_up(node));
         assert_eq!(known.take_answers(at(20)), [(ID, Ok(()))]);
         let refused = (RequestId(2), Err(Unavailable::UsersUnconfirmed));
@@ -55,7 +55,7 @@ fn a_node_that_reaches_nobody_serves_but_changes_nothing() {
 #[test]
 fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
     let mut known = started();
-    known.check(at(0), ID, Certainty::Current, PATIENCE);
+    known.check(at(0), ID, Certainty::Current, TIMEOUT);
     known.on_epoch(at(5_000), A, Epoch(6));
     assert_eq!(known.take_answers(at(8_000)), [(ID, Err(Unavailable::UsersOutdated))]);
 }
@@ -64,9 +64,9 @@ fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
 fn only_a_read_that_began_after_the_check_confirms_users() {
     let mut known = running();
     assert_eq!(known.next_read(at(10)), None, "nobody waits");
-    known.check(at(10), RequestId(2), Certainty::Confirmed, PATIENCE);
+    known.check(at(10), RequestId(2), Certainty::Confirmed, TIMEOUT);
     let early = known.next_read(at(10)).unwrap();
-    known.check(at(11), ID, Certainty::Confirmed, PATIENCE);
+    known.check(at(11), ID, Certainty::Confirmed, TIMEOUT);
     let late = known.next_read(at(11)).unwrap();
     known.on_read(early);
     assert_eq!(known.take_answers(at(12)), [(RequestId(2), Ok(()))]);
@@ -77,7 +77,7 @@ fn only_a_read_that_began_after_the_check_confirms_users() {
 #[test]
 fn nothing_from_before_a_pause_ends_the_doubt() {
     let mut known = running();
-    known.check(at(10), ID, Certainty::Confirmed, PATIENCE);
+    known.check(at(10), ID, Certainty::Confirmed, TIMEOUT);
     let before = known.next_read(at(10)).unwrap();
     known.on_input(at(2_000));
     known.on_read(before);

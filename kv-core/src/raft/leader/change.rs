@@ -76,7 +76,7 @@ impl Leader {
         }
         let is_entered = matches!(&self.change, Some(Change { stage: Stage::Entered, .. }));
         let is_open = is_entered || current.is_joint() || core.commit < at;
-        if self.transfer.is_some() || (is_open && !is_injected(Bug::ChangesOverlap)) {
+        if self.transfer.is_some() || (is_open && one_change_at_a_time()) {
             return Err(ChangeError::Busy);
         }
         // No vote has changed while newcomers catch up, so another change may replace this one.
@@ -109,8 +109,8 @@ impl Leader {
         let Some(change) = &mut self.change else { return };
         let Stage::CatchUp { target, began, moved, sum } = &mut change.stage else { return };
         let (at, current) = core.log.membership();
-        if core.commit < at && !is_injected(Bug::ChangesOverlap) {
-            return; // One membership change at a time.
+        if core.commit < at && one_change_at_a_time() {
+            return;
         }
         let newcomers = change.voters.iter().filter(|voter| !current.is_voter(**voter));
         let matched = newcomers.map(|voter| {
@@ -169,7 +169,7 @@ impl Leader {
         if core.commit < at || !self.knows_commit(core) {
             return Leadership::Leads;
         }
-        if current.is_joint() && self.change.is_none() && is_injected(Bug::JointNeverLeft) {
+        if current.is_joint() && self.change.is_none() && abandons_inherited_change() {
             return Leadership::Leads;
         }
         if current.is_joint() {
@@ -232,4 +232,12 @@ impl Leader {
             core.event(RaftEvent::ChangeFailed);
         }
     }
+}
+
+fn one_change_at_a_time() -> bool {
+    !is_injected(Bug::ChangesOverlap)
+}
+
+fn abandons_inherited_change() -> bool {
+    is_injected(Bug::JointNeverLeft)
 }

@@ -69,7 +69,7 @@ impl Leader {
     /// Starts the next round, if reads wait and no round is in progress.
     pub(super) fn begin_reads(&mut self, core: &mut Core, now: Mono) {
         let is_due = !self.reads.waiting.is_empty() && !self.reads.is_in_progress();
-        if !is_due || !(self.knows_commit(core) || is_injected(Bug::ReadBeforeFirstCommit)) {
+        if !is_due || !(self.knows_commit(core) || reads_too_early()) {
             return;
         }
         self.wake(core, now);
@@ -117,4 +117,8 @@ impl Leader {
             }
         }
     }
+}
+
+fn reads_too_early() -> bool {
+    is_injected(Bug::ReadBeforeFirstCommit)
 }

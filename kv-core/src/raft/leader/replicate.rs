@@ -114,18 +114,14 @@ impl Leader {
             return;
         }
         progress.last_contact = now;
-        let read = if is_injected(Bug::LateReplyConfirmsRead) { self.reads.round() } else { read };
-        progress.read = progress.read.max(read);
+        progress.read = progress.read.max(confirmed_round(read, self.reads.round()));
         if !progress.must_ask() {
             self.confirm_reads(core, now);
             return;
         }
         match &progress.flow {
             Flow::Snapshot(transfer) => match &transfer.manifest {
-                Some((_, manifest))
-                    if core.log.base().index <= manifest.last.index
-                        || is_injected(Bug::OutdatedSnapshotOffered) =>
-                {
+                Some((_, manifest)) if log_continues(core, manifest) => {
                     let body = RaftBody::Offer(Box::new((**manifest).clone()));
                     core.send(from, After::Nothing, body);
                 }
@@ -322,4 +318,13 @@ fn send_commit(core: &mut Core, peer: Replica, progress: &mut Progress) {
         progress.sent_commit = commit;
         core.send(peer, After::Nothing, RaftBody::Commit { commit });
     }
+}
+
+/// A reply confirms the round that its heartbeat named, even if a later one has begun.
+fn confirmed_round(named: u64, latest: u64) -> u64 {
+    if is_injected(Bug::LateReplyConfirmsRead) { latest } else { named }
+}
+
+fn log_continues(core: &Core, snapshot: &Manifest) -> bool {
+    core.log.base().index <= snapshot.last.index || is_injected(Bug::OutdatedSnapshotOffered)
 }

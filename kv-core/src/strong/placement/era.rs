@@ -10,21 +10,21 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::Placement;
+use super::{FIRST, Placement};
 use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
-use crate::model::id::{Index, ShardId, Term};
+use crate::model::id::{Index, ShardId};
 use crate::model::message::cluster::ReplicaReport;
-use crate::model::message::raft::{EntryId, Membership, RaftMessage};
+use crate::model::message::raft::{Membership, RaftMessage};
 use crate::model::request::Room;
 use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
 };
-use crate::model::ring::layout::FOUNDED_AT;
 use crate::model::time::{LogTime, Wall};
 use crate::raft::Group;
+use crate::raft::groups::Groups;
 use crate::storage::Batch;
 use crate::strong::Env;
 use crate::strong::command::{Change, Command};
@@ -78,13 +78,7 @@ impl Placement {
         let take_over = |group: &mut Group| group.take_over(now, era, commands);
         if is_empty {
             self.discard(env, shards, operations, shard);
-            if !self.create_copy(
-                env,
-                shards,
-                shard,
-                EntryId { term: Term(1), index: FOUNDED_AT },
-                take_over,
-            ) {
+            if !self.create_copy(env, shards, shard, FIRST, take_over) {
                 return;
             }
         } else if let Some(group) = env.groups.touch(shard.group()) {
@@ -95,7 +89,7 @@ impl Placement {
     }
 
     /// Deletes a replica. If a crash or a full disk undoes that, it is found to be outdated again.
-    fn discard(
+    pub(super) fn discard(
         &mut self,
         env: &mut Env<'_>,
         shards: &mut Shards,
@@ -109,9 +103,9 @@ impl Placement {
 }
 
 /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
-pub(crate) fn report_replicas(env: &Env<'_>, shards: &Shards) -> Vec<ReplicaReport> {
+pub(crate) fn report_replicas(groups: &Groups, shards: &Shards) -> Vec<ReplicaReport> {
     let report = |shard: ShardId| {
-        let group = env.groups.get(shard.group())?;
+        let group = groups.get(shard.group())?;
         Some(ReplicaReport {
             shard,
             era: group.era(),

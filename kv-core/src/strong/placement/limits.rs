@@ -33,7 +33,7 @@ pub fn limits(settings: &Settings, layout: Option<&Layout>) -> Limits {
         append_bytes_max: settings.limit(APPEND_BYTES) as u64,
         in_flight_bytes_max: settings.limit(APPEND_BYTES) as u64 * u64::from(CHUNKS_IN_FLIGHT),
         chunks_in_flight: CHUNKS_IN_FLIGHT,
-        chunk_patience: CHUNK_TIMEOUT_HEARTBEATS,
+        chunk_timeout: CHUNK_TIMEOUT_HEARTBEATS,
         may_sleep: layout.is_some_and(|layout| layout.is_large(settings)),
         ..Limits::default()
     }

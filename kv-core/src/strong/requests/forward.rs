@@ -7,14 +7,13 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::Operations;
 use super::operation::{Phase, unknown_outcome};
+use super::{Answer, Operations};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
-use crate::model::request::strong::StrongReply;
 use crate::model::time::Micros;
 use crate::requests::Origin;
 use crate::strong::Env;
@@ -37,13 +36,13 @@ impl Operations {
     pub(super) fn forward_to_another(
         &mut self,
         env: &mut Env<'_>,
-        correlation: CorrelationId,
+        id: CorrelationId,
         leader: Option<NodeId>,
     ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(operation) = self.open.get_mut(&id) else { return };
         if let Origin::Peer(..) = operation.origin {
             let refusal = StrongRefusal::NotHere(leader);
-            self.finish(env, correlation, Err(refusal));
+            self.finish(env, id, Err(refusal));
             return;
         }
         let is_available = |node: &NodeId| *node != self.me && env.reachable.contains(node);
@@ -62,24 +61,24 @@ impl Operations {
         // Try other replicas only if no leader is known.
         let other = other.filter(|_| leader.is_none());
         let Some(to) = preferred.filter(is_available).or(other) else {
-            self.retry_later(env, correlation);
+            self.retry_later(env, id);
             return;
         };
-        self.forward(env, correlation, to);
+        self.forward(env, id, to);
     }
 
-    fn forward(&mut self, env: &Env<'_>, correlation: CorrelationId, to: NodeId) {
+    fn forward(&mut self, env: &Env<'_>, id: CorrelationId, to: NodeId) {
         // Each attempt has its own id, because the receiver drops a request whose id it has seen before.
         let attempt = self.open.new_correlation();
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(operation) = self.open.get_mut(&id) else { return };
         let left = operation.deadline - env.now.mono;
         let wait = Micros((ANSWER_WAIT.0 << operation.overdue.len().min(8)).min(left.0 / 4));
         let may_retry = operation.is_repeatable() && !operation.is_watch();
         let retry_at = may_retry.then_some(env.now.mono + wait);
         operation.phase = Phase::Forwarded(to, attempt, retry_at);
-        self.attempts.insert(attempt, correlation);
+        self.attempts.insert(attempt, id);
         if let Some(at) = retry_at {
-            self.retries.insert((at, correlation));
+            self.retries.insert((at, id));
         }
         let (request, room) = (Box::new(operation.request.clone()), operation.room);
         // Leave time for the answer that nothing has changed, even on a slow link.
@@ -91,36 +90,31 @@ impl Operations {
 
     /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can
     /// choose another node.
-    fn retry_later(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+    fn retry_later(&mut self, env: &mut Env<'_>, id: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&id) else { return };
         if operation.is_watch() && WATCH_TRIES <= operation.tries {
             let error = operation.timeout_error();
-            self.fail(env, correlation, error);
+            self.fail(env, id, error);
             return;
         }
         let at = env.now.mono + Micros(RETRY_PAUSE.0 << operation.tries.min(4));
         operation.tries = operation.tries.saturating_add(1);
         operation.phase = Phase::Waiting(at);
-        self.retries.insert((at, correlation));
+        self.retries.insert((at, id));
     }
 
     /// Continues after a pause, or after another node has not answered in time.
-    pub(super) fn try_again(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
+    pub(super) fn try_again(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
         let now = env.now.mono;
-        match self.open.get(&correlation).map(|operation| operation.phase) {
-            Some(Phase::Waiting(at)) if at <= now => self.route(env, shards, correlation),
+        match self.open.get(&id).map(|operation| operation.phase) {
+            Some(Phase::Waiting(at)) if at <= now => self.route(env, shards, id),
             Some(Phase::Forwarded(_, attempt, Some(at))) if at <= now => {
-                self.on_failed_attempt(env, shards, correlation, true, None);
-                if let Some(operation) = self.open.get_mut(&correlation)
+                self.on_failed_attempt(env, shards, id, true, None);
+                if let Some(operation) = self.open.get_mut(&id)
                     && accepts_late_answers()
                 {
                     operation.overdue.push(attempt);
-                    self.attempts.insert(attempt, correlation);
+                    self.attempts.insert(attempt, id);
                 }
             }
             _ => {}
@@ -132,8 +126,8 @@ impl Operations {
         let waiting = self.open.select(|operation| {
             operation.shard == shard && matches!(operation.phase, Phase::Waiting(_))
         });
-        for correlation in waiting {
-            self.route(env, shards, correlation);
+        for id in waiting {
+            self.route(env, shards, id);
         }
     }
 
@@ -143,11 +137,11 @@ impl Operations {
         &mut self,
         env: &mut Env<'_>,
         shards: &mut Shards,
-        correlation: CorrelationId,
+        id: CorrelationId,
         is_unknown: bool,
         hint: Option<NodeId>,
     ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(operation) = self.open.get_mut(&id) else { return };
         operation.hint = hint.filter(|node| *node != self.me);
         operation.in_doubt |= is_unknown;
         if let Phase::Forwarded(_, attempt, _) = operation.phase {
@@ -157,22 +151,22 @@ impl Operations {
         let is_repeatable = operation.is_repeatable();
         match operation.origin {
             _ if is_unknown && !is_repeatable => {
-                self.fail(env, correlation, unknown_outcome());
+                self.fail(env, id, unknown_outcome());
             }
             Origin::Peer(..) => {
                 let refusal = match is_unknown {
                     true if operation.may_take_effect() => StrongRefusal::Error(unknown_outcome()),
                     _ => StrongRefusal::NotHere(hint),
                 };
-                self.finish(env, correlation, Err(refusal));
+                self.finish(env, id, Err(refusal));
             }
             // Ask a newly named leader at once, but only after every other failure. Wrong hints could
             // otherwise cause a busy loop.
             _ if hint.is_some() && operation.tries.is_multiple_of(2) => {
                 operation.tries += 1;
-                self.route(env, shards, correlation);
+                self.route(env, shards, id);
             }
-            _ => self.retry_later(env, correlation),
+            _ => self.retry_later(env, id),
         }
     }
 
@@ -181,40 +175,34 @@ impl Operations {
         env: &mut Env<'_>,
         shards: &mut Shards,
         from: NodeId,
-        correlation: CorrelationId,
-        result: Result<StrongReply, StrongRefusal>,
+        attempt: CorrelationId,
+        result: Answer,
     ) {
-        let attempt = correlation;
-        let Some(&correlation) = self.attempts.get(&attempt) else { return };
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(&id) = self.attempts.get(&attempt) else { return };
+        let Some(operation) = self.open.get_mut(&id) else { return };
         if operation.overdue.contains(&attempt) {
-            return self.on_late_answer(env, correlation, result);
+            return self.on_late_answer(env, id, result);
         }
         if !matches!(operation.phase, Phase::Forwarded(to, ..) if to == from) {
             return;
         }
         match result {
             Err(StrongRefusal::NotHere(hint)) => {
-                self.on_failed_attempt(env, shards, correlation, false, hint)
+                self.on_failed_attempt(env, shards, id, false, hint)
             }
             Err(StrongRefusal::Error(RequestError::Unknown(_))) => {
-                self.on_failed_attempt(env, shards, correlation, true, None);
+                self.on_failed_attempt(env, shards, id, true, None);
             }
-            result => self.finish(env, correlation, result),
+            result => self.finish(env, id, result),
         }
     }
 
     /// Handles the answer to an attempt that has been repeated since. On slow links, every answer is late.
-    fn on_late_answer(
-        &mut self,
-        env: &mut Env<'_>,
-        correlation: CorrelationId,
-        result: Result<StrongReply, StrongRefusal>,
-    ) {
-        match (result, self.open.get_mut(&correlation)) {
-            (Ok(reply), _) => self.finish(env, correlation, Ok(reply)),
+    fn on_late_answer(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
+        match (result, self.open.get_mut(&id)) {
+            (Ok(reply), _) => self.finish(env, id, Ok(reply)),
             (Err(StrongRefusal::Error(error)), Some(operation)) if operation.is_final(&error) => {
-                self.fail(env, correlation, error);
+                self.fail(env, id, error);
             }
             (Err(StrongRefusal::NotHere(Some(leader))), Some(operation)) if leader != self.me => {
                 operation.hint = Some(leader);
@@ -256,8 +244,8 @@ impl Operations {
         let attempts = self
             .open
             .select(|operation| matches!(operation.phase, Phase::Forwarded(to, ..) if is_lost(to)));
-        for correlation in attempts {
-            self.on_failed_attempt(env, shards, correlation, true, None);
+        for id in attempts {
+            self.on_failed_attempt(env, shards, id, true, None);
         }
     }
 }

@@ -24,16 +24,11 @@ use crate::strong::{Env, store_key};
 
 impl Operations {
     /// Carries out an operation here, asks another node, or waits.
-    pub(super) fn route(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+    pub(super) fn route(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&id) else { return };
         let serves = match may_serve(env, operation.shard) {
             Ok(serves) => serves,
-            Err(error) => return self.fail(env, correlation, error),
+            Err(error) => return self.fail(env, id, error),
         };
         let replica = shards.get(operation.shard).filter(|_| serves);
         let need = operation.need();
@@ -53,17 +48,17 @@ impl Operations {
                         true => Ok(StrongReply::Leader(self.me)),
                         false => Err(StrongRefusal::Error(Conflict::NotVoter.into())),
                     };
-                self.finish(env, correlation, result);
+                self.finish(env, id, result);
             }
             (Need::Leader, Some(replica))
                 if replica.leader() == Some(self.me) && must_wait(env, operation.shard) =>
             {
-                self.fail(env, correlation, RequestError::Busy);
+                self.fail(env, id, RequestError::Busy);
             }
             (Need::Leader, Some(replica))
                 if replica.leader() == Some(self.me) && !replica.awaits_snapshot() =>
             {
-                self.queue_proposal(env, shards, correlation);
+                self.queue_proposal(env, shards, id);
             }
             (Need::Fresh, Some(replica))
                 if replica.leader().is_some_and(|leader| {
@@ -71,10 +66,10 @@ impl Operations {
                 }) && !replica.awaits_snapshot() =>
             {
                 operation.phase = Phase::Here;
-                shards.queue_read(operation.shard, correlation);
+                shards.queue_read(operation.shard, id);
             }
             (Need::Follower, Some(replica)) if let Some(leader) = replica.leader() => {
-                self.finish(env, correlation, Ok(StrongReply::Leader(leader)));
+                self.finish(env, id, Ok(StrongReply::Leader(leader)));
             }
             // A new replica has applied nothing yet, and one without a leader receives no changes.
             (Need::Replica, Some(replica))
@@ -84,37 +79,32 @@ impl Operations {
                     && Index(0) < replica.state().applied() =>
             {
                 operation.phase = Phase::Here;
-                self.read(env, shards, correlation);
+                self.read(env, shards, id);
             }
             (_, replica) => {
                 let leader = replica.and_then(ShardReplica::leader);
-                self.forward_to_another(env, correlation, leader);
+                self.forward_to_another(env, id, leader);
             }
         }
     }
 
     /// Lets a write wait for the end of the turn, on the leader of its shard.
-    fn queue_proposal(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+    fn queue_proposal(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&id) else { return };
         let Some(replica) = shards.get(operation.shard) else { return };
         if let StrongRequest::Transact { transaction, .. } = &operation.request
             && let mut view = replica.state().view(replica.state().clock(), env.store, &*env.disk)
             && let Err(error) = view.check_effort(transaction)
         {
-            return self.fail(env, correlation, error.into());
+            return self.fail(env, id, error.into());
         }
         operation.phase = Phase::Here;
-        shards.queue_write(operation.shard, correlation);
+        shards.queue_write(operation.shard, id);
     }
 
     /// The change that an open write makes to its shard, and its size.
-    pub(crate) fn change(&self, correlation: CorrelationId) -> Option<(Change, u64)> {
-        let operation = self.open.get(&correlation)?;
+    pub(crate) fn change(&self, id: CorrelationId) -> Option<(Change, u64)> {
+        let operation = self.open.get(&id)?;
         Some((change_of(operation)?, operation.bytes))
     }
 
@@ -123,26 +113,26 @@ impl Operations {
         &mut self,
         env: &mut Env<'_>,
         shards: &mut Shards,
-        correlation: CorrelationId,
+        id: CorrelationId,
         result: Result<EntryId, NotProposed>,
     ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        let Some(operation) = self.open.get_mut(&id) else { return };
         let shard = operation.shard;
         match result {
             Ok(entry) => {
                 operation.phase = Phase::InLog;
                 if let Some(replica) = shards.get_mut(shard) {
-                    replica.proposals.on_appended(entry, correlation);
+                    replica.proposals.on_appended(entry, id);
                 }
             }
-            Err(NotProposed::TooLarge) => self.fail(env, correlation, Invalid::EntrySize.into()),
+            Err(NotProposed::TooLarge) => self.fail(env, id, Invalid::EntrySize.into()),
             Err(NotProposed::Full) => {
-                self.fail(env, correlation, RequestError::Full);
+                self.fail(env, id, RequestError::Full);
             }
             Err(NotProposed::NotLeader(leader)) => {
-                self.on_failed_attempt(env, shards, correlation, false, leader)
+                self.on_failed_attempt(env, shards, id, false, leader)
             }
-            Err(NotProposed::Busy) => self.on_failed_attempt(env, shards, correlation, false, None),
+            Err(NotProposed::Busy) => self.on_failed_attempt(env, shards, id, false, None),
         }
     }
 
@@ -166,19 +156,14 @@ impl Operations {
     }
 
     /// Answers an operation from the applied entries. A watch without changes continues to wait.
-    pub(crate) fn read(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
+    pub(crate) fn read(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&id) else { return };
         let now = shards.now();
         let Some(replica) = shards.get_mut(operation.shard) else { return };
         if let StrongRequest::Pin { shard, .. } = operation.request {
             // Applied entries are already durable.
             let cursor = env.pins.pin(now, store_key::saved(shard), LogPosition::START, env.store);
-            return self.finish(env, correlation, Ok(StrongReply::Pinned(cursor)));
+            return self.finish(env, id, Ok(StrongReply::Pinned(cursor)));
         }
         let reply = Reader::new(env, replica, now).answer(&operation.request);
         if let (
@@ -189,7 +174,7 @@ impl Operations {
             && replica.state().revision() <= *upto
         {
             *after = *upto;
-            replica.watches.insert(&keys.prefix(), correlation);
+            replica.watches.insert(&keys.prefix(), id);
             return;
         }
         let shard = operation.shard;
@@ -201,7 +186,7 @@ impl Operations {
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
                     shards.damage.note(shard, fault);
-                    self.on_failed_attempt(env, shards, correlation, false, None);
+                    self.on_failed_attempt(env, shards, id, false, None);
                     return;
                 }
                 Err(match fault {
@@ -212,7 +197,7 @@ impl Operations {
                 })
             }
         };
-        self.finish(env, correlation, reply.map_err(StrongRefusal::Error));
+        self.finish(env, id, reply.map_err(StrongRefusal::Error));
     }
 
     /// Records that all waiting watches have seen everything up to the last applied entry, before the state
@@ -220,14 +205,14 @@ impl Operations {
     pub(crate) fn save_watch_positions(&mut self, shards: &Shards, shard: ShardId) {
         let Some(replica) = shards.get(shard) else { return };
         let revision = replica.state().revision();
-        for correlation in replica.watches.correlations() {
-            self.set_watch_position(correlation, revision);
+        for id in replica.watches.correlations() {
+            self.set_watch_position(id, revision);
         }
     }
 
     /// Records that a watch has seen everything up to `upto`.
-    fn set_watch_position(&mut self, correlation: CorrelationId, upto: Revision) {
-        let operation = self.open.get_mut(&correlation);
+    fn set_watch_position(&mut self, id: CorrelationId, upto: Revision) {
+        let operation = self.open.get_mut(&id);
         if let Some(StrongRequest::Watch { after: Some(after), .. }) =
             operation.map(|operation| &mut operation.request)
         {
@@ -236,18 +221,13 @@ impl Operations {
     }
 
     /// Ends a watch that has timed out without a change.
-    pub(super) fn end_watch(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        correlation: CorrelationId,
-    ) {
-        let Some(operation) = self.open.get(&correlation) else { return };
+    pub(super) fn end_watch(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get(&id) else { return };
         let StrongRequest::Watch { keys, after, .. } = &operation.request else { return };
         let Some(replica) = shards.get_mut(operation.shard) else { return };
-        replica.watches.remove(&keys.prefix(), correlation);
+        replica.watches.remove(&keys.prefix(), id);
         let upto = replica.state().revision().max(after.unwrap_or_default());
-        self.finish(env, correlation, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
+        self.finish(env, id, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
     }
 }
 

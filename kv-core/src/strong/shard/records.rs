@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::format;
 use crate::format::keys::STREAMS;
 use crate::format::strong::Stream;
-use crate::model::id::ShardId;
+use crate::model::id::{Revision, ShardId};
 use crate::model::ring::layout::FOUNDED_AT;
 use crate::raft::Opened;
 use crate::rng::Rng;
@@ -62,4 +62,29 @@ pub(crate) fn has_state_in_tables(opened: &Opened, stream: u64, store: &Store) -
     let in_tables = store.flushed_position(stream).unwrap_or_default();
     // The founder has applied nothing, and its log begins behind an entry that never existed.
     needed.0 <= in_tables || (needed <= FOUNDED_AT && base == needed)
+}
+
+/// The revision and the value under a key in the local state of a shard, which may be behind.
+pub fn peek(
+    shard: ShardId,
+    key: &[u8],
+    store: &Store,
+    disk: &dyn Disk,
+) -> Option<(Revision, Vec<u8>)> {
+    let bytes = store.peek(&store_key::data(shard, key), disk).ok()??;
+    let stored = store_key::Stored::decode(&bytes).ok()?;
+    Some((stored.revision, stored.value.to_vec()))
+}
+
+/// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It
+/// reads the whole state, so only tests and checkers use it.
+pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
+    let mut rolling = crate::hash::Rolling::default();
+    let (start, end) = range(shard);
+    let mut scan = store.scan(&start, Some(&end), crate::storage::Direction::Forward);
+    while let Some(item) = scan.next(disk)? {
+        rolling.update(item.key);
+        rolling.update(item.value);
+    }
+    Ok(rolling.value())
 }

@@ -23,7 +23,6 @@ use crate::model::message::raft::Entry;
 use crate::model::request::strong::StrongReply;
 use crate::model::time::{LogTime, Micros, Mono, Now};
 use crate::storage::Store;
-use crate::storage::disk::Disk;
 use crate::strong::Env;
 use crate::strong::state::{NotApplied, State};
 
@@ -203,16 +202,9 @@ impl ShardReplica {
     }
 
     /// Loads the state that a snapshot has installed.
-    pub(super) fn load_installed(
-        &mut self,
-
-        last: Index,
-        store: &Store,
-        disk: &dyn Disk,
-        now: Mono,
-    ) -> Result<(), ReadFault> {
-        self.state = State::open(self.state.shard(), self.state.stream(), store, disk)?;
-        self.clock = Clock::new(self.state.clock(), now);
+    pub(super) fn load_installed(&mut self, env: &Env<'_>, last: Index) -> Result<(), ReadFault> {
+        self.state = State::open(self.state.shard(), self.state.stream(), env.store, env.disk)?;
+        self.clock = Clock::new(self.state.clock(), env.now.mono);
         self.state.skip_to(last);
         self.awaits_snapshot = false;
         self.feed = Feed::starting_after(self.state.revision());

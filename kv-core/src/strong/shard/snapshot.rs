@@ -91,13 +91,11 @@ impl Transfer {
         }
         let Some(group) = env.groups.touch(shard.group()) else { return false };
         let is_paused = self.pause_for_full_replicas(env.now.mono, group, env.full, env.store);
-        let is_requested = group.take_snapshot_request() && !is_paused;
-        // The group may be ahead, because its latest entries still wait to be applied.
-        let begins = is_requested && group.applied() == applied;
+        // While the group is ahead, because its latest entries wait to be applied, the request stays.
+        let may_answer = is_paused || group.applied() == applied;
+        let begins = may_answer && group.take_snapshot_request() && !is_paused;
         if begins {
             self.begin(shard, applied, env.store);
-        } else if is_requested {
-            group.repeat_snapshot_request();
         }
         if let Some(source) = self.source_in(Stage::Hashed) {
             match group.offer_snapshot(source.last, source.hashes.clone()) {
@@ -106,21 +104,12 @@ impl Transfer {
                 None => self.release(env.store),
             }
         }
-        while let Some((to, id, number)) = group.next_chunk() {
-            if let Some(source) = self.source_in(Stage::Offered(id))
-                && let Some(first_key) = source.first_keys.get(number as usize)
-                && let Ok((bytes, _)) = read_chunk(
-                    shard,
-                    &source.snapshot,
-                    first_key,
-                    env.settings,
-                    env.store,
-                    &*env.disk,
-                )
-            {
-                group.send_chunk(to, id, number, bytes);
-            }
-        }
+        group.send_chunks(|id, number| {
+            let Source { snapshot, first_keys, .. } = self.source_in(Stage::Offered(id))?;
+            let first_key = first_keys.get(number as usize)?;
+            let chunk = read_chunk(shard, snapshot, first_key, env.settings, env.store, env.disk);
+            chunk.ok().map(|(bytes, _)| bytes)
+        });
         if group.drop_idle_snapshot() && self.source_in(Stage::Hashing).is_none() {
             self.release(env.store);
         }

@@ -149,7 +149,7 @@ impl Shards {
             return Ok(());
         };
         self.transferring.remove(&shard);
-        replica.load_installed(last, env.store, &*env.disk, self.now)?;
+        replica.load_installed(env, last)?;
         // The received chunks can be removed once the state is in tables.
         env.store.flush();
         Ok(())

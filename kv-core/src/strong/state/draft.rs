@@ -83,10 +83,7 @@ impl Draft {
         let before = old.map(Stored::decode).transpose()?;
         let (created, version) =
             before.as_ref().map_or((revision, 1), |it| (it.created, it.version + 1));
-        let new = match is_injected(Bug::PutMisapplied) {
-            true => new.map(|(_, end)| (Bytes::new(), end)),
-            false => new,
-        };
+        let new = new.map(|(value, end)| (as_applied(value), end));
         let stored = new.as_ref().map(|(value, end)| Stored {
             revision,
             created,
@@ -172,4 +169,8 @@ impl Draft {
         self.info.history.add(revision, &event);
         self.position += 1;
     }
+}
+
+fn as_applied(value: Bytes) -> Bytes {
+    if is_injected(Bug::PutMisapplied) { Bytes::new() } else { value }
 }

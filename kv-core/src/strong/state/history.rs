@@ -109,7 +109,7 @@ impl Draft {
                 break;
             }
             self.batch.remove(item.key);
-            if event.old_bytes > 0 && !is_injected(Bug::OldValuesKept) {
+            if event.old_bytes > 0 && removes_old_values() {
                 self.batch.remove(store_key::old(self.shard, &event.key, revision));
             }
             history.oldest = history.oldest.max(revision.next());
@@ -195,4 +195,8 @@ fn events(shard: ShardId, from: Revision, store: &Store) -> Scan<'_> {
         &store_key::kind(shard, store_key::HISTORY),
         &store_key::history(shard, from, 0),
     )
+}
+
+fn removes_old_values() -> bool {
+    !is_injected(Bug::OldValuesKept)
 }

@@ -48,7 +48,7 @@ impl Draft {
                 Expiring::Key(key) => {
                     let old = view.stored(key, view.info.revision)?.ok_or(UNDECODABLE)?;
                     self.change(view, &Bytes::copy_from_slice(key), Some(&old), None)?;
-                    self.changes.pop_if(|_| is_injected(Bug::ExpiryUnreported));
+                    self.changes.pop_if(|_| hides_expiry());
                 }
                 Expiring::Lease(id) => {
                     self.end_revision();
@@ -81,4 +81,8 @@ fn scan(shard: ShardId, from: LogTime, store: &Store) -> Scan<'_> {
     let prefix = store_key::kind(shard, store_key::EXPIRING);
     store
         .scan_prefix(&prefix, &store_key::key(shard, store_key::EXPIRING, &[&from.0.to_be_bytes()]))
+}
+
+fn hides_expiry() -> bool {
+    is_injected(Bug::ExpiryUnreported)
 }

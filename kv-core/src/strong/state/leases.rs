@@ -45,7 +45,7 @@ impl Draft {
             self.end_lease(view, id, &lease)?;
             lease.expires = view.now;
         } else {
-            if action == LeaseAction::Renew && !is_injected(Bug::RenewedLeaseExpires) {
+            if action == LeaseAction::Renew && moves_expiry() {
                 self.batch.remove(store_key::expiring(
                     self.shard,
                     lease.expires,
@@ -183,4 +183,8 @@ impl StoredLease {
     fn describe(&self, id: LeaseId, now: LogTime, keys: Vec<Bytes>) -> Lease {
         Lease { id, granted: self.granted, ttl: self.expires - now, keys }
     }
+}
+
+fn moves_expiry() -> bool {
+    !is_injected(Bug::RenewedLeaseExpires)
 }

@@ -127,8 +127,7 @@ impl Run<'_, '_> {
     }
 
     fn choose(&mut self, compares: &[Compare]) -> Result<Effect, Failure> {
-        let before =
-            Some(self.view.info.revision).filter(|_| !is_injected(Bug::CompareSeesOwnWrites));
+        let before = Some(self.view.info.revision).filter(|_| ignores_own_writes());
         for (number, compare) in (0..).zip(compares) {
             let (mut is_empty, mut found, now) = (true, None, self.view.now);
             self.each(&compare.keys, before, &mut |_, encoded, _| {
@@ -259,4 +258,8 @@ impl Cost {
                 <= REVISION_BYTES_MAX + self.largest_record;
         if fits { Ok(()) } else { Err(Conflict::TooMuchData.into()) }
     }
+}
+
+fn ignores_own_writes() -> bool {
+    !is_injected(Bug::CompareSeesOwnWrites)
 }

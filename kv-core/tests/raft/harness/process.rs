@@ -359,11 +359,6 @@ impl Member {
                 self.snapshots.insert(manifest.id(), chunks);
             }
         }
-        while let Some((to, snapshot, number)) = self.group.next_chunk() {
-            let chunk = self.snapshots.get(&snapshot).and_then(|all| all.get(number as usize));
-            if let Some(chunk) = chunk {
-                self.group.send_chunk(to, snapshot, number, chunk.clone());
-            }
-        }
+        self.group.send_chunks(|id, number| self.snapshots.get(&id)?.get(number as usize).cloned());
     }
 }

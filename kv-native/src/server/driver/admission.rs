@@ -282,7 +282,7 @@ fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
             StrongRequest::Scan { .. } => (2, Kind::Scan, *timeout),
             _ => (2, Kind::Read, *timeout),
         },
-        Request::Export(_) => (3, Kind::Scan, Some(pins::PATIENCE)),
+        Request::Export(_) => (3, Kind::Scan, Some(pins::TIMEOUT)),
         Request::Admin(_) => return None,
     })
 }

@@ -87,7 +87,7 @@ impl Profile {
             uncommitted_bytes_max: rng.between(200, 5_000),
             command_bytes_max: 500,
             chunks_in_flight: rng.between(1, 4) as u32,
-            chunk_patience: 1,
+            chunk_timeout: 1,
             log_bytes_max: rng.between(200, 4_000),
             trailing_entries: rng.below(12),
             may_sleep: false,

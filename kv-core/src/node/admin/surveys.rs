@@ -5,22 +5,21 @@
 
 use alloc::vec::Vec;
 
-use super::removal;
-use crate::cluster::{Cluster, PendingChange};
+use super::{Env, removal};
+use crate::cluster::PendingChange;
 use crate::collections::{Map, Set};
-use crate::gossip::Gossip;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable};
-use crate::model::id::{Epoch, LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ReplicaReport};
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Shard};
-use crate::model::settings::{Setting, Settings};
-use crate::model::time::{Micros, Mono, Now};
-use crate::outbox::Outbox;
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Mono};
+use crate::node::metadata;
 use crate::raft::is_quorum;
 
 /// How long a survey waits for answers, besides the time after which a silent member is suspected.
@@ -28,17 +27,8 @@ const TIMEOUT: Micros = Micros::from_millis(10_000);
 
 /// The surveys of this node that wait for answers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surveys {
+pub(crate) struct Surveys {
     open: Map<CorrelationId, Survey>,
-}
-
-/// What surveys borrow from the node.
-pub(super) struct Env<'a> {
-    pub now: Now,
-    pub settings: &'a Settings,
-    pub gossip: &'a Gossip,
-    pub cluster: &'a mut Cluster,
-    pub out: &'a mut Outbox,
 }
 
 #[derive(Clone, Debug)]
@@ -65,7 +55,7 @@ pub(super) enum Purpose {
 }
 
 impl Purpose {
-    pub(super) fn client(&self) -> Option<RequestId> {
+    fn client(&self) -> Option<RequestId> {
         match self {
             Self::Find(id) | Self::Recover(id, _) | Self::Remove(id, _) => Some(*id),
             Self::Finish => None,
@@ -74,25 +64,30 @@ impl Purpose {
 }
 
 impl Surveys {
-    /// Begins a survey, with the reports of this node's `own` replicas.
     pub(super) fn begin(
         &mut self,
         env: &mut Env<'_>,
-        correlation: CorrelationId,
+        last_id: &mut CorrelationId,
         purpose: Purpose,
-        own: Vec<ReplicaReport>,
     ) {
+        if let Some(id) = purpose.client().filter(|_| !are_supported(env.cluster.membership())) {
+            return env
+                .out
+                .refuse(id, Conflict::NotFinalized { version: ClusterVersion::RECOVERY });
+        }
+        *last_id += 1;
+        let (correlation, own) = (*last_id, env.strong.report_replicas(env.groups));
         let reports = [(env.cluster.hello().replica(), own)].into();
         let deadline = env.now.mono + env.settings.span(Setting::GossipAllowedMs) + TIMEOUT;
         self.open.insert(correlation, Survey { purpose, deadline, reports });
         self.advance(env, correlation, true);
     }
 
-    pub(super) fn cancel(&mut self, id: RequestId) {
+    pub(crate) fn cancel(&mut self, id: RequestId) {
         self.open.retain(|_, survey| survey.purpose.client() != Some(id));
     }
 
-    pub(super) fn on_reports(
+    pub(crate) fn on_reports(
         &mut self,
         env: &mut Env<'_>,
         from: Replica,
@@ -106,8 +101,9 @@ impl Surveys {
     }
 
     /// Repeats unanswered requests. Returns whether to begin a survey for [`Purpose::Finish`], which is up to the
-    /// node that `leads` the metadata group.
-    pub(super) fn review(&mut self, env: &mut Env<'_>, leads: bool) -> bool {
+    /// node that leads the metadata group.
+    pub(super) fn review(&mut self, env: &mut Env<'_>) -> bool {
+        let leads = metadata::is_leader(env.groups);
         let is_due = env.cluster.membership().is_some_and(|layout| layout.recovers_shards) && leads;
         self.open.retain(|_, survey| is_due || survey.purpose != Purpose::Finish);
         for correlation in self.open.keys().copied().collect::<Vec<_>>() {
@@ -132,10 +128,8 @@ impl Surveys {
             _ => env.gossip.is_trusted(node),
         };
         let silent = layout.members.iter().filter(|(node, member)| {
-            is_needed(**node)
-                && !survey
-                    .reports
-                    .contains_key(&Replica { node: **node, incarnation: member.incarnation })
+            let replica = Replica { node: **node, incarnation: member.incarnation };
+            is_needed(**node) && !survey.reports.contains_key(&replica)
         });
         let result = match silent.clone().next() {
             None => Ok(lost_shards(layout, &survey.reports)),
@@ -144,12 +138,8 @@ impl Surveys {
             }
             Some(_) => {
                 for (node, _) in silent.filter(|_| asks) {
-                    env.out.send(
-                        *node,
-                        None,
-                        LogPosition::START,
-                        ClusterMessage::Survey { correlation },
-                    );
+                    let survey = ClusterMessage::Survey { correlation };
+                    env.out.send(*node, None, LogPosition::START, survey);
                 }
                 return;
             }
@@ -177,29 +167,14 @@ fn end(env: &mut Env<'_>, purpose: Purpose, result: Result<Vec<LostShard>, Reque
             lost.retain(|lost| accepted.contains_key(&lost.shard));
             if let Some(changed) = lost.iter().find(|lost| accepted[&lost.shard] != lost.source()) {
                 let error = Conflict::SurvivorChanged { shard: changed.shard };
-                return env.out.reply(id, LogPosition::START, Err(error.into()));
+                return env.out.refuse(id, error);
             }
-            let since = env.cluster.layout().map_or(Epoch(0), |layout| layout.epoch);
-            env.cluster.request_change(
-                env.now,
-                id,
-                PendingChange::Recover { lost, since },
-                env.out,
-            );
+            env.change(id, PendingChange::Recover { lost, since: env.cluster.epoch() });
         }
         (Purpose::Remove(id, node), Ok(lost)) => {
             match lost.iter().find(|lost| lost.missing.contains(&node)) {
-                Some(&LostShard { shard, .. }) => {
-                    env.out.reply(
-                        id,
-                        LogPosition::START,
-                        Err(Conflict::MajorityLost { shard }.into()),
-                    );
-                }
-                None => {
-                    let change = removal::change(env.cluster.membership(), node, true);
-                    env.cluster.request_change(env.now, id, change, env.out);
-                }
+                Some(lost) => env.out.refuse(id, Conflict::MajorityLost { shard: lost.shard }),
+                None => env.change(id, removal::change(env.cluster.membership(), node, true)),
             }
         }
         (Purpose::Find(id) | Purpose::Recover(id, _) | Purpose::Remove(id, _), result) => {
@@ -218,7 +193,7 @@ pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &Set<Node
 }
 
 /// Whether the version of the cluster has surveys.
-pub(super) fn are_supported(layout: Option<&Layout>) -> bool {
+fn are_supported(layout: Option<&Layout>) -> bool {
     layout.is_some_and(|layout| ClusterVersion::RECOVERY <= layout.version)
         || is_injected(Bug::VersionIgnored)
 }

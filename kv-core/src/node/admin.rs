@@ -1,0 +1,128 @@
+//! What operators ask of a node: changes of the cluster and its settings, recoveries, upgrades and backups.
+//!
+//! Most requests are checked here ([`removal`], [`upgrade`]), and then wait in the part that they concern. Only
+//! [`surveys`] and [`exports`] ask other members themselves.
+
+mod exports;
+mod removal;
+mod surveys;
+mod upgrade;
+
+use self::exports::Exports;
+use self::surveys::{Purpose, Surveys};
+use super::{KnownUsers, SettingsInForce, Upkeep, settings};
+use crate::checks::Checks;
+use crate::cluster::{Cluster, PendingChange};
+use crate::gossip::Gossip;
+use crate::model::error::{Conflict, RequestError};
+use crate::model::id::{LogPosition, RequestId};
+use crate::model::message::CorrelationId;
+use crate::model::request::admin::AdminRequest;
+use crate::model::request::export::ExportCursor;
+use crate::model::request::{Reply, Room};
+use crate::model::settings::Setting;
+use crate::model::time::{Micros, Now};
+use crate::outbox::Outbox;
+use crate::pins::Pins;
+use crate::raft::groups::Groups;
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::strong::Strong;
+
+#[derive(Clone, Debug)]
+pub(super) struct Admin {
+    pub(super) exports: Exports,
+    pub(super) surveys: Surveys,
+    /// The last id of a request that either has sent. The ids of different starts are far apart.
+    last_id: CorrelationId,
+}
+
+/// The parts of the node that an operator's requests concern.
+pub(super) struct Env<'a> {
+    pub now: Now,
+    pub settings: &'a mut SettingsInForce,
+    pub cluster: &'a mut Cluster,
+    pub gossip: &'a mut Gossip,
+    pub groups: &'a mut Groups,
+    pub checks: &'a mut Checks,
+    pub strong: &'a Strong,
+    pub known_users: &'a mut KnownUsers,
+    pub upkeep: &'a mut Upkeep,
+    pub pins: &'a mut Pins,
+    pub store: &'a mut Store,
+    pub disk: &'a mut dyn Disk,
+    pub out: &'a mut Outbox,
+}
+
+impl Env<'_> {
+    fn change(&mut self, id: RequestId, change: PendingChange) {
+        self.cluster.request_change(self.now, id, change, self.out);
+    }
+}
+
+impl Admin {
+    pub(super) fn new(last_id: CorrelationId) -> Self {
+        Self { exports: Exports::default(), surveys: Surveys::default(), last_id }
+    }
+
+    /// Handles a request to a member. The caller answers an error.
+    pub(super) fn on_request(
+        &mut self,
+        env: &mut Env<'_>,
+        id: RequestId,
+        request: AdminRequest,
+    ) -> Result<(), RequestError> {
+        let (layout, reachable) = (env.cluster.membership(), env.gossip.reachable());
+        let mut survey = |env, purpose| self.surveys.begin(env, &mut self.last_id, purpose);
+        match request {
+            AdminRequest::Set { changes } => {
+                let Env { now, settings, cluster, gossip, groups, store, disk, out, .. } = env;
+                let env = &mut settings::Env { now: *now, cluster, gossip, groups, store, out };
+                settings.set(env, id, &changes, *disk)?;
+            }
+            AdminRequest::AddPeer { peer } => env.change(id, PendingChange::Merge(peer)),
+            AdminRequest::RemoveMember { node, force: true }
+                if surveys::may_have_lost_shards(layout, reachable) =>
+            {
+                survey(env, Purpose::Remove(id, node));
+            }
+            AdminRequest::RemoveMember { node, force } => {
+                let checked = layout.filter(|_| !force);
+                match checked.and_then(|layout| removal::obstacle(layout, reachable, node)) {
+                    Some(conflict) => return Err(conflict.into()),
+                    None => env.change(id, removal::change(layout, node, force)),
+                }
+            }
+            AdminRequest::FindLostShards => survey(env, Purpose::Find(id)),
+            AdminRequest::RecoverShards(shards) => survey(env, Purpose::Recover(id, shards)),
+            AdminRequest::ChangeAuth(change) => env.change(id, PendingChange::Auth(change)),
+            AdminRequest::CheckUsers(certainty) => {
+                // An election may have to end first.
+                let election = 2 * env.settings.get(Setting::ElectionTimeoutMs);
+                let timeout = election + env.settings.get(Setting::RequestTimeoutMs);
+                env.known_users.check(env.now.mono, id, certainty, Micros::from_millis(timeout));
+            }
+            AdminRequest::FinalizeUpgrade => {
+                let version = upgrade::version_to_finalize(env.cluster, reachable)?;
+                env.change(id, PendingChange::Version(version));
+            }
+            AdminRequest::TrustReplica(group) => match env.checks.trust(group, env.out) {
+                true => env.out.reply(id, LogPosition::START, Ok(Reply::Done)),
+                false => return Err(Conflict::NotDisputed { group }.into()),
+            },
+            AdminRequest::Compact => env.upkeep.compact(id, env.store, env.disk),
+        }
+        Ok(())
+    }
+
+    pub(super) fn export(&mut self, env: &mut Env<'_>, id: RequestId, page: (ExportCursor, Room)) {
+        self.exports.read(env, &mut self.last_id, id, page);
+    }
+
+    pub(super) fn review(&mut self, env: &mut Env<'_>) {
+        self.exports.review(env);
+        if self.surveys.review(env) {
+            self.surveys.begin(env, &mut self.last_id, Purpose::Finish);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The pages of a backup. They are read on the member that has the [pin](crate::pins), so clients may have to wait.
+
+use alloc::boxed::Box;
+
+use super::Env;
+use crate::collections::Map;
+use crate::model::error::Unavailable;
+use crate::model::id::{LogPosition, NodeId, RequestId};
+use crate::model::message::export::ExportMessage;
+use crate::model::message::{CorrelationId, Message};
+use crate::model::request::export::ExportCursor;
+use crate::model::request::{Reply, Room};
+use crate::model::time::Mono;
+use crate::outbox::Outbox;
+use crate::pins;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Exports {
+    waiting: Map<CorrelationId, Waiting>,
+}
+
+#[derive(Clone, Debug)]
+struct Waiting {
+    id: RequestId,
+    member: NodeId,
+    deadline: Mono,
+}
+
+impl Exports {
+    /// Reads a page from a pin of this node, or asks the member that has the pin.
+    pub(super) fn read(
+        &mut self,
+        env: &mut Env<'_>,
+        last_id: &mut CorrelationId,
+        id: RequestId,
+        (cursor, room): (ExportCursor, Room),
+    ) {
+        let (now, member) = (env.now.mono, cursor.node);
+        if member == env.cluster.hello().node {
+            match env.pins.read(now, (&cursor, room), env.settings, env.store, env.disk) {
+                Ok((page, at)) => env.out.reply(id, at, Ok(Reply::Exported(page))),
+                Err(error) => env.out.refuse(id, error),
+            }
+        } else if env.gossip.reachable().contains(&member) {
+            *last_id += 1;
+            self.waiting.insert(*last_id, Waiting { id, member, deadline: now + pins::TIMEOUT });
+            let read = ExportMessage::Read { correlation: *last_id, cursor, room };
+            env.out.send_unordered(member, LogPosition::START, Message::Export(read));
+        } else {
+            env.out.refuse(id, Unavailable::PinLost);
+        }
+    }
+
+    pub(crate) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: ExportMessage) {
+        let now = env.now.mono;
+        match message {
+            ExportMessage::Read { correlation, cursor, room } => {
+                let read = env.pins.read(now, (&cursor, room), env.settings, env.store, env.disk);
+                let at = read.as_ref().map_or(LogPosition::START, |(_, at)| *at);
+                let result = Box::new(read.map(|(page, _)| page));
+                let page = ExportMessage::Page { correlation, result };
+                env.out.send_unordered(from, at, Message::Export(page));
+            }
+            ExportMessage::Page { correlation, result } => {
+                if let Some(Waiting { id, .. }) = self.waiting.remove(&correlation) {
+                    env.out.reply(id, LogPosition::START, result.map(Reply::Exported));
+                }
+            }
+        }
+    }
+
+    /// Ends the pins that nobody reads, and the waits for members that will not answer.
+    pub(super) fn review(&mut self, env: &mut Env<'_>) {
+        let (now, reachable) = (env.now.mono, env.gossip.reachable());
+        env.pins.expire(now, env.store);
+        self.fail(|it| it.deadline <= now || !reachable.contains(&it.member), env.out);
+    }
+
+    pub(crate) fn on_link_down(&mut self, member: NodeId, out: &mut Outbox) {
+        self.fail(|waiting| waiting.member == member, out);
+    }
+
+    fn fail(&mut self, is_lost: impl Fn(&Waiting) -> bool, out: &mut Outbox) {
+        for (_, Waiting { id, .. }) in self.waiting.extract(|_, waiting| is_lost(waiting)) {
+            out.refuse(id, Unavailable::PinLost);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::Incarnation;
+    use crate::model::time::{Now, Wall};
+
+    #[test]
+    fn a_lost_link_ends_only_the_waits_for_that_member() {
+        let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now { mono: Mono(0), wall: Wall(0) });
+        let wait = |node| Waiting { id: RequestId(node), member: NodeId(node), deadline: Mono(9) };
+        let mut exports = Exports { waiting: [(1, wait(2)), (2, wait(3))].into() };
+        exports.on_link_down(NodeId(2), out);
+        assert!(exports.waiting.values().map(|it| it.id).eq([RequestId(3)]));
+    }
+}

@@ -1,0 +1,126 @@
+//! What the owner of a group calls to send and to install snapshots. A step may take it many turns.
+//!
+//! ```text
+//! sender     take_snapshot_request ─▶ offer_snapshot ─▶ send_chunks … ─▶ drop_idle_snapshot
+//! receiver   to_install ─▶ received_chunk … ─▶ installed ─▶ (the state is durable) ─▶ forget_chunks
+//! ```
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Group, Role, snapshot};
+use crate::collections::Set;
+use crate::model::id::{Index, NodeId};
+use crate::model::message::raft::{EntryId, Manifest};
+
+impl Group {
+    /// Whether a replica waits for a new snapshot or for a chunk of one.
+    #[must_use]
+    pub fn has_snapshot_requests(&self) -> bool {
+        self.core.out.snapshot_requested || !self.core.out.chunks.is_empty()
+    }
+
+    /// Whether the state machine must make a snapshot of what it has applied. Answer with
+    /// [`Self::offer_snapshot`]. The request is cleared.
+    pub fn take_snapshot_request(&mut self) -> bool {
+        core::mem::take(&mut self.core.out.snapshot_requested)
+    }
+
+    /// Offers a new snapshot to the replicas that need one. `index` is the last entry in the snapshot, and
+    /// `chunks` holds the hashes of its chunks. Keep the chunks until [`Self::drop_idle_snapshot`] returns
+    /// true.
+    pub fn offer_snapshot(&mut self, index: Index, chunks: Vec<u64>) -> Option<Manifest> {
+        let Role::Leader(leader) = &mut self.role else { return None };
+        let term = self.core.log.term(index)?;
+        let (at, membership) = self.core.log.membership_at(index);
+        let manifest = Manifest {
+            last: EntryId { term, index },
+            membership: (**membership).clone(),
+            membership_at: at,
+            chunks,
+        };
+        leader.on_snapshot(&mut self.core, manifest.clone());
+        Some(manifest)
+    }
+
+    /// Sends the chunks that replicas wait for. `read` gets the id of a snapshot and the number of a chunk.
+    pub fn send_chunks(&mut self, mut read: impl FnMut(u64, u32) -> Option<Bytes>) {
+        while let Some((to, snapshot, number)) = self.core.out.chunks.pop_front() {
+            if let (Some(bytes), Role::Leader(leader)) = (read(snapshot, number), &self.role) {
+                leader.send_chunk(&mut self.core, to, (snapshot, number), bytes);
+            }
+        }
+    }
+
+    /// Forgets the last snapshot if no replica needs it any more. Returns whether it was forgotten.
+    pub fn drop_idle_snapshot(&mut self) -> bool {
+        match &mut self.role {
+            Role::Leader(leader) => leader.drop_idle_snapshot(),
+            Role::Follower(_) | Role::Candidate(_) => true,
+        }
+    }
+
+    /// Whether all replicas that wait for a snapshot are on these nodes, and have accepted nothing for a long time.
+    #[must_use]
+    pub fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.only_stuck_replicas_wait(nodes))
+    }
+
+    /// Forgets the last snapshot. The replicas that were receiving it request a new one.
+    pub fn withdraw_snapshot(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.withdraw_snapshot();
+        }
+    }
+
+    /// Requests a snapshot from the leader because the state machine cannot read its own state, or a
+    /// snapshot that it received. No entries follow until [`Self::to_install`] returns the new snapshot.
+    /// The log stays, because the leader counts on it. A received snapshot that is not installed yet is
+    /// dropped.
+    pub fn request_snapshot(&mut self) {
+        self.core.awaits_snapshot = true;
+        if self.core.out.installed.take().is_some() {
+            // The chunks of the next snapshot replace these.
+            self.core.has_installed_chunks = false;
+        }
+    }
+
+    /// The snapshot that is being received, and how many of its chunks have arrived.
+    #[must_use]
+    pub fn incoming(&self) -> Option<(&Manifest, u32)> {
+        self.core.incoming.as_ref().map(snapshot::Incoming::progress)
+    }
+
+    /// Whether the log begins after a received snapshot that the state machine does not have yet. While the store is
+    /// busy, that is so before [`Self::to_install`] returns it.
+    #[must_use]
+    pub fn is_installing(&self) -> bool {
+        self.core.out.installed.is_some()
+    }
+
+    /// The received snapshot that the state machine must install. No entries follow until
+    /// [`Self::installed`] is called. The chunks stay in the owner's store until [`Self::forget_chunks`].
+    #[must_use]
+    pub fn to_install(&self) -> Option<&Manifest> {
+        // Until everything is written, some chunks may be missing from the store.
+        self.core.out.installed.as_ref().filter(|_| self.core.unwritten.is_empty())
+    }
+
+    /// Reports that the state machine has installed the received snapshot.
+    pub fn installed(&mut self) {
+        self.core.out.installed = None;
+    }
+
+    /// Whether the chunks of a received snapshot are still in the store. See [`Self::forget_chunks`].
+    #[must_use]
+    pub fn has_installed_chunks(&self) -> bool {
+        self.core.has_installed_chunks
+    }
+
+    /// Reports that an installed snapshot is durable in the state machine. Its chunks can then be removed.
+    pub fn forget_chunks(&mut self) {
+        self.core.unwritten.forget |= self.core.has_installed_chunks;
+        self.core.has_installed_chunks = false;
+    }
+}
