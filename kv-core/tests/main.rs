@@ -2,7 +2,6 @@
 //!
 //! They are one program, so that they are linked once and run side by side.
 
-mod boundary;
 mod gossip;
 mod protocol;
 mod raft;

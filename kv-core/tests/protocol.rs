@@ -5,6 +5,8 @@
 
 mod basics;
 mod batch;
+mod boundary;
+mod calls;
 mod chaos;
 mod checks;
 mod contexts;

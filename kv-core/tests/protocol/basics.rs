@@ -1,23 +1,21 @@
 //! The basics: keys have N copies, requests need R or W answers, any node serves them, and every setting can
 //! be changed at any time.
 
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::Reply;
 use kv_core::model::settings::{Kind, Setting, TABLE};
 
-use super::net::{Net, get, is_written, put, values};
-use super::quorum::with_quorums;
+use super::calls::{get, put, set, values, with_quorums};
+use super::net::Net;
 
 #[test]
 fn each_key_is_stored_on_n_nodes() {
     let mut net = Net::cluster(5);
     let keys: Vec<String> = (0..20).map(|number| format!("k{number}")).collect();
     for key in &keys {
-        assert!(is_written(Some(&net.ask(0, put(key, "v")))));
+        net.write(0, put(key, "v"));
     }
     for replicas in 3..=5 {
-        let changes = vec![(Setting::Replicas, replicas)];
-        assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+        net.change(0, set(&[(Setting::Replicas, replicas)]));
         for key in &keys {
             let copies = (0..5).filter(|index| net.object(*index, key.as_bytes()).is_some());
             assert_eq!(copies.count() as u64, replicas, "{key}");
@@ -43,7 +41,7 @@ fn any_node_answers_any_request() {
     // Three of the five nodes store the key.
     for writer in 0..5 {
         let value = format!("written through node {writer}");
-        assert!(is_written(Some(&net.ask(writer, put("k", &value)))));
+        net.write(writer, put("k", &value));
         for reader in 0..5 {
             assert_eq!(values(&net.ask(reader, get("k"))), [value.as_str()]);
         }
@@ -59,18 +57,12 @@ fn every_setting_can_be_changed_while_the_cluster_runs() {
             Kind::PowerOfTwo { .. } => spec.default * 2,
             Kind::Switch => 1 - spec.default,
         };
-        let changes = vec![(spec.setting, value)];
-        assert_eq!(
-            net.ask(0, Request::Admin(AdminRequest::Set { changes })),
-            Ok(Reply::Done),
-            "{}",
-            spec.name
-        );
+        assert_eq!(net.ask(0, set(&[(spec.setting, value)])), Ok(Reply::Done), "{}", spec.name);
         net.run(1_000);
         for index in 0..5 {
             assert_eq!(net.view(index).settings.get(spec.setting), value, "{}", spec.name);
         }
-        assert!(is_written(Some(&net.ask(1, put("k", spec.name)))));
+        net.write(1, put("k", spec.name));
         assert_eq!(values(&net.ask(2, get("k"))), [spec.name]);
     }
 }

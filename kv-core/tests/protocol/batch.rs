@@ -1,13 +1,13 @@
 //! Batches of the `eventual` keyspace change all of their keys, or none.
 
 use kv_core::model::error::RequestError;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::Request;
 use kv_core::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions};
-use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
-use super::net::{Net, get, is_written, put, values};
+use super::calls::{get, put, set, values};
+use super::net::Net;
 
 /// A batch of puts. An empty value stands for a delete.
 fn batch(pairs: &[(&str, &str)], basis: &Basis) -> Request {
@@ -27,11 +27,11 @@ fn batch(pairs: &[(&str, &str)], basis: &Basis) -> Request {
 fn a_batch_replaces_and_deletes_values_through_any_node() {
     let mut net = Net::cluster(5);
     for node in 0..5 {
-        assert!(is_written(Some(&net.ask(0, put("{cart}coupon", "10 %")))));
+        net.write(0, put("{cart}coupon", "10 %"));
         let value = format!("through node {node}");
         let pairs =
             [("{cart}items", value.as_str()), ("{cart}coupon", ""), ("{cart}total", &value)];
-        assert!(is_written(Some(&net.ask(node, batch(&pairs, &Basis::ReadFirst)))));
+        net.write(node, batch(&pairs, &Basis::ReadFirst));
         for (key, value) in pairs {
             assert_eq!(values(&net.ask(4 - node, get(key))).concat(), value);
         }
@@ -41,11 +41,10 @@ fn a_batch_replaces_and_deletes_values_through_any_node() {
 #[test]
 fn a_batch_that_is_refused_changes_no_key() {
     let mut net = Net::cluster(3);
-    let changes = vec![(Setting::SiblingsMax, 2)];
-    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+    net.change(0, set(&[(Setting::SiblingsMax, 2)]));
     let unseen = Basis::Context(Context::default());
     for value in ["1", "2"] {
-        assert!(is_written(Some(&net.ask(0, batch(&[("{t}full", value)], &unseen)))));
+        net.write(0, batch(&[("{t}full", value)], &unseen));
     }
     for (second, reason) in [
         ("{t}full", "concurrent values"),
@@ -57,7 +56,7 @@ fn a_batch_that_is_refused_changes_no_key() {
         assert!(error.to_string().contains(reason), "{error}");
     }
     assert!(matches!(net.ask(0, batch(&[], &unseen)), Err(RequestError::Invalid(_))));
-    net.hold = Box::new(|envelope| envelope.message.name() == "fetched");
+    net.hold(|it| it.message.name() == "fetched");
     let unread = net.ask(0, batch(&[("{t}a", "v"), ("{t}b", "v")], &Basis::ReadFirst));
     assert!(matches!(unread, Err(RequestError::Unavailable(_))), "{unread:?}");
     net.release();

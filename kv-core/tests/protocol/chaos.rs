@@ -9,7 +9,8 @@ use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::settings::Setting;
 use kv_core::rng::{Ratio, Rng};
 
-use super::net::{Net, get, id, is_written, name, put, values};
+use super::calls::{add_peer, get, is_written, put, set, values};
+use super::net::{Net, id, name};
 
 const NODES: usize = 3;
 
@@ -17,7 +18,6 @@ const NODES: usize = 3;
 struct Chaos {
     net: Net,
     rng: Rng,
-    up: [bool; NODES],
     /// Each write: the node that received it, the request and the key.
     writes: Vec<(usize, RequestId, String)>,
 }
@@ -38,32 +38,25 @@ impl Chaos {
             net.add_with(founding, seed);
         }
         let losses = RefCell::new(Rng::stream(seed, 1));
-        net.hold = Box::new(move |_| losses.borrow_mut().chance(Ratio::per_mille(loss)));
-        Self { net, rng, up: [true; NODES], writes: Vec::new() }
+        net.hold(move |_| losses.borrow_mut().chance(Ratio::per_mille(loss)));
+        Self { net, rng, writes: Vec::new() }
     }
 
     fn fault(&mut self, step: u64) {
         let [a, b] = [self.rng.below(NODES as u64) as usize, self.rng.below(NODES as u64) as usize];
         match self.rng.below(9) {
-            0 if self.up[a] => {
-                self.net.crash(a);
-                self.up[a] = false;
+            0 if self.net.is_up(a) => self.net.crash(a),
+            0 | 1 if !self.net.is_up(a) => self.net.start(a),
+            2 if a != b && self.net.is_up(a) && self.net.is_up(b) => self.net.unlink(a, b),
+            3 | 4 if a != b && self.net.is_up(a) && self.net.is_up(b) => self.net.link(a, b),
+            5 if a != b && self.net.is_up(a) => {
+                self.net.request(a, add_peer(b));
             }
-            0 | 1 if !self.up[a] => {
-                self.net.start(a);
-                self.up[a] = true;
-            }
-            2 if a != b && self.up[a] && self.up[b] => self.net.unlink(a, b),
-            3 | 4 if a != b && self.up[a] && self.up[b] => self.net.link(a, b),
-            5 if a != b && self.up[a] => {
-                self.net.request(a, Request::Admin(AdminRequest::AddPeer { peer: id(b) }));
-            }
-            6 if self.up[a] => {
+            6 if self.net.is_up(a) => {
                 let replicas = self.rng.between(2, 4);
-                let changes = vec![(Setting::Replicas, replicas)];
-                self.net.request(a, Request::Admin(AdminRequest::Set { changes }));
+                self.net.request(a, set(&[(Setting::Replicas, replicas)]));
             }
-            _ if self.up[a] => {
+            _ if self.net.is_up(a) => {
                 let key = format!("k{step}");
                 let request = self.net.request(a, put(&key, "v"));
                 self.writes.push((a, request, key));
@@ -76,11 +69,10 @@ impl Chaos {
 
     /// Ends all faults, and merges the nodes into one cluster.
     fn heal(&mut self) {
-        self.net.hold = Box::new(|_| false);
+        self.net.hold(|_| false);
         for index in 0..NODES {
-            if !self.up[index] {
+            if !self.net.is_up(index) {
                 self.net.start(index);
-                self.up[index] = true;
             }
         }
         self.net.link_all();

@@ -8,15 +8,17 @@ use kv_core::model::error::Unavailable;
 use kv_core::model::id::{GroupId, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::release::{ClusterVersion, Release};
+use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::strong::{Freshness, StrongRequest};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::strong::Freshness;
 use kv_core::model::status::Agreement::{self, Agrees, Conflicts, Differs, Disputed, Rebuilt};
 use kv_core::model::time::Mono;
 use kv_core::node::metadata::METADATA;
 
-use super::damaged_shards::{assert_repaired, key, leader, read, written};
-use super::net::{Net, get};
+use super::calls::get;
+use super::damaged_shards::{assert_repaired, key, read, read_as, written};
+use super::net::Net;
+use super::strong::leader;
 
 const SHARD: GroupId = ShardId(0).group();
 
@@ -25,11 +27,11 @@ const CHECKED: u64 = 40_000;
 
 fn agreements(net: &Net, group: GroupId) -> Vec<Agreement> {
     let of = |node| net.view(node).disagreements.get(&group).copied().unwrap_or_default();
-    (0..net.len()).filter(|node| net.is_up(*node)).map(of).collect()
+    net.running().map(of).collect()
 }
 
 fn problems(net: &Net) -> Vec<Problem> {
-    let nodes = || (0..net.len()).filter(|node| net.is_up(*node)).map(|node| net.node(node));
+    let nodes = || net.running().map(|node| net.node(node));
     let reports: Vec<_> = nodes().filter_map(|node| node.report(Mono(0))).collect();
     let node = nodes().next().expect("a node runs");
     let topology = Topology::of(node.layout().expect("it is a member"), node.settings());
@@ -45,17 +47,11 @@ fn misapply(net: &mut Net, node: usize, number: usize) {
     assert_eq!(read(net, node, number), Some(Bytes::new()), "the bug has an effect");
 }
 
-fn restart(net: &mut Net, node: usize) {
-    net.crash(node);
-    net.start(node);
-    net.link_all();
-}
-
 #[test]
 fn a_replica_that_misapplies_an_entry_is_rebuilt() {
     for node in 0..3 {
         let mut net = Net::cluster(3);
-        assert_eq!(leader(&net), Some(0));
+        assert_eq!(leader(&net), 0);
         misapply(&mut net, node, 1);
         net.run(CHECKED);
         let mut expected = [Agrees; 3];
@@ -72,14 +68,14 @@ fn a_replica_that_misapplies_an_entry_is_rebuilt() {
 fn a_wrong_replica_serves_nothing_until_its_snapshot_arrives() {
     let mut net = Net::cluster(3);
     misapply(&mut net, 2, 1);
-    net.hold = Box::new(|envelope| envelope.message.name() == "snapshot_offer");
+    net.hold(|it| it.message.name() == "snapshot_offer");
     net.run(CHECKED);
     for _ in 0..2 {
         assert_eq!(agreements(&net, SHARD), [Agrees, Agrees, Differs]);
         assert_eq!(problems(&net), [Problem::ReplicaDiffers]);
         assert!(net.node(2).readiness().is_err());
         assert_eq!(read(&mut net, 2, 1), Some("right".into()));
-        restart(&mut net, 2);
+        net.restart(2);
         net.run(2_000);
     }
     net.release();
@@ -107,11 +103,9 @@ fn two_replicas_that_disagree_wait_for_the_third() {
     net.run(CHECKED);
     assert_eq!(agreements(&net, SHARD), [Disputed; 2]);
     assert_eq!(problems(&net)[0], Problem::ReplicasDisagree);
-    let request = StrongRequest::Get { key: key(1), freshness: Freshness::Stale };
-    let answer = net.ask(0, Request::Strong { request, timeout: None });
+    let answer = net.ask(0, read_as(1, Freshness::Stale));
     assert_eq!(answer, Err(Unavailable::Disputed { group: SHARD }.into()));
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     assert_repaired(&mut net);
     assert_eq!(agreements(&net, SHARD), [Rebuilt, Agrees, Agrees]);
     assert_eq!(read(&mut net, 0, 1), Some("right".into()));
@@ -124,11 +118,10 @@ fn a_disputed_leader_does_not_make_a_majority_by_copying_itself() {
     net.crash(2);
     net.run(CHECKED);
     net.wipe(2);
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     net.run(CHECKED);
     assert_eq!(agreements(&net, SHARD)[..2], [Disputed; 2]);
-    assert_eq!(net.ask(1, Request::Admin(AdminRequest::TrustReplica(SHARD))), Ok(Reply::Done));
+    net.change(1, Request::Admin(AdminRequest::TrustReplica(SHARD)));
     net.run(CHECKED);
     assert_repaired(&mut net);
     assert_eq!(read(&mut net, 0, 1), Some("right".into()));
@@ -138,7 +131,7 @@ fn a_disputed_leader_does_not_make_a_majority_by_copying_itself() {
 fn a_member_that_misapplies_a_change_of_the_cluster_gets_the_right_layout() {
     let mut net = Net::cluster(3);
     // Otherwise the leader's layout arrives before the entry.
-    net.hold = Box::new(|envelope| matches!(envelope.message.name(), "adopt" | "snapshot_offer"));
+    net.hold(|it| matches!(it.message.name(), "adopt" | "snapshot_offer"));
     net.bugs.insert(2, Bug::AuthChangeSkipped);
     let role = AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) };
     net.ask(0, Request::Admin(AdminRequest::ChangeAuth(role))).expect("the role is valid");
@@ -156,7 +149,7 @@ fn an_idle_cluster_is_checked_rarely() {
     let mut net = Net::cluster(3);
     net.run(CHECKED);
     assert_eq!(net.view(1).counters.get("check_passed"), Some(&2));
-    net.hold = Box::new(|envelope| matches!(envelope.message, Message::Check(_)));
+    net.hold(|it| matches!(it.message, Message::Check(_)));
     net.run(3 * CHECKED);
     assert_eq!(net.held, []);
 }
@@ -174,12 +167,10 @@ fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
     net.crash(1);
     *net.disk(1) = image;
     net.start(1);
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     net.run(5_000);
     written(&mut net, 2, 99, "later");
-    net.start(0);
-    net.link_all();
+    net.start_linked(0);
     for _ in 0..2 {
         assert_eq!(read(&mut net, 0, 1), None, "all nodes give the same answer");
         net.run(2_000);
@@ -187,12 +178,11 @@ fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
         assert_eq!(problems(&net), [Problem::LogsConflict]);
         let disk = net.disk(0).clone();
         assert!(net.node(0).strong_value(&key(9), &disk).is_some_and(|(_, it)| it == b"lost"));
-        restart(&mut net, 0);
+        net.restart(0);
     }
     net.crash(0);
     net.wipe(0);
-    net.start(0);
-    net.link_all();
+    net.start_linked(0);
     net.run(10_000);
     assert_repaired(&mut net);
     assert_eq!(problems(&net), []);

@@ -4,7 +4,8 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::version::Context;
 
-use super::net::{Net, get, put_with, values};
+use super::calls::{get, put_with, values};
+use super::net::Net;
 
 /// Two clients write in turn, always through another node, and never read. Neither has seen the values of the
 /// other, so one value of each remains, however often they write.

@@ -3,17 +3,15 @@
 use bytes::Bytes;
 use kv_core::hash;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{FileKind, Index, ShardId};
+use kv_core::model::id::{Index, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::{RaftBody, RaftMessage};
-use kv_core::model::request::strong::{
-    Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
-};
+use kv_core::model::request::strong::{Freshness, StrongReply};
 use kv_core::model::request::{Reply, Request};
-use kv_core::raft::RaftRole;
-use kv_core::storage::disk::Disk;
 
+use super::damaged_tables::tables;
 use super::net::Net;
+use super::strong::{self, leader};
 
 const SHARD: ShardId = ShardId(0);
 
@@ -22,9 +20,11 @@ pub(super) fn key(number: usize) -> Bytes {
 }
 
 fn put(number: usize, value: &str) -> Request {
-    let action = Action::Put { value: Bytes::copy_from_slice(value.as_bytes()), ttl: None };
-    let operations = vec![WriteOperation { key: key(number), condition: Condition::Any, action }];
-    Request::Strong { request: StrongRequest::Write { operations, session: None }, timeout: None }
+    strong::put(&format!("k{number}"), value)
+}
+
+pub(super) fn read_as(number: usize, freshness: Freshness) -> Request {
+    strong::get_as(&format!("k{number}"), freshness)
 }
 
 /// Performs a write, and repeats it if its outcome is unknown. That happens if its leader can no longer apply
@@ -38,38 +38,25 @@ pub(super) fn written(net: &mut Net, node: usize, number: usize, value: &str) {
 }
 
 pub(super) fn read(net: &mut Net, node: usize, number: usize) -> Option<Bytes> {
-    let request = StrongRequest::Get { key: key(number), freshness: Freshness::Linearizable };
-    match net.ask(node, Request::Strong { request, timeout: None }) {
+    match net.ask(node, read_as(number, Freshness::Linearizable)) {
         Ok(Reply::Strong(StrongReply::Value { record, .. })) => record.map(|record| record.value),
         other => panic!("expected a value, got {other:?}"),
     }
 }
 
-/// Three nodes with 40 keys of 2 kB each, enough that most are in tables.
-fn filled() -> Net {
-    let mut net = Net::cluster(3);
+/// A cluster with 40 keys of 2 kB each, enough that most are in tables.
+fn filled(nodes: usize) -> Net {
+    let mut net = Net::cluster(nodes);
     for number in 0..40 {
-        written(&mut net, number % 3, number, &"v".repeat(2_000));
+        written(&mut net, number % nodes, number, &"v".repeat(2_000));
     }
     net.run(1_000);
     net
 }
 
-pub(super) fn leader(net: &Net) -> Option<usize> {
-    let leads = |node: &usize| {
-        let groups = net.view(*node).groups;
-        let shard = groups.iter().find(|group| group.group == SHARD.group());
-        shard.is_some_and(|group| group.role == RaftRole::Leader)
-    };
-    (0..net.len()).filter(|node| net.is_up(*node)).find(leads)
-}
-
 /// Flips bits in tables, so that a node can no longer read all of the shard, but can still start.
 fn damage_tables(net: &mut Net, node: usize) {
-    let mut tables = net.disk(node).list().expect("the disk has power");
-    tables.retain(|file| file.kind() == Some(FileKind::Table));
-    for file in tables {
-        let length = net.disk(node).len(file).expect("the file exists");
+    for (file, length) in tables(net.disk(node)) {
         for offset in (0..length).step_by(4_001) {
             let mut disk = net.disk(node).clone();
             disk.flip(file, offset, 3).expect("the file is long enough");
@@ -83,11 +70,8 @@ fn damage_tables(net: &mut Net, node: usize) {
 
 /// The last applied entry of the shard on a node and a digest of its state, if the node can read all of it.
 fn state(net: &Net, node: usize) -> Option<(Index, u64)> {
-    let shards = net.shards(node);
-    shards
-        .into_iter()
-        .find(|(shard, ..)| *shard == SHARD)
-        .map(|(_, applied, digest)| (applied, digest))
+    let (_, applied, digest) = net.shards(node).into_iter().find(|it| it.0 == SHARD)?;
+    Some((applied, digest))
 }
 
 /// After a while, all replicas can read the whole shard, and are equal.
@@ -99,9 +83,8 @@ pub(super) fn assert_repaired(net: &mut Net) {
 
 #[test]
 fn a_read_on_a_damaged_follower_repairs_it() {
-    let mut net = filled();
-    let follower =
-        (0..3).find(|node| Some(*node) != leader(&net)).expect("there are two followers");
+    let mut net = filled(3);
+    let follower = (0..3).find(|node| *node != leader(&net)).expect("there are two followers");
     damage_tables(&mut net, follower);
     // Clients that read there do not notice the damage.
     for number in 0..40 {
@@ -111,30 +94,28 @@ fn a_read_on_a_damaged_follower_repairs_it() {
     // The repair survives a restart and compactions.
     net.crash(follower);
     written(&mut net, (follower + 1) % 3, 7, "meanwhile");
-    net.start(follower);
-    net.link_all();
+    net.start_linked(follower);
     assert_eq!(read(&mut net, follower, 7), Some("meanwhile".into()));
     assert_repaired(&mut net);
 }
 
 #[test]
 fn a_damaged_leader_hands_over_and_is_repaired() {
-    let mut net = filled();
-    let first = leader(&net).expect("there is a leader");
+    let mut net = filled(3);
+    let first = leader(&net);
     damage_tables(&mut net, first);
     for number in 0..40 {
         written(&mut net, first, number, &format!("new {number}"));
         assert_eq!(read(&mut net, first, number), Some(format!("new {number}").into()));
     }
     assert_repaired(&mut net);
-    assert_ne!(leader(&net), Some(first));
+    assert_ne!(leader(&net), first);
 }
 
 #[test]
 fn unread_damage_is_found_and_repaired() {
-    let mut net = filled();
-    let follower =
-        (0..3).find(|node| Some(*node) != leader(&net)).expect("there are two followers");
+    let mut net = filled(3);
+    let follower = (0..3).find(|node| *node != leader(&net)).expect("there are two followers");
     damage_tables(&mut net, follower);
     // Scrubbing reads one table every ten seconds.
     net.run(400_000);
@@ -144,20 +125,14 @@ fn unread_damage_is_found_and_repaired() {
 #[test]
 fn a_repair_continues_after_a_crash() {
     for pause in [1, 5, 20, 60, 110, 150, 200, 300] {
-        let mut net = filled();
-        let follower =
-            (0..3).find(|node| Some(*node) != leader(&net)).expect("there are two followers");
+        let mut net = filled(3);
+        let follower = (0..3).find(|node| *node != leader(&net)).expect("there are two followers");
         damage_tables(&mut net, follower);
         for number in 0..40 {
-            net.request(follower, {
-                let request = StrongRequest::Get { key: key(number), freshness: Freshness::Stale };
-                Request::Strong { request, timeout: None }
-            });
+            net.request(follower, read_as(number, Freshness::Stale));
         }
         net.run(pause);
-        net.crash(follower);
-        net.start(follower);
-        net.link_all();
+        net.restart(follower);
         for number in 0..40 {
             assert_eq!(read(&mut net, follower, number).map(|value| value.len()), Some(2_000));
         }
@@ -174,9 +149,9 @@ fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
     for number in 0..14 {
         written(&mut net, 0, number, &value);
     }
-    let leader = leader(&net).expect("there is a leader");
+    let leader = leader(&net);
     let follower = (leader + 1) % 3;
-    net.hold = Box::new(|envelope| {
+    net.hold(|envelope| {
         let is_last =
             |message: &RaftMessage| matches!(message.body, RaftBody::Chunk { number: 4, .. });
         matches!(&envelope.message, Message::Raft(messages) if messages.iter().any(is_last))
@@ -188,12 +163,7 @@ fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
     net.run(1_000);
     // The fourth chunk is at the end of the latest large table.
     let disk = net.disk(follower);
-    let tables = disk
-        .list()
-        .expect("the disk has power")
-        .into_iter()
-        .filter(|file| file.kind() == Some(FileKind::Table));
-    let sized = tables.map(|file| (file, disk.len(file).expect("the file exists")));
+    let sized = tables(disk).into_iter();
     let (file, length) =
         sized.filter(|(_, length)| *length > 300_000).max().expect("the chunks are in tables");
     disk.flip(file, length - 50_000, 3).expect("the file is long enough");
@@ -205,21 +175,10 @@ fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
 /// A node without others must not wait for a snapshot.
 #[test]
 fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
-    let single_node = || {
-        let mut net = Net::cluster(1);
-        for number in 0..40 {
-            written(&mut net, 0, number, &"v".repeat(2_000));
-        }
-        net.run(1_000);
-        net
-    };
     let (mut opened, mut refused) = (0, 0);
-    let mut tables = single_node().disk(0).list().expect("the disk has power");
-    tables.retain(|file| file.kind() == Some(FileKind::Table));
-    for file in tables {
-        let length = single_node().disk(0).len(file).expect("the file exists");
+    for (file, length) in tables(filled(1).disk(0)) {
         for offset in (0..length).step_by(1_999).chain([length - 1]) {
-            let mut net = single_node();
+            let mut net = filled(1);
             net.crash(0);
             net.disk(0).flip(file, offset, 3).expect("the file is long enough");
             let disk = net.disk(0).clone();
@@ -231,9 +190,7 @@ fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
             net.start(0);
             net.run(3_000);
             for number in [0, 20, 39] {
-                let freshness = Freshness::Linearizable;
-                let request = StrongRequest::Get { key: key(number), freshness };
-                let answer = net.ask(0, Request::Strong { request, timeout: None });
+                let answer = net.ask(0, read_as(number, Freshness::Linearizable));
                 let message = answer.as_ref().err().map(ToString::to_string).unwrap_or_default();
                 assert!(
                     answer.is_ok() || message.contains("no other node has the data"),
@@ -247,16 +204,11 @@ fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
 
 #[test]
 fn a_single_damaged_node_serves_what_it_can_read() {
-    let mut net = Net::cluster(1);
-    for number in 0..40 {
-        written(&mut net, 0, number, &"v".repeat(2_000));
-    }
-    net.run(1_000);
+    let mut net = filled(1);
     damage_tables(&mut net, 0);
     let (mut read, mut refused) = (0, 0);
     for number in 0..40 {
-        let request = StrongRequest::Get { key: key(number), freshness: Freshness::Linearizable };
-        match net.ask(0, Request::Strong { request, timeout: None }) {
+        match net.ask(0, read_as(number, Freshness::Linearizable)) {
             Ok(_) => read += 1,
             Err(error) => {
                 assert!(error.to_string().contains("no other node has the data"), "{error}");

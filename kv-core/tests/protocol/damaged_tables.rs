@@ -1,7 +1,7 @@
 //! Damaged tables in the `eventual` keyspace, and the other replicas that still have the data.
 
 use kv_core::eventual::object_key;
-use kv_core::model::id::FileKind;
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::Request;
@@ -12,22 +12,19 @@ use kv_core::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::{Batch, Store, StoreOptions, Suspect};
 
-use super::net::{Net, get, id, is_written, put, put_with, values};
-use super::quorum::with_quorums;
+use super::calls::{get, is_fetched, is_written, put, put_with, values, with_quorums};
+use super::net::{Net, id};
 
 /// Three nodes with 40 keys of 2 kB each, enough that most are in tables.
 pub(super) fn filled() -> Net {
     let mut net = Net::cluster(3);
-    fill(&mut net, "k");
-    net
-}
 
-fn fill(net: &mut Net, keys: &str) {
     for number in 0..40 {
-        let request = put_with(&format!("{keys}{number}"), vec![b'v'; 2_000], Basis::ReadFirst);
-        assert!(is_written(Some(&net.ask(0, request))));
+        let request = put_with(&format!("k{number}"), vec![b'v'; 2_000], Basis::ReadFirst);
+        net.write(0, request);
     }
     net.run(1_000);
+    net
 }
 
 /// A node's copy of a key without its clock, which a repair may widen.
@@ -36,14 +33,17 @@ fn siblings(net: &Net, index: usize, key: &str) -> Vec<(Dot, Sibling)> {
     object.siblings().map(|(dot, sibling)| (dot, sibling.clone())).collect()
 }
 
+/// The tables on a disk, with their lengths.
+pub(super) fn tables(disk: &dyn Disk) -> Vec<(FileId, u64)> {
+    let tables = disk.list().unwrap().into_iter().filter(|it| it.kind() == Some(FileKind::Table));
+    tables.map(|file| (file, disk.len(file).unwrap())).collect()
+}
+
 /// Flips a bit in each table of a node. Returns the keys that it may have lost.
 pub(super) fn damage_tables(net: &mut Net, index: usize) -> Vec<String> {
     let disk = net.disk(index);
-    let mut tables = disk.list().expect("the disk has power");
-    tables.retain(|file| file.kind() == Some(FileKind::Table));
-    for file in tables {
-        let middle = disk.len(file).expect("the file exists") / 2;
-        disk.flip(file, middle, 3).expect("the file is long enough");
+    for (file, length) in tables(disk) {
+        disk.flip(file, length / 2, 3).expect("the file is long enough");
     }
     let lost = (0..40).map(|number| format!("k{number}")).filter(|key| net.is_lost(index, key));
     let lost: Vec<String> = lost.collect();
@@ -68,16 +68,12 @@ fn a_read_restores_lost_keys_from_other_replicas() {
 fn a_lost_key_cannot_be_written_until_it_is_restored() {
     let mut net = filled();
     let key = &damage_tables(&mut net, 2)[0];
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
-    });
+    net.hold(|it| it.to == id(2) && is_fetched(it));
     let write = with_quorums(put(key, "new"), None, Some(3));
     assert!(!is_written(Some(&net.ask(0, write))), "n3 does not know what the write would replace");
     net.release();
     assert_eq!(values(&net.ask(1, with_quorums(get(key), Some(3), None))), ["new"]);
-    assert!(is_written(Some(&net.ask(2, with_quorums(put(key, "newer"), None, Some(3))))));
+    net.write(2, with_quorums(put(key, "newer"), None, Some(3)));
 }
 
 #[test]
@@ -85,14 +81,8 @@ fn other_owners_coordinate_a_write_that_a_damaged_one_cannot() {
     let mut net = filled();
     let key = &damage_tables(&mut net, 2)[0];
     // n3 cannot restore the key without the answer of n2.
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && envelope.from == id(1)
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
-    });
-    let answer = net.ask(2, with_quorums(put(key, "new"), Some(1), Some(2)));
-    assert!(is_written(Some(&answer)), "{answer:?}");
+    net.hold(|it| it.to == id(2) && it.from == id(1) && is_fetched(it));
+    net.write(2, with_quorums(put(key, "new"), Some(1), Some(2)));
     assert_eq!(values(&net.ask(0, get(key))), ["new"]);
 }
 
@@ -104,8 +94,7 @@ fn a_forwarded_write_goes_to_the_next_owner_if_the_first_is_full() {
     // One of the other nodes is no owner of each key, and n1 is the first owner of some.
     for number in 0..120 {
         let request = put_with(&format!("k{}", number / 3), vec![b'v'; 40_000], Basis::ReadFirst);
-        let answer = net.ask(1 + number % 3, request);
-        assert!(is_written(Some(&answer)), "{answer:?}");
+        net.write(1 + number % 3, request);
     }
     assert!(net.view(0).storage.full);
 }
@@ -113,16 +102,12 @@ fn a_forwarded_write_goes_to_the_next_owner_if_the_first_is_full() {
 #[test]
 fn late_repairs_do_not_undo_newer_writes() {
     let mut net = filled();
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
-    });
+    net.hold(|it| it.to == id(2) && is_fetched(it));
     net.disk(2).misread_next_table();
     net.request(0, get("k0"));
     // n3 can read the key again, so it accepts the write.
     let write = with_quorums(put("k0", "new"), None, Some(3));
-    assert!(is_written(Some(&net.ask(0, write))));
+    net.write(0, write);
     let written = net.object(2, b"k0");
     let keep = with_quorums(put_with("x", vec![b'x'; 60_000], Basis::ReadFirst), None, Some(3));
     assert!(is_written(Some(&net.ask(0, keep))), "the write is flushed to a table");
@@ -157,9 +142,8 @@ fn a_damaged_node_recovers_without_any_read() {
 fn a_recovery_continues_as_soon_as_a_broken_link_is_back() {
     let mut net = filled();
     damage_tables(&mut net, 2);
-    net.hold = Box::new(|envelope| {
-        envelope.from == id(0)
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Scanning(_)))
+    net.hold(|it| {
+        it.from == id(0) && matches!(it.message, Message::Eventual(EventualMessage::Scanning(_)))
     });
     let has_begun = (0..1_200).any(|_| {
         net.run(100);
@@ -169,8 +153,7 @@ fn a_recovery_continues_as_soon_as_a_broken_link_is_back() {
 
     // The page from n1 is lost with the link.
     net.unlink(0, 2);
-    net.drop_held();
-    net.release();
+    net.lose_held();
     assert!(!net.view(2).status().events.contains_key("recovered"));
     net.link(0, 2);
     net.run(100);
@@ -187,8 +170,7 @@ fn an_object_that_cannot_be_decoded_is_recovered_from_other_replicas() {
     let mut batch = Batch::default();
     batch.put(object_key(partition, b"k0"), b"\xff");
     store.apply(&batch, disk).unwrap();
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     net.run(60_000);
     assert!(net.view(2).status().events.contains_key("recovered"));
     assert_eq!(siblings(&net, 2, "k0"), siblings(&net, 0, "k0"));
@@ -200,17 +182,14 @@ fn a_node_starts_although_the_value_before_its_raft_logs_is_damaged() {
     let mut rng = Rng::new(1);
     for key in ["{tag}a", "{tag}b"] {
         let value = (0..3_000).map(|_| rng.any() as u8).collect();
-        assert!(is_written(Some(&net.ask(0, put_with(key, value, Basis::ReadFirst)))));
+        net.write(0, put_with(key, value, Basis::ReadFirst));
     }
     net.ask(2, Request::Admin(AdminRequest::Compact)).unwrap();
     let disk = net.disk(2);
-    let tables = disk.list().unwrap().into_iter().filter(|it| it.kind() == Some(FileKind::Table));
-    let table = tables.max_by_key(|table| disk.len(*table).unwrap()).unwrap();
+    let (table, _) = tables(disk).into_iter().max_by_key(|(_, length)| *length).unwrap();
     disk.flip(table, 5_500, 3).unwrap();
     assert!(net.is_lost(2, "{tag}b"));
-    net.crash(2);
-    net.start(2);
-    net.link_all();
+    net.restart(2);
     net.run(60_000);
     assert_eq!(siblings(&net, 2, "{tag}b"), siblings(&net, 0, "{tag}b"));
 }

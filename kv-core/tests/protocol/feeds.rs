@@ -7,9 +7,9 @@ use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 
+use super::calls::{get, put, values, with_quorums};
 use super::damaged_tables::{damage_tables, filled};
-use super::net::{Net, get, id, is_written, put, values};
-use super::quorum::with_quorums;
+use super::net::{Net, id};
 
 /// The keys that n1 records in its feed during an action.
 fn recorded(net: &mut Net, action: impl FnOnce(&mut Net)) -> Vec<Bytes> {
@@ -29,17 +29,16 @@ fn recorded(net: &mut Net, action: impl FnOnce(&mut Net)) -> Vec<Bytes> {
 fn a_read_is_recorded_only_if_it_repairs_an_owner() {
     for (coordinator, quorum) in [(2, 3), (0, 3), (0, 1)] {
         let mut net = Net::cluster(3);
-        net.hold = Box::new(|it| it.to == id(2) && matches!(it.message, Message::Eventual(_)));
-        assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-        net.drop_held();
-        net.release();
+        net.hold(|it| it.to == id(2) && matches!(it.message, Message::Eventual(_)));
+        net.write(0, put("k", "v"));
+        net.lose_held();
         assert_eq!(net.object(2, b"k"), None);
         let read = |net: &mut Net| {
             let answer = net.ask(coordinator, with_quorums(get("k"), Some(quorum), None));
             assert_eq!(values(&answer), ["v"]);
         };
         assert_eq!(recorded(&mut net, read), ["k"], "node {coordinator}, R = {quorum}");
-        assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+        net.write(0, put("k", "v"));
         assert!(recorded(&mut net, read).is_empty());
     }
 }
@@ -60,9 +59,7 @@ fn the_keys_of_a_recovered_partition_are_recorded() {
     assert!(lost.iter().all(|key| keys.iter().any(|it| it == key)), "{keys:?}");
 
     // The copies now have different clocks, but the same values.
-    net.crash(0);
-    net.start(0);
-    net.link_all();
+    net.restart(0);
     net.run(5_000);
     let read = |net: &mut Net| assert!(lost.iter().all(|key| net.ask(2, get(key)).is_ok()));
     assert!(recorded(&mut net, read).is_empty());

@@ -5,19 +5,27 @@ use std::collections::BTreeSet;
 use kv_core::io::Founding;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ClusterId;
-use kv_core::model::message::Message;
-use kv_core::model::message::cluster::ClusterMessage;
 use kv_core::rng::{Ratio, Rng};
 
-use super::net::{Net, get, id, is_written, name, put, values};
+use super::calls::{get, put, values};
+use super::net::{Net, id, name};
 
 fn listed(order: &[usize]) -> Founding {
     Founding::Listed { nodes: order.iter().copied().map(name).collect() }
 }
 
+/// Three nodes with the same list, and no links yet.
+fn three_listed() -> Net {
+    let mut net = Net::new();
+    for _ in 0..3 {
+        net.add(listed(&[0, 1, 2]));
+    }
+    net
+}
+
 /// The clusters of all running nodes.
 fn clusters(net: &Net) -> BTreeSet<ClusterId> {
-    let up = (0..net.len()).filter(|index| net.is_up(*index));
+    let up = net.running();
     up.filter_map(|index| net.layout(index)).map(|layout| layout.cluster).collect()
 }
 
@@ -32,10 +40,8 @@ fn assert_one_cluster(net: &Net) {
 
 /// The message with which a node that is in no cluster refuses a request.
 fn refusal(net: &mut Net, index: usize) -> String {
-    let request = net.request(index, get("k"));
-    net.run_until_answered(index, request);
-    match net.answer(index, request) {
-        Some(Err(RequestError::Unavailable(cause))) => cause.to_string(),
+    match net.ask(index, get("k")) {
+        Err(RequestError::Unavailable(cause)) => cause.to_string(),
         other => panic!("expected a refusal, got {other:?}"),
     }
 }
@@ -52,18 +58,15 @@ fn an_isolated_node_waits_and_names_the_missing_nodes() {
 
 #[test]
 fn a_wiped_founder_waits_for_the_others_and_rejoins() {
-    let mut net = Net::new();
-    for _ in 0..3 {
-        net.add(listed(&[0, 1, 2]));
-    }
+    let mut net = three_listed();
     net.link_all();
     net.run(3_000);
     assert_one_cluster(&net);
     let cluster = clusters(&net);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.write(0, put("k", "v"));
     (0..3).for_each(|index| net.crash(index));
     net.wipe(0);
-    net.set_founding(0, listed(&[0, 1, 2]));
+    net.boot(0).founding = listed(&[0, 1, 2]);
     net.start(0);
     net.run(30_000);
     assert_eq!(net.layout(0), None);
@@ -91,18 +94,12 @@ fn the_order_of_the_list_does_not_matter() {
 #[test]
 fn a_majority_founds_the_cluster_led_by_the_first_available_node() {
     let founder = |net: &Net| net.layout(1).expect("the node is a member").founder;
-    let mut net = Net::new();
-    for _ in 0..3 {
-        net.add(listed(&[0, 1, 2]));
-    }
+    let mut net = three_listed();
     net.link(0, 1);
     net.run(500);
     assert_eq!(founder(&net), id(0));
 
-    let mut net = Net::new();
-    for _ in 0..3 {
-        net.add(listed(&[0, 1, 2]));
-    }
+    let mut net = three_listed();
     net.link(1, 2);
     net.run(2_000);
     assert_eq!(founder(&net), id(1));
@@ -119,10 +116,7 @@ fn leadership_moves_once_to_the_first_node_of_the_list() {
         assert_eq!(groups.len(), 2, "the metadata group and one shard");
         groups.iter().all(|group| group.role == kv_core::raft::RaftRole::Leader)
     };
-    let mut net = Net::new();
-    for _ in 0..3 {
-        net.add(listed(&[0, 1, 2]));
-    }
+    let mut net = three_listed();
     net.link(1, 2);
     net.run(60_000);
     assert!(leads(&net, 1));
@@ -132,8 +126,7 @@ fn leadership_moves_once_to_the_first_node_of_the_list() {
     assert!(leads(&net, 0));
     net.crash(0);
     net.run(10_000);
-    net.start(0);
-    net.link_all();
+    net.start_linked(0);
     net.run(10_000);
     assert!(!leads(&net, 0), "the leader elected since then stays");
 }
@@ -141,19 +134,13 @@ fn leadership_moves_once_to_the_first_node_of_the_list() {
 #[test]
 fn nodes_wait_for_the_founder_they_promised_to() {
     for loses_disk in [false, true] {
-        let mut net = Net::new();
-        for _ in 0..3 {
-            net.add(listed(&[0, 1, 2]));
-        }
+        let mut net = three_listed();
         // As far as the others know, n1 may have founded the cluster before it crashed.
-        net.hold = Box::new(|envelope| {
-            matches!(envelope.message, Message::Cluster(ClusterMessage::Promised { .. }))
-        });
+        net.hold(|it| it.message.name() == "promised");
         net.link_all();
         net.run(100);
         net.crash(0);
-        net.drop_held();
-        net.hold = Box::new(|_| false);
+        net.lose_held();
         net.crash(2);
         net.start(2);
         net.link(1, 2);
@@ -163,10 +150,9 @@ fn nodes_wait_for_the_founder_they_promised_to() {
         assert!(message.contains("it is waiting for n1"), "{message}");
         if loses_disk {
             net.wipe(0);
-            net.set_founding(0, listed(&[0, 1, 2]));
+            net.boot(0).founding = listed(&[0, 1, 2]);
         }
-        net.start(0);
-        net.link_all();
+        net.start_linked(0);
         net.run(3_000);
         assert_one_cluster(&net);
     }
@@ -213,7 +199,7 @@ fn random_faults_never_lead_to_two_clusters() {
         }
         let loss = Ratio::per_mille([0, 100, 400][(seed % 3) as usize]);
         let losses = std::cell::RefCell::new(Rng::stream(seed, 1));
-        net.hold = Box::new(move |_| losses.borrow_mut().chance(loss));
+        net.hold(move |_| losses.borrow_mut().chance(loss));
         let mut founded = BTreeSet::new();
         for _ in 0..60 {
             let [a, b] = [(); 2].map(|()| rng.below(nodes as u64) as usize);
@@ -228,7 +214,7 @@ fn random_faults_never_lead_to_two_clusters() {
             founded.extend(clusters(&net));
             assert!(founded.len() <= 1, "seed {seed}: {founded:?}");
         }
-        net.hold = Box::new(|_| false);
+        net.hold(|_| false);
         for index in 0..nodes {
             if !net.is_up(index) {
                 net.start(index);

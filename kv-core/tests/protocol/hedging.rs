@@ -1,22 +1,14 @@
 //! Which replicas a read asks, and what they send back.
 
 use kv_core::model::id::NodeId;
+use kv_core::model::message::Message;
 use kv_core::model::message::cluster::ClusterMessage;
-use kv_core::model::message::eventual::EventualMessage;
-use kv_core::model::message::{Envelope, Message};
 use kv_core::model::request::Request;
 use kv_core::model::request::eventual::{EventualRequest, QuorumOptions};
 use kv_core::model::time::Micros;
 
-use super::net::{Net, get, id, is_written, put, values};
-
-fn is_fetch(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. }))
-}
-
-fn is_store(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-}
+use super::calls::{get, is_fetch, is_fetched, is_store, put, values};
+use super::net::{Net, id};
 
 fn asked(net: &Net) -> Vec<NodeId> {
     net.held.iter().filter(|it| is_fetch(it)).map(|it| it.to).collect()
@@ -25,8 +17,8 @@ fn asked(net: &Net) -> Vec<NodeId> {
 /// A cluster with one key, whose first node is busy and knows that the third answers sooner than the second.
 fn busy() -> Net {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    net.hold = Box::new(|envelope| is_fetch(envelope) && envelope.to == id(1));
+    net.write(0, put("k", "v"));
+    net.hold(|it| is_fetch(it) && it.to == id(1));
     for _ in 0..10 {
         net.request(0, get("k"));
     }
@@ -39,7 +31,7 @@ fn busy() -> Net {
 fn a_node_that_is_not_busy_asks_all_replicas() {
     let mut net = busy();
     net.run(200);
-    net.hold = Box::new(is_fetch);
+    net.hold(is_fetch);
     net.request(0, get("k"));
     assert_eq!(asked(&net).len(), 2);
 }
@@ -47,7 +39,7 @@ fn a_node_that_is_not_busy_asks_all_replicas() {
 #[test]
 fn a_busy_node_asks_the_fastest_replica_and_another_one_if_that_is_late() {
     let mut net = busy();
-    net.hold = Box::new(is_fetch);
+    net.hold(is_fetch);
     let read = net.request(0, get("k"));
     net.run(4);
     assert_eq!(asked(&net), [id(2)]);
@@ -57,7 +49,7 @@ fn a_busy_node_asks_the_fastest_replica_and_another_one_if_that_is_late() {
     net.release();
     assert_eq!(values(net.answer(0, read).expect("the spare replica has answered")), ["v"]);
 
-    net.hold = Box::new(is_fetch);
+    net.hold(is_fetch);
     net.request(0, get("k"));
     assert_eq!(asked(&net), [id(1)], "the next read avoids the late replica");
 }
@@ -65,8 +57,8 @@ fn a_busy_node_asks_the_fastest_replica_and_another_one_if_that_is_late() {
 #[test]
 fn a_spare_replica_is_asked_if_a_stale_one_does_not_confirm_its_repair() {
     let mut net = busy();
-    net.hold = Box::new(|envelope| is_store(envelope) && envelope.to == id(2));
-    assert!(is_written(Some(&net.ask(0, put("k", "w")))));
+    net.hold(|it| is_store(it) && it.to == id(2));
+    net.write(0, put("k", "w"));
     let read = net.request(0, get("k"));
     assert!(net.answer(0, read).is_none());
     net.run(10);
@@ -76,10 +68,9 @@ fn a_spare_replica_is_asked_if_a_stale_one_does_not_confirm_its_repair() {
 #[test]
 fn the_reads_of_a_busy_node_still_repair_the_slower_replica() {
     let mut net = busy();
-    net.hold = Box::new(|envelope| is_store(envelope) && envelope.to == id(1));
-    assert!(is_written(Some(&net.ask(0, put("k", "w")))));
-    net.drop_held();
-    net.release();
+    net.hold(|it| is_store(it) && it.to == id(1));
+    net.write(0, put("k", "w"));
+    net.lose_held();
     assert_ne!(net.object(1, b"k"), net.object(0, b"k"));
     for _ in 0..1_000 {
         net.request(0, get("k"));
@@ -93,7 +84,7 @@ fn a_read_with_little_time_or_a_small_quorum_asks_all_replicas() {
         QuorumOptions { timeout: Some(Micros::from_millis(25)), ..QuorumOptions::default() };
     for options in [hurried, QuorumOptions { read_quorum: Some(1), ..QuorumOptions::default() }] {
         let mut net = busy();
-        net.hold = Box::new(is_fetch);
+        net.hold(is_fetch);
         net.request(0, Request::Eventual(EventualRequest::Get { key: "k".into(), options }));
         assert_eq!(asked(&net).len(), 2);
     }
@@ -102,7 +93,7 @@ fn a_read_with_little_time_or_a_small_quorum_asks_all_replicas() {
 #[test]
 fn a_lost_link_makes_a_read_ask_the_spare_replica_at_once() {
     let mut net = busy();
-    net.hold = Box::new(|envelope| is_fetch(envelope) && envelope.to == id(2));
+    net.hold(|it| is_fetch(it) && it.to == id(2));
     let read = net.request(0, get("k"));
     assert!(net.answer(0, read).is_none());
     net.unlink(0, 2);
@@ -116,7 +107,7 @@ fn a_busy_node_that_is_removed_sets_no_timer_for_its_reads() {
     let mut layout = net.layout(1).expect("the node is a member");
     layout.members.remove(&id(0));
     layout.epoch.0 += 1;
-    net.hold = Box::new(is_fetch);
+    net.hold(is_fetch);
     net.request(0, get("k"));
     net.inject(1, 0, Message::Cluster(ClusterMessage::Adopt(Box::new(layout))));
     // This fails if a deadline stays in the past.
@@ -128,14 +119,11 @@ fn a_busy_node_that_is_removed_sets_no_timer_for_its_reads() {
 fn only_a_replica_with_a_different_copy_sends_its_value() {
     let mut net = Net::cluster(3);
     let (old, new) = ("o".repeat(100), "n".repeat(100));
-    assert!(is_written(Some(&net.ask(0, put("k", &old)))));
-    net.hold = Box::new(|envelope| is_store(envelope) && envelope.to != id(1));
-    assert!(is_written(Some(&net.ask(2, put("k", &new)))));
-    net.drop_held();
-    let is_value = |envelope: &Envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::Fetched { .. }))
-    };
-    net.hold = Box::new(is_value);
+    net.write(0, put("k", &old));
+    net.hold(|it| is_store(it) && it.to != id(1));
+    net.write(2, put("k", &new));
+    net.held.clear();
+    net.hold(is_fetched);
     assert_eq!(values(&net.ask(2, get("k"))), [new.as_str()]);
     assert_eq!(net.held.iter().map(|it| it.from).collect::<Vec<_>>(), [id(0)]);
 }

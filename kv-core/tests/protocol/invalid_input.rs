@@ -5,15 +5,15 @@ use kv_core::model::id::{Epoch, Incarnation};
 use kv_core::model::message::Message;
 use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
 use kv_core::model::release::Release;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::{Basis, EventualReply};
-use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Stamp;
 use kv_core::model::version::{Clock, Context, Dot};
 
-use super::net::{Net, get, is_written, put, put_with, values};
+use super::calls::{get, is_written, put, put_with, set, values};
+use super::net::Net;
 
 /// A context that claims to have seen a write of `actor`.
 fn claiming(key: &str, actor: Incarnation, counter: u64) -> Context {
@@ -32,7 +32,7 @@ fn two_keys_of_one_partition() -> [String; 2] {
 #[test]
 fn a_forged_context_does_not_hide_later_writes() {
     let mut net = Net::cluster(3);
-    let n2 = net.hello(1).incarnation;
+    let n2 = net.node(1).hello().incarnation;
     for counter in [1_000_000, u64::MAX] {
         let basis = Basis::Context(claiming("k", n2, counter));
         net.ask(0, put_with("k", b"claims".to_vec(), basis)).ok();
@@ -51,7 +51,7 @@ fn a_forged_context_does_not_hide_later_writes() {
 fn a_context_of_another_key_is_refused() {
     let mut net = Net::cluster(1);
     let [a, b] = two_keys_of_one_partition();
-    assert!(is_written(Some(&net.ask(0, put(&b, "unseen")))));
+    net.write(0, put(&b, "unseen"));
     let Ok(Reply::Eventual(EventualReply::Written { context, .. })) = net.ask(0, put(&a, "1"))
     else {
         panic!("expected a write")
@@ -79,8 +79,7 @@ fn an_invalid_layout_is_not_adopted() {
         net.inject(1, 0, Message::Cluster(ClusterMessage::Adopt(Box::new(invalid))));
         assert_eq!(net.layout(0).as_ref(), Some(&layout));
     }
-    let changes = vec![(Setting::Replicas, 4)];
-    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+    net.change(0, set(&[(Setting::Replicas, 4)]));
 }
 
 #[test]

@@ -6,7 +6,6 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::PartitionId;
 use kv_core::model::message::Message;
 use kv_core::model::message::cluster::{ClusterCommand, ClusterMessage};
-use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
@@ -14,7 +13,8 @@ use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 use kv_core::node::NotReady;
 
-use super::net::{Net, get, id, is_written, name, put, values};
+use super::calls::{add_peer, get, is_fetch, is_hand_off, put, remove, set, values};
+use super::net::{Net, id, name};
 
 /// Two linked clusters of one node each. The node `joiner` will join the other one.
 fn two_clusters(joiner: usize) -> Net {
@@ -35,13 +35,10 @@ fn two_clusters(joiner: usize) -> Net {
 #[test]
 fn a_removed_member_fails_its_open_requests() {
     let mut net = Net::cluster(3);
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. }))
-    });
+    net.hold(is_fetch);
     let open = [net.request(2, get("a")), net.request(2, put("b", "1"))];
     assert!(open.iter().all(|request| net.answer(2, *request).is_none()));
-    let removed =
-        net.request(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false }));
+    let removed = net.request(0, remove(2));
     net.run(1_500);
     assert_eq!(net.answer(0, removed), Some(&Ok(Reply::Done)));
     assert!(net.layout(2).is_some_and(|layout| !layout.members.contains_key(&id(2))));
@@ -50,24 +47,20 @@ fn a_removed_member_fails_its_open_requests() {
     net.run(10_000);
     assert!(net.ask(2, get("a")).is_err());
 
-    let back = net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
+    let back = net.ask(0, add_peer(2));
     assert_eq!(back, Ok(Reply::Done));
     net.run(5_000);
-    assert!(is_written(Some(&net.ask(2, put("a", "2")))));
+    net.write(2, put("a", "2"));
 }
 
 #[test]
 fn a_member_that_returns_learns_of_it_even_if_the_first_layout_is_lost() {
     let mut net = Net::cluster(3);
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
-        Ok(Reply::Done)
-    );
+    net.change(0, remove(2));
     net.run(5_000);
-    net.hold =
-        Box::new(|envelope| matches!(envelope.message, Message::Cluster(ClusterMessage::Adopt(_))));
-    net.request(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
-    net.hold = Box::new(|_| false);
+    net.hold(|it| it.message.name() == "adopt");
+    net.request(0, add_peer(2));
+    net.hold(|_| false);
     net.run(5_000);
     let layout = net.layout(0).expect("the node is a member");
     assert_eq!((layout.members.len(), &layout.moving), (3, &None));
@@ -77,19 +70,16 @@ fn a_member_that_returns_learns_of_it_even_if_the_first_layout_is_lost() {
 #[test]
 fn a_removed_member_can_join_another_cluster() {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(2, put("k", "v")))));
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
-        Ok(Reply::Done)
-    );
+    net.write(2, put("k", "v"));
+    net.change(0, remove(2));
     net.run(5_000);
     let n4 = net.add(Founding::Alone);
     net.run(1_000);
     net.link(n4, 2);
-    assert_eq!(net.ask(n4, Request::Admin(AdminRequest::AddPeer { peer: id(2) })), Ok(Reply::Done));
+    net.change(n4, add_peer(2));
     net.run(2_000);
     assert_eq!(net.layout(2), net.layout(n4));
-    assert!(is_written(Some(&net.ask(2, put("l", "w")))));
+    net.write(2, put("l", "w"));
     assert_eq!(values(&net.ask(n4, get("l"))), ["w"]);
     // It had handed over everything before it left.
     assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
@@ -107,13 +97,12 @@ fn a_wiped_node_does_not_found_a_second_cluster() {
     net.run(5_000);
     net.crash(n2);
     net.wipe(n1);
-    net.set_founding(n1, Founding::Listed { nodes });
+    net.boot(n1).founding = Founding::Listed { nodes };
     net.start(n1);
     net.link(n1, n3);
     net.run(10_000);
     assert_eq!(net.layout(n1), None, "the founder is only down");
-    net.start(n2);
-    net.link_all();
+    net.start_linked(n2);
     net.run(5_000);
     let cluster = net.layout(n3).expect("the node is a member").cluster;
     assert_eq!(net.layout(n1).map(|layout| layout.cluster), Some(cluster));
@@ -123,18 +112,15 @@ fn a_wiped_node_does_not_found_a_second_cluster() {
 fn two_clusters_merge_although_the_joining_node_restarts() {
     for asked in [0, 1] {
         let mut net = two_clusters(1);
-        assert!(is_written(Some(&net.ask(1, put("k", "v")))));
-        net.hold = Box::new(|envelope| {
-            matches!(envelope.message, Message::Cluster(ClusterMessage::Adopt(_)))
-        });
-        net.request(asked, Request::Admin(AdminRequest::AddPeer { peer: id(1 - asked) }));
+        net.write(1, put("k", "v"));
+        net.hold(|it| it.message.name() == "adopt");
+        net.request(asked, add_peer(1 - asked));
         net.run(1_000);
         assert_eq!(net.layout(0).expect("the node is a member").members.len(), 2);
         assert_eq!(net.layout(1).expect("the node is a member").members.len(), 1);
         net.crash(1);
-        net.hold = Box::new(|_| false);
-        net.start(1);
-        net.link_all();
+        net.hold(|_| false);
+        net.start_linked(1);
         net.run(5_000);
         for index in [0, 1] {
             let layout = net.layout(index).expect("the node is a member");
@@ -149,12 +135,9 @@ fn merged_clusters_keep_the_values_of_both() {
     for (joiner, asked) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
         let mut net = two_clusters(joiner);
         for index in [0, 1] {
-            assert!(is_written(Some(&net.ask(index, put(&format!("k{index}"), "v")))));
+            net.write(index, put(&format!("k{index}"), "v"));
         }
-        assert_eq!(
-            net.ask(asked, Request::Admin(AdminRequest::AddPeer { peer: id(1 - asked) })),
-            Ok(Reply::Done)
-        );
+        net.change(asked, add_peer(1 - asked));
         for key in ["k0", "k1"] {
             assert_eq!(values(&net.ask(0, get(key))), ["v"]);
             assert_eq!(values(&net.ask(1, get(key))), ["v"]);
@@ -166,21 +149,18 @@ fn merged_clusters_keep_the_values_of_both() {
 fn progress_reports_of_a_former_cluster_are_ignored() {
     let mut net = two_clusters(1);
     // The last report of n2 was for epoch 3 of its own cluster. The first move with n1 has the same epoch.
-    let changes = vec![(Setting::Replicas, 2), (Setting::ReadQuorum, 2)];
-    assert_eq!(net.ask(1, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+    net.change(1, set(&[(Setting::Replicas, 2), (Setting::ReadQuorum, 2)]));
     net.crash(0);
-    net.set_address(0, "elsewhere:1");
+    net.boot(0).address = "elsewhere:1".into();
     net.start(0);
     net.run(1_000);
     assert_eq!(net.node(0).epoch().0, 2);
     for key in 0..20 {
-        assert!(is_written(Some(&net.ask(1, put(&format!("k{key}"), "v")))));
+        net.write(1, put(&format!("k{key}"), "v"));
     }
     net.link_all();
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
-    });
-    net.request(0, Request::Admin(AdminRequest::AddPeer { peer: id(1) }));
+    net.hold(is_hand_off);
+    net.request(0, add_peer(1));
     net.run(3_000);
     let moving =
         net.layout(0).and_then(|layout| layout.moving).expect("the partitions are still moving");
@@ -195,8 +175,7 @@ fn progress_reports_of_a_former_cluster_are_ignored() {
 #[test]
 fn a_new_member_has_the_settings_of_its_cluster_at_once() {
     let mut net = Net::cluster(1);
-    let changes = vec![(Setting::ReadQuorum, 1), (Setting::WriteQuorum, 3)];
-    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+    net.change(0, set(&[(Setting::ReadQuorum, 1), (Setting::WriteQuorum, 3)]));
     let n2 = net.add(Founding::Join);
     net.link(0, n2);
     while net.layout(n2).is_none() {
@@ -219,19 +198,18 @@ fn a_new_node_is_silent_until_its_identity_is_durable() {
     net.link(0, n2);
     net.run(2_000);
     let layout = net.layout(0).expect("the node is a member");
-    assert!(layout.is_member(id(n2), net.hello(n2).incarnation));
+    assert!(layout.is_member(id(n2), net.node(n2).hello().incarnation));
 }
 
 #[test]
 fn a_repeated_proposal_does_not_undo_later_changes() {
     let mut net = Net::cluster(4);
     let replicas = |net: &Net| net.layout(0).expect("the node is a member").replicas;
-    let choose =
-        |value| Request::Admin(AdminRequest::Set { changes: vec![(Setting::Replicas, value)] });
+    let choose = |value| set(&[(Setting::Replicas, value)]);
     let epoch = net.node(1).epoch();
-    assert_eq!(net.ask(1, choose(4)), Ok(Reply::Done));
+    net.change(1, choose(4));
     net.run(2_000);
-    assert_eq!(net.ask(1, choose(3)), Ok(Reply::Done));
+    net.change(1, choose(3));
     net.run(2_000);
     // The first proposal arrives again.
     let repeated = Message::Cluster(ClusterMessage::Propose {
@@ -248,7 +226,7 @@ fn a_repeated_proposal_does_not_undo_later_changes() {
 /// Writes this many keys. Returns a check that reads all of them through a node.
 fn written(net: &mut Net, keys: u32) -> impl Fn(&mut Net, usize) + use<> {
     for key in 0..keys {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{key}"), "v")))));
+        net.write(0, put(&format!("k{key}"), "v"));
     }
     move |net, index| {
         for key in 0..keys {
@@ -260,10 +238,6 @@ fn written(net: &mut Net, keys: u32) -> impl Fn(&mut Net, usize) + use<> {
 fn one_replica() -> Request {
     let settings = [Setting::Replicas, Setting::ReadQuorum, Setting::WriteQuorum];
     Request::Admin(AdminRequest::Set { changes: settings.map(|setting| (setting, 1)).into() })
-}
-
-fn remove(node: usize) -> Request {
-    Request::Admin(AdminRequest::RemoveMember { node: id(node), force: false })
 }
 
 #[test]
@@ -290,7 +264,7 @@ fn no_key_is_lost_when_all_members_are_replaced() {
         while net.layout(new_node).is_none() {
             net.run(10);
         }
-        assert_eq!(net.ask(new_node, remove(leaving)), Ok(Reply::Done));
+        net.change(new_node, remove(leaving));
         net.crash(leaving);
         check(&mut net, new_node);
     }
@@ -301,7 +275,7 @@ fn no_key_is_lost_when_all_members_are_replaced() {
 #[test]
 fn a_member_hands_over_single_copies_before_it_leaves() {
     let mut net = Net::cluster(3);
-    assert_eq!(net.ask(0, one_replica()), Ok(Reply::Done));
+    net.change(0, one_replica());
     let check = written(&mut net, 100);
     // Both are removed at once, and one of them receives the request itself.
     let requests = [(0, net.request(0, remove(1))), (2, net.request(2, remove(2)))];
@@ -318,9 +292,7 @@ fn a_member_hands_over_single_copies_before_it_leaves() {
 fn a_removal_waits_until_all_keys_have_moved() {
     let mut net = Net::cluster(4);
     let check = written(&mut net, 50);
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
-    });
+    net.hold(is_hand_off);
     let removal = net.request(0, remove(2));
     net.run(11_000);
     assert_eq!(
@@ -336,8 +308,7 @@ fn a_removal_waits_until_all_keys_have_moved() {
         Ok(Reply::InProgress),
         "the removal of a member that is down continues"
     );
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     let again = net.request(0, remove(2));
     net.release();
     net.run_until_answered(0, again);
@@ -350,9 +321,7 @@ fn a_removal_waits_until_all_keys_have_moved() {
 fn fewer_replicas_are_confirmed_once_they_have_all_keys() {
     let mut net = Net::cluster(5);
     let check = written(&mut net, 50);
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
-    });
+    net.hold(is_hand_off);
     let fewer = net.request(0, one_replica());
     net.run(3_000);
     assert_eq!(net.answer(0, fewer), None, "keys are still moving to their only owner");
@@ -372,7 +341,7 @@ fn users_and_roles_reach_all_members_and_survive_a_restart() {
         "without users, nobody could log in"
     );
     for change in [user.clone(), user, AuthChange::Enabled(true)] {
-        assert_eq!(net.ask(1, Request::Admin(AdminRequest::ChangeAuth(change))), Ok(Reply::Done));
+        net.change(1, Request::Admin(AdminRequest::ChangeAuth(change)));
     }
     net.run(1_000);
     net.crash(2);
@@ -390,20 +359,14 @@ fn a_cluster_with_users_merges_only_at_its_own_request() {
         let mut net = two_clusters(joiner);
         let user = administrator();
         for change in [user, AuthChange::Enabled(true)] {
-            assert_eq!(
-                net.ask(0, Request::Admin(AdminRequest::ChangeAuth(change))),
-                Ok(Reply::Done)
-            );
+            net.change(0, Request::Admin(AdminRequest::ChangeAuth(change)));
         }
         // The operator of the other node asks that node.
-        let refused = net.ask(1, Request::Admin(AdminRequest::AddPeer { peer: id(0) }));
+        let refused = net.ask(1, add_peer(0));
         assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
         assert_eq!(net.layout(0).map(|layout| layout.members.len()), Some(1));
         // An administrator asks the node with users.
-        assert_eq!(
-            net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(1) })),
-            Ok(Reply::Done)
-        );
+        net.change(0, add_peer(1));
         net.run(2_000);
         let layout = net.layout(1).expect("the node is a member");
         assert_eq!((layout.members.len(), layout.auth.enabled), (2, true), "joiner {joiner}");
@@ -413,26 +376,16 @@ fn a_cluster_with_users_merges_only_at_its_own_request() {
 #[test]
 fn a_removed_member_does_not_give_protected_keys_to_other_clusters() {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(2, put("k", "v")))));
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::ChangeAuth(administrator()))),
-        Ok(Reply::Done)
-    );
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(2), force: false })),
-        Ok(Reply::Done)
-    );
+    net.write(2, put("k", "v"));
+    net.change(0, Request::Admin(AdminRequest::ChangeAuth(administrator())));
+    net.change(0, remove(2));
     net.run(5_000);
     let n4 = net.add(Founding::Alone);
     net.run(1_000);
     net.link(n4, 2);
-    let refused = net.ask(n4, Request::Admin(AdminRequest::AddPeer { peer: id(2) }));
+    let refused = net.ask(n4, add_peer(2));
     assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::AddPeer { peer: id(2) })),
-        Ok(Reply::Done),
-        "its own cluster may take it back"
-    );
+    assert_eq!(net.ask(0, add_peer(2)), Ok(Reply::Done), "its own cluster may take it back");
 }
 
 #[test]
@@ -445,9 +398,8 @@ fn a_member_that_restarts_with_another_weight_gets_another_share() {
     };
     assert_eq!(claimed_by_n2(&net), 4);
     net.crash(1);
-    net.set_placement(1, Placement { weight: 3, ..Placement::default() });
-    net.start(1);
-    net.link_all();
+    net.boot(1).placement = Placement { weight: 3, ..Placement::default() };
+    net.start_linked(1);
     net.run(5_000);
     assert_eq!(claimed_by_n2(&net), 6);
     assert_eq!(net.layout(0).expect("the node is a member").moving, None);

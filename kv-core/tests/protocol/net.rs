@@ -1,19 +1,18 @@
 //! A few nodes with their disks and the network between them, in simulated time.
 //!
-//! Messages arrive at once and in order, unless [`Net::hold`] holds them back. Syncs and jobs end at once.
+//! Messages arrive at once and in order, unless [`Net::hold`] holds them back. Jobs end at once, and so do
+//! syncs, unless [`Net::stuck_disks`] leaves that to the test.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use bytes::Bytes;
 use kv_core::injected_bugs::{Bug, inject};
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, NodeId, RequestId, ShardId};
+use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::release::Release;
 use kv_core::model::request::Room;
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Layout;
@@ -25,6 +24,8 @@ use kv_core::rng::Rng;
 use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::memory::MemoryDisk;
 
+use super::calls::is_written;
+
 pub(crate) type Answer = Result<Reply, RequestError>;
 
 /// The maximum number of timers at one moment. More indicate an endless loop.
@@ -35,6 +36,8 @@ struct Host {
     boot: Boot,
     node: Option<Node>,
     disk: MemoryDisk,
+    /// Up to where the sync in progress covers the log.
+    syncing: Option<LogPosition>,
     answers: BTreeMap<RequestId, Answer>,
 }
 
@@ -45,10 +48,10 @@ pub(crate) struct Net {
     now: Now,
     queue: VecDeque<Envelope>,
     /// Which messages are held back.
-    pub(crate) hold: Box<dyn Fn(&Envelope) -> bool>,
+    hold: Box<dyn Fn(&Envelope) -> bool>,
     /// The messages that are held back.
     pub(crate) held: Vec<Envelope>,
-    /// Whether syncs never end.
+    /// Whether only [`Self::sync`] ends a sync.
     pub(crate) stuck_disks: bool,
     /// The nodes that have a bug.
     pub(crate) bugs: BTreeMap<usize, Bug>,
@@ -125,7 +128,7 @@ impl Net {
             release: self.release.clone(),
         };
         let disk = MemoryDisk::default();
-        self.hosts.push(Host { boot, node: None, disk, answers: BTreeMap::new() });
+        self.hosts.push(Host { boot, node: None, disk, syncing: None, answers: BTreeMap::new() });
         self.start(index);
         index
     }
@@ -151,7 +154,7 @@ impl Net {
             self.unlink(index, other);
         }
         let host = &mut self.hosts[index];
-        host.node = None;
+        (host.node, host.syncing) = (None, None);
         host.disk.crash(&mut Rng::new(host.boot.entropy));
     }
 
@@ -161,19 +164,32 @@ impl Net {
         self.hosts[index].boot.founding = Founding::Join;
     }
 
-    /// Sets how a node that is down finds its cluster if its disk is empty.
-    pub(crate) fn set_founding(&mut self, index: usize, founding: Founding) {
-        self.hosts[index].boot.founding = founding;
+    /// Changes how a node starts the next time.
+    pub(crate) fn boot(&mut self, index: usize) -> &mut Boot {
+        &mut self.hosts[index].boot
     }
 
-    /// Changes the address of a node that is down.
-    pub(crate) fn set_address(&mut self, index: usize, address: &str) {
-        self.hosts[index].boot.address = address.into();
+    /// Starts a node that is down, and links all that run.
+    pub(crate) fn start_linked(&mut self, index: usize) {
+        self.start(index);
+        self.link_all();
     }
 
-    /// Changes the weight and the zone of a node that is down.
-    pub(crate) fn set_placement(&mut self, index: usize, placement: Placement) {
-        self.hosts[index].boot.placement = placement;
+    pub(crate) fn restart(&mut self, index: usize) {
+        self.crash(index);
+        self.start_linked(index);
+    }
+
+    pub(crate) fn is_syncing(&self, index: usize) -> bool {
+        self.hosts[index].syncing.is_some()
+    }
+
+    /// Ends the sync in progress.
+    pub(crate) fn sync(&mut self, index: usize) {
+        let host = &mut self.hosts[index];
+        let upto = host.syncing.take().expect("a sync is in progress");
+        let result = host.disk.sync_log(upto);
+        self.handle(index, Input::Synced { upto, result });
     }
 
     pub(crate) fn link(&mut self, a: usize, b: usize) {
@@ -185,8 +201,7 @@ impl Net {
     }
 
     pub(crate) fn link_all(&mut self) {
-        let up: Vec<usize> =
-            (0..self.hosts.len()).filter(|index| self.hosts[*index].node.is_some()).collect();
+        let up: Vec<usize> = self.running().collect();
         for (place, &a) in up.iter().enumerate() {
             for &b in &up[place + 1..] {
                 self.link(a, b);
@@ -218,6 +233,10 @@ impl Net {
         self.hosts[index].node.is_some()
     }
 
+    pub(crate) fn running(&self) -> impl Iterator<Item = usize> {
+        (0..self.len()).filter(|index| self.is_up(*index))
+    }
+
     pub(crate) fn view(&self, index: usize) -> kv_core::node::NodeView {
         self.node(index).view(self.now.mono)
     }
@@ -241,12 +260,8 @@ impl Net {
         &mut self.hosts[index].disk
     }
 
-    pub(crate) fn hello(&self, index: usize) -> Hello {
-        self.node(index).hello()
-    }
-
     pub(crate) fn layout(&self, index: usize) -> Option<Layout> {
-        self.node(index).view(self.now.mono).layout
+        self.node(index).layout().cloned()
     }
 
     pub(crate) fn request(&mut self, index: usize, request: Request) -> RequestId {
@@ -269,6 +284,19 @@ impl Net {
         self.answer(index, id).expect("the request is answered in time").clone()
     }
 
+    /// Asks for a write of the eventual keyspace, which must succeed.
+    #[track_caller]
+    pub(crate) fn write(&mut self, index: usize, request: Request) {
+        let answer = self.ask(index, request);
+        assert!(is_written(Some(&answer)), "{answer:?}");
+    }
+
+    /// Asks for a change of the cluster, which must succeed.
+    #[track_caller]
+    pub(crate) fn change(&mut self, index: usize, request: Request) {
+        assert_eq!(self.ask(index, request), Ok(Reply::Done));
+    }
+
     /// Advances time until a request is answered, but at most by 20 seconds.
     pub(crate) fn run_until_answered(&mut self, index: usize, id: RequestId) {
         for _ in 0..2_000 {
@@ -281,12 +309,23 @@ impl Net {
 
     /// Delivers a message to a node, as if `from` had sent it.
     pub(crate) fn inject(&mut self, from: usize, to: usize, message: Message) {
-        let Hello { node, incarnation, cluster, .. } = self.hello(from);
+        let Hello { node, incarnation, cluster, .. } = self.node(from).hello();
         let (from, to_node) = (node, id(to));
-        let id = kv_core::model::id::MessageId(0);
+        let id = MessageId(0);
         let envelope = Envelope { id, cluster, from, incarnation, to: to_node, message };
         self.handle(to, Input::Message(Box::new(envelope)));
         self.deliver();
+    }
+
+    /// From now on, holds back these messages and no others.
+    pub(crate) fn hold(&mut self, is_held: impl Fn(&Envelope) -> bool + 'static) {
+        self.hold = Box::new(is_held);
+    }
+
+    /// Drops all messages that were held back, and holds back no more.
+    pub(crate) fn lose_held(&mut self) {
+        self.held.clear();
+        self.hold(|_| false);
     }
 
     /// Delivers all messages that were held back, and holds back no more.
@@ -296,21 +335,13 @@ impl Net {
         self.deliver();
     }
 
-    /// Drops all messages that were held back.
-    pub(crate) fn drop_held(&mut self) {
-        self.held.clear();
-    }
-
     /// Advances time and handles all expired timers.
     pub(crate) fn run(&mut self, millis: u64) {
         let until = self.now.mono + Micros::from_millis(millis);
         loop {
             self.deliver();
-            let next = (0..self.hosts.len())
-                .filter_map(|index| {
-                    Some((self.hosts[index].node.as_ref()?.next_deadline()?, index))
-                })
-                .min();
+            let deadline = |index| Some((self.node(index).next_deadline()?, index));
+            let next = self.running().filter_map(deadline).min();
             let Some((due, index)) = next.filter(|(due, _)| *due <= until) else { break };
             if due > self.now.mono {
                 self.advance_to(due);
@@ -328,7 +359,7 @@ impl Net {
         self.now.mono = until;
     }
 
-    fn handle(&mut self, index: usize, input: Input) {
+    pub(crate) fn handle(&mut self, index: usize, input: Input) {
         let host = &mut self.hosts[index];
         if let Some(node) = &mut host.node {
             inject(self.bugs.get(&index).copied());
@@ -339,8 +370,7 @@ impl Net {
     }
 
     fn drain(&mut self, index: usize) {
-        let mut synced = Vec::new();
-        let mut done = Vec::new();
+        let (mut wants_sync, mut done) = (false, Vec::new());
         let host = &mut self.hosts[index];
         let Some(node) = &mut host.node else { return };
         while let Some(output) = node.poll() {
@@ -350,7 +380,10 @@ impl Net {
                     let before = host.answers.insert(id, result);
                     assert!(before.is_none(), "a request is answered once");
                 }
-                Output::Sync { upto } => synced.push(upto),
+                Output::Sync { upto } => {
+                    assert!(host.syncing.replace(upto).is_none(), "one sync at a time");
+                    wants_sync = true;
+                }
                 Output::Job { id, job } => done.push((id, job)),
                 Output::Event(_) => {}
             }
@@ -359,12 +392,8 @@ impl Net {
             let result = job.run(&mut self.hosts[index].disk);
             self.handle(index, Input::JobDone { id, result });
         }
-        if self.stuck_disks {
-            return;
-        }
-        for upto in synced {
-            let result = self.hosts[index].disk.sync_log(upto);
-            self.handle(index, Input::Synced { upto, result });
+        if wants_sync && !self.stuck_disks {
+            self.sync(index);
         }
     }
 
@@ -383,37 +412,4 @@ impl Net {
             }
         }
     }
-}
-
-pub(crate) fn put(key: &str, value: &str) -> Request {
-    put_with(key, value.as_bytes().to_vec(), Basis::ReadFirst)
-}
-
-pub(crate) fn put_with(key: &str, value: Vec<u8>, basis: Basis) -> Request {
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Eventual(EventualRequest::Put {
-        key,
-        value: value.into(),
-        basis,
-        options: QuorumOptions::default(),
-    })
-}
-
-pub(crate) fn get(key: &str) -> Request {
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    Request::Eventual(EventualRequest::Get { key, options: QuorumOptions::default() })
-}
-
-/// The values of a read, newest first.
-pub(crate) fn values(answer: &Answer) -> Vec<String> {
-    match answer {
-        Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
-            values.iter().map(|value| String::from_utf8_lossy(&value.value).into_owned()).collect()
-        }
-        other => panic!("expected a read, got {other:?}"),
-    }
-}
-
-pub(crate) fn is_written(answer: Option<&Answer>) -> bool {
-    matches!(answer, Some(Ok(Reply::Eventual(EventualReply::Written { .. }))))
 }

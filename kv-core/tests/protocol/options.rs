@@ -1,23 +1,12 @@
 //! Options of single requests: lifetimes, and how many owners must take part.
 
-use kv_core::model::message::Message;
-use kv_core::model::message::eventual::EventualMessage;
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Context;
 
-use super::net::{Net, get, id, is_written, put, put_with, values};
-
-fn with(mut request: Request, set: impl FnOnce(&mut QuorumOptions)) -> Request {
-    if let Request::Eventual(EventualRequest::Put { options, .. })
-    | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
-    {
-        set(options);
-    }
-    request
-}
+use super::calls::{get, is_store, put, put_with, set, values, with};
+use super::net::{Net, id};
 
 #[test]
 fn a_value_with_a_lifetime_disappears_everywhere() {
@@ -25,8 +14,8 @@ fn a_value_with_a_lifetime_disappears_everywhere() {
     let short = with(put("k", "v"), |options| {
         options.ttl = Some(kv_core::model::time::Micros::from_millis(5_000));
     });
-    assert!(is_written(Some(&net.ask(0, short.clone()))));
-    assert!(is_written(Some(&net.ask(0, put("lasting", "v")))));
+    net.write(0, short.clone());
+    net.write(0, put("lasting", "v"));
     net.run(4_000);
     assert_eq!(values(&net.ask(1, get("k"))), ["v"]);
     net.run(2_000);
@@ -36,8 +25,8 @@ fn a_value_with_a_lifetime_disappears_everywhere() {
     assert_eq!([0, 1, 2].map(|index| net.object(index, b"k")), [const { None }; 3]);
     assert_eq!(values(&net.ask(1, get("lasting"))), ["v"]);
     // A later write without a lifetime stays.
-    assert!(is_written(Some(&net.ask(0, short))));
-    assert!(is_written(Some(&net.ask(0, put("k", "w")))));
+    net.write(0, short);
+    net.write(0, put("k", "w"));
     net.run(60_000);
     assert_eq!(values(&net.ask(1, get("k"))), ["w"]);
 }
@@ -46,13 +35,13 @@ fn a_value_with_a_lifetime_disappears_everywhere() {
 fn a_write_repeated_through_another_node_leaves_one_value() {
     let mut net = Net::cluster(3);
     let write = || put_with("k", b"v".to_vec(), Basis::Context(Context::default()));
-    assert!(is_written(Some(&net.ask(0, write()))));
-    assert!(is_written(Some(&net.ask(1, write()))));
+    net.write(0, write());
+    net.write(1, write());
     // The third repetition does not meet the first two.
     net.unlink(2, 0);
     net.unlink(2, 1);
     let alone = with(write(), |options| options.write_quorum = Some(1));
-    assert!(is_written(Some(&net.ask(2, alone))));
+    net.write(2, alone);
     net.link_all();
     net.run(30_000);
     assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
@@ -74,7 +63,7 @@ fn owners_can_be_required_even_if_others_stand_in() {
     };
     let error = net.ask(owned[0], sloppy(2)).unwrap_err().to_string();
     assert!(error.contains("only 1 of 3 replicas can be reached"), "{error}");
-    assert!(is_written(Some(&net.ask(owned[0], sloppy(1)))));
+    net.write(owned[0], sloppy(1));
     let read = |owners| {
         with(get("k"), |options| {
             options.sloppy = Some(true);
@@ -100,17 +89,11 @@ fn a_request_can_use_fewer_replicas() {
 #[test]
 fn reads_repair_nothing_if_read_repair_is_off() {
     let mut net = Net::cluster(3);
-    let changes = vec![(Setting::ReadRepair, 0), (Setting::HintedHandoff, 0)];
-    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+    net.change(0, set(&[(Setting::ReadRepair, 0), (Setting::HintedHandoff, 0)]));
     net.run(500);
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    net.drop_held();
-    net.hold = Box::new(|_| false);
+    net.hold(|it| it.to == id(2) && is_store(it));
+    net.write(0, put("k", "v"));
+    net.lose_held();
     assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
     net.run(100);
     assert_eq!(net.object(2, b"k"), None);

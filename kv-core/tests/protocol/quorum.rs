@@ -1,41 +1,29 @@
 //! Quorums must overlap, even while layouts change and replicas fail.
 
 use kv_core::io::Founding;
+use kv_core::model::id::RequestId;
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::eventual::{EventualRequest, QuorumOptions};
 use kv_core::model::ring::layout::Stage;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
-use super::net::{Net, get, id, is_written, put, values};
-
-pub(crate) fn with_quorums(mut request: Request, read: Option<u32>, write: Option<u32>) -> Request {
-    if let Request::Eventual(EventualRequest::Put { options, .. })
-    | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
-    {
-        let default = QuorumOptions::default();
-        *options = QuorumOptions { read_quorum: read, write_quorum: write, ..default };
-    }
-    request
-}
+use super::calls::{
+    get, is_fetch, is_hand_off, is_store, is_written, put, set, values, with, with_quorums,
+};
+use super::net::{Net, id};
 
 #[test]
 fn a_read_finds_the_last_write_while_replicas_are_removed() {
     let mut net = Net::cluster(3);
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
-    });
-    let changes = vec![(Setting::Replicas, 1), (Setting::ReadQuorum, 1), (Setting::WriteQuorum, 1)];
-    net.request(0, Request::Admin(AdminRequest::Set { changes }));
+    net.hold(|it| it.to == id(2) && is_store(it));
+    net.write(0, put("k", "v"));
+    net.hold(is_hand_off);
+    net.request(
+        0,
+        set(&[(Setting::Replicas, 1), (Setting::ReadQuorum, 1), (Setting::WriteQuorum, 1)]),
+    );
     net.run(1_000);
     for index in 0..3 {
         let layout = net.layout(index).expect("the node is a member");
@@ -47,21 +35,12 @@ fn a_read_finds_the_last_write_while_replicas_are_removed() {
 #[test]
 fn requests_are_repeated_when_a_lost_link_returns() {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.write(0, put("k", "v"));
     for request in [get("k"), put("k", "w")] {
-        let n1 = id(0);
-        net.hold = Box::new(move |envelope| {
-            let is_request = matches!(
-                envelope.message,
-                Message::Eventual(EventualMessage::Fetch { .. })
-                    | Message::Eventual(EventualMessage::Store { .. })
-            );
-            envelope.from == n1 && is_request
-        });
+        net.hold(|it| it.from == id(0) && (is_fetch(it) || is_store(it)));
         let asked = net.request(0, with_quorums(request, Some(2), Some(2)));
         assert!(net.answer(0, asked).is_none());
-        net.drop_held();
-        net.hold = Box::new(|_| false);
+        net.lose_held();
         net.unlink(0, 1);
         net.link(0, 1);
         net.run(1);
@@ -74,11 +53,9 @@ fn requests_are_repeated_when_a_lost_link_returns() {
 fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
     let mut net = Net::cluster(3);
     for number in 0..50 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("moved {number}"), "v")))));
+        net.write(0, put(&format!("moved {number}"), "v"));
     }
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::HandOff { .. }))
-    });
+    net.hold(is_hand_off);
     net.add(Founding::Join);
     net.link_all();
     net.run(3_000);
@@ -95,13 +72,7 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
     });
     let (key, leaves, stays, new) = moved.expect("at least one partition moves");
     let index = |node| (0..4).find(|index| id(*index) == node).expect("the node is one of four");
-    net.hold = Box::new(|envelope| {
-        matches!(
-            envelope.message,
-            Message::Eventual(EventualMessage::HandOff { .. })
-                | Message::Eventual(EventualMessage::Store { .. })
-        )
-    });
+    net.hold(|it| is_hand_off(it) || is_store(it));
     // It would forward the write if it could reach a new owner, so a member that is behind forwards the write to it.
     let (correlation, epoch, timeout) = (1, layout.epoch, Micros::from_millis(1_000));
     let Request::Eventual(request) = put(&key, "v") else {
@@ -111,11 +82,7 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
         EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
     net.inject(index(stays), index(leaves), Message::Eventual(forward));
     net.run(100);
-    net.hold = Box::new(move |envelope| match envelope.message {
-        Message::Eventual(EventualMessage::HandOff { .. }) => true,
-        Message::Eventual(EventualMessage::Fetch { .. }) => envelope.to == stays,
-        _ => false,
-    });
+    net.hold(move |it| is_hand_off(it) || is_fetch(it) && it.to == stays);
     assert_eq!(values(&net.ask(index(leaves), get(&key))), ["v"]);
     let holds = |node: &&_| net.object(index(**node), key.as_bytes()).is_some();
     assert!(
@@ -124,27 +91,22 @@ fn a_read_during_a_move_stores_its_value_on_a_quorum_of_new_owners() {
     );
 }
 
-#[test]
-fn a_read_that_repairs_a_replica_survives_a_new_layout() {
+/// The second node does not answer the read, and the third does not get the value that it lacks.
+fn read_that_waits_for_a_repair() -> (Net, RequestId) {
     let mut net = Net::cluster(3);
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    let n2 = id(1);
-    net.hold = Box::new(move |envelope| {
-        let store = envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }));
-        store
-            || (envelope.to == n2
-                && matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. })))
-    });
+    net.hold(|it| it.to == id(2) && is_store(it));
+    net.write(0, put("k", "v"));
+    net.hold(|it| it.to == id(1) && is_fetch(it) || it.to == id(2) && is_store(it));
     let read = net.request(0, get("k"));
     net.run(100);
     assert!(net.answer(0, read).is_none());
-    net.hold = Box::new(|_| false);
+    (net, read)
+}
+
+#[test]
+fn a_read_that_repairs_a_replica_survives_a_new_layout() {
+    let (mut net, read) = read_that_waits_for_a_repair();
+    net.hold(|_| false);
     let n4 = net.add(Founding::Join);
     net.link(n4, 0);
     net.run(1_000);
@@ -153,23 +115,7 @@ fn a_read_that_repairs_a_replica_survives_a_new_layout() {
 
 #[test]
 fn a_read_counts_replicas_that_need_no_repair() {
-    let mut net = Net::cluster(3);
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n3
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
-    let n2 = id(1);
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n2
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Fetch { .. }))
-            || envelope.to == n3
-                && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    let read = net.request(0, get("k"));
-    net.run(100);
-    assert!(net.answer(0, read).is_none());
+    let (mut net, read) = read_that_waits_for_a_repair();
     net.crash(2);
     net.release();
     assert_eq!(values(net.answer(0, read).expect("two of three replicas have the value")), ["v"]);
@@ -178,27 +124,15 @@ fn a_read_counts_replicas_that_need_no_repair() {
 #[test]
 fn a_wiped_replica_does_not_count_for_a_write() {
     let mut net = Net::cluster(3);
-    let [n2, n3] = [id(1), id(2)];
-    net.hold = Box::new(move |envelope| {
-        envelope.to == n2
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    let mut request = with_quorums(put("k", "v"), None, Some(3));
-    if let Request::Eventual(EventualRequest::Put { options, .. }) = &mut request {
-        options.timeout = Some(Micros::from_millis(60_000));
-    }
-    let write = net.request(0, request);
+    net.hold(|it| it.to == id(1) && is_store(it));
+    let request = with(put("k", "v"), |it| it.timeout = Some(Micros::from_millis(60_000)));
+    let write = net.request(0, with_quorums(request, None, Some(3)));
     net.run(100);
     assert!(net.object(2, b"k").is_some() && net.answer(0, write).is_none());
     net.crash(2);
     net.wipe(2);
-    net.hold = Box::new(move |envelope| match envelope.message {
-        Message::Eventual(EventualMessage::HandOff { .. }) => true,
-        Message::Eventual(EventualMessage::Store { .. }) => envelope.to == n3,
-        _ => false,
-    });
-    net.start(2);
-    net.link_all();
+    net.hold(|it| is_hand_off(it) || is_store(it) && it.to == id(2));
+    net.start_linked(2);
     net.run(2_000);
     assert!(net.object(2, b"k").is_none());
     assert!(net.answer(0, write).is_none(), "the write is on two disks, but must be on three");

@@ -4,27 +4,20 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use kv_core::io::Founding;
+use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
-use kv_core::model::message::gossip::GossipMessage;
-use kv_core::model::message::{Envelope, Message};
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Object;
 
-use super::net::{Net, get, id, is_written, put, values};
+use super::calls::{delete, get, is_store, put, set, values, with};
+use super::net::{Net, id};
 
-fn set(net: &mut Net, changes: &[(Setting, u64)]) {
-    let changes = changes.to_vec();
-    assert_eq!(net.ask(0, Request::Admin(AdminRequest::Set { changes })), Ok(Reply::Done));
+fn configure(net: &mut Net, changes: &[(Setting, u64)]) {
+    net.change(0, set(changes));
     net.run(1_500);
-}
-
-fn delete(key: &str) -> Request {
-    let (key, basis) = (key.to_owned().into(), Basis::ReadFirst);
-    Request::Eventual(EventualRequest::Delete { key, basis, options: QuorumOptions::default() })
 }
 
 /// Whether a node holds a value under a key.
@@ -32,25 +25,17 @@ fn holds(net: &Net, index: usize, key: &str) -> bool {
     net.object(index, key.as_bytes()).is_some_and(|object| object.is_live())
 }
 
-fn is_store(envelope: &Envelope) -> bool {
-    matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-}
-
 #[test]
 fn an_owner_that_was_down_gets_the_writes_it_missed() {
     let mut net = Net::cluster(3);
     net.crash(2);
     for number in 0..20 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), "v")))));
+        net.write(0, put(&format!("k{number}"), "v"));
     }
     assert_eq!(net.view(0).repairs.missed, [(id(2), 20)]);
     // Without comparisons, only the nodes that remember the writes can deliver them.
-    let is_root = |message: &Message| {
-        matches!(message, Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Roots(_))))
-    };
-    net.hold = Box::new(move |envelope| is_root(&envelope.message));
-    net.start(2);
-    net.link_all();
+    net.hold(|it| it.message.name() == "roots");
+    net.start_linked(2);
     net.run(2_000);
     for number in 0..20 {
         assert!(holds(&net, 2, &format!("k{number}")), "k{number}");
@@ -63,22 +48,18 @@ fn an_owner_that_was_down_gets_the_writes_it_missed() {
 fn an_owner_that_stores_nothing_is_not_asked_all_the_time() {
     let mut net = Net::cluster(3);
     net.crash(2);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.write(0, put("k", "v"));
     let requests = Rc::new(Cell::new(0));
     let counter = Rc::clone(&requests);
-    net.hold = Box::new(move |envelope| {
+    net.hold(move |envelope| {
         if let Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) =
             &envelope.message
         {
             counter.set(counter.get() + u32::from(versions.covers.is_none()));
         }
-        matches!(
-            envelope.message,
-            Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Objects(_)))
-        )
+        envelope.message.name() == "objects"
     });
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     net.run(10_000);
     assert!((2..=30).contains(&requests.get()), "{} requests", requests.get());
 }
@@ -86,14 +67,12 @@ fn an_owner_that_stores_nothing_is_not_asked_all_the_time() {
 #[test]
 fn owners_repair_differences_that_nobody_reads() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
-    let n3 = id(2);
-    net.hold = Box::new(move |envelope| envelope.to == n3 && is_store(envelope));
+    configure(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
+    net.hold(|it| it.to == id(2) && is_store(it));
     for number in 0..20 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), "v")))));
+        net.write(0, put(&format!("k{number}"), "v"));
     }
-    net.drop_held();
-    net.hold = Box::new(|_| false);
+    net.lose_held();
     assert!(!holds(&net, 2, "k0"));
     net.run(5_000);
     for number in 0..20 {
@@ -107,22 +86,15 @@ fn owners_repair_differences_that_nobody_reads() {
 #[test]
 fn a_node_shows_in_which_bucket_the_copy_of_another_owner_differs() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
-    let n3 = id(2);
+    configure(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
     // n3 gets neither the write nor a list of versions, so the difference stays.
-    net.hold = Box::new(move |envelope| {
-        let is_list = matches!(
-            envelope.message,
-            Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(_)))
-        );
-        is_list || envelope.to == n3 && is_store(envelope)
-    });
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.hold(|it| it.message.name() == "versions" || it.to == id(2) && is_store(it));
+    net.write(0, put("k", "v"));
     let mut confirmed = Vec::new();
     for _ in 0..400 {
         net.run(10);
         for comparison in net.view(0).repairs.comparisons {
-            assert_eq!((comparison.peer, comparison.different.len()), (n3, 1));
+            assert_eq!((comparison.peer, comparison.different.len()), (id(2), 1));
             assert!(comparison.contains(b"k", 8) && !comparison.contains(b"another", 8));
             confirmed.push(comparison.confirmed);
         }
@@ -134,10 +106,10 @@ fn a_node_shows_in_which_bucket_the_copy_of_another_owner_differs() {
 #[test]
 fn a_deleted_key_leaves_nothing_behind_and_does_not_return() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::AntiEntropyIntervalMs, 1_000)]);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    configure(&mut net, &[(Setting::AntiEntropyIntervalMs, 1_000)]);
+    net.write(0, put("k", "v"));
     net.crash(2);
-    assert!(is_written(Some(&net.ask(1, delete("k")))));
+    net.write(1, delete("k"));
     assert_eq!(net.view(0).repairs.tombstones, 1);
     net.run(10_000);
     let nothing: Option<Object> = None;
@@ -150,7 +122,7 @@ fn a_deleted_key_leaves_nothing_behind_and_does_not_return() {
     net.run(10_000);
     assert_eq!([0, 1, 2].map(|index| net.object(index, b"k")), [const { None }; 3]);
     // The key can be used again.
-    assert!(is_written(Some(&net.ask(2, put("k", "w")))));
+    net.write(2, put("k", "w"));
     assert_eq!(values(&net.ask(1, get("k"))), ["w"]);
 }
 
@@ -164,20 +136,12 @@ fn other_nodes_stand_in_for_owners_that_are_down() {
     net.crash(owned[1]);
     net.crash(owned[2]);
     assert!(net.ask(owned[0], put("k", "v")).is_err(), "two of three owners are down");
-    let sloppy = |mut request| {
-        if let Request::Eventual(EventualRequest::Put { options, .. })
-        | Request::Eventual(EventualRequest::Get { options, .. }) = &mut request
-        {
-            options.sloppy = Some(true);
-        }
-        request
-    };
-    assert!(is_written(Some(&net.ask(owned[0], sloppy(put("k", "v"))))));
+    let sloppy = |request| with(request, |options| options.sloppy = Some(true));
+    net.write(owned[0], sloppy(put("k", "v")));
     assert_eq!(values(&net.ask(owned[0], sloppy(get("k")))), ["v"]);
     assert!(others.iter().all(|index| holds(&net, *index, "k")), "each stands in for an owner");
     net.start(owned[1]);
-    net.start(owned[2]);
-    net.link_all();
+    net.start_linked(owned[2]);
     net.run(25_000);
     assert!(owned.iter().all(|index| holds(&net, *index, "k")));
     assert!(others.iter().all(|index| net.object(*index, b"k").is_none()), "handed over");
@@ -188,7 +152,7 @@ fn a_node_removes_what_it_no_longer_owns() {
     let mut net = Net::cluster(3);
     let keys: Vec<String> = (0..60).map(|number| format!("k{number}")).collect();
     for key in &keys {
-        assert!(is_written(Some(&net.ask(0, put(key, "v")))));
+        net.write(0, put(key, "v"));
     }
     net.add(Founding::Join);
     net.link_all();
@@ -208,47 +172,37 @@ fn a_node_removes_what_it_no_longer_owns() {
 #[test]
 fn the_number_of_buckets_can_change_at_any_time() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
-    let n3 = id(2);
+    configure(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
     for buckets in [1, 1_024, 16, 64] {
-        net.hold = Box::new(move |envelope| envelope.to == n3 && is_store(envelope));
+        net.hold(|it| it.to == id(2) && is_store(it));
         let key = format!("k{buckets}");
-        assert!(is_written(Some(&net.ask(0, put(&key, "v")))));
-        net.drop_held();
+        net.write(0, put(&key, "v"));
+        net.held.clear();
         // The other nodes learn of the change only later, while they already compare.
-        let is_setting = |message: &Message| {
-            matches!(message, Message::Gossip(GossipMessage::SettingsAre { .. }))
-        };
-        net.hold = Box::new(move |envelope| is_setting(&envelope.message));
-        net.request(
-            0,
-            Request::Admin(AdminRequest::Set { changes: vec![(Setting::MerkleBuckets, buckets)] }),
-        );
+        net.hold(|it| it.message.name() == "settings_are");
+        net.request(0, set(&[(Setting::MerkleBuckets, buckets)]));
         net.run(2_000);
         net.release();
         net.run(4_000);
         assert!(holds(&net, 2, &key), "{buckets} buckets");
     }
-    let changes = vec![(Setting::MerkleBuckets, 100)];
-    let error = net.ask(0, Request::Admin(AdminRequest::Set { changes })).unwrap_err().to_string();
+    let error = net.ask(0, set(&[(Setting::MerkleBuckets, 100)])).unwrap_err().to_string();
     assert!(error.contains("a power of two from 1 to 1024"), "{error}");
 }
 
 #[test]
 fn new_owners_do_not_get_deleted_values_from_a_stale_owner() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::AntiEntropyIntervalMs, 1_000)]);
+    configure(&mut net, &[(Setting::AntiEntropyIntervalMs, 1_000)]);
     let keys: Vec<String> = (0..40).map(|number| format!("k{number}")).collect();
-    keys.iter().for_each(|key| assert!(is_written(Some(&net.ask(0, put(key, "v"))))));
+    keys.iter().for_each(|key| net.write(0, put(key, "v")));
     net.crash(2);
     let (deleted, kept) = keys.split_at(20);
-    deleted.iter().for_each(|key| assert!(is_written(Some(&net.ask(1, delete(key))))));
+    deleted.iter().for_each(|key| net.write(1, delete(key)));
     net.run(10_000);
     assert_eq!([0, 1].map(|index| net.view(index).repairs.tombstones), [0, 0]);
     // The stale owner returns, and partitions move before anybody has repaired it.
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
-    });
+    net.hold(|it| matches!(it.message, Message::Eventual(EventualMessage::AntiEntropy(_))));
     net.start(2);
     let new = net.add(Founding::Join);
     net.link_all();
@@ -264,7 +218,7 @@ fn new_owners_do_not_get_deleted_values_from_a_stale_owner() {
 #[test]
 fn stand_ins_accept_writes_while_all_owners_are_down() {
     let mut net = Net::cluster(7);
-    set(&mut net, &[(Setting::SloppyQuorum, 1)]);
+    configure(&mut net, &[(Setting::SloppyQuorum, 1)]);
     let (owners, others): (Vec<usize>, Vec<usize>) =
         (0..7).partition(|index| net.node(*index).owns(b"k"));
     owners.iter().for_each(|index| net.crash(*index));
@@ -288,18 +242,17 @@ fn stand_ins_accept_writes_while_all_owners_are_down() {
 #[test]
 fn repairs_keep_to_their_rate_and_cover_what_hints_have_dropped() {
     let mut net = Net::cluster(3);
-    set(&mut net, &[(Setting::HintsMax, 50), (Setting::RepairBytesPerSecond, 1_024)]);
+    configure(&mut net, &[(Setting::HintsMax, 50), (Setting::RepairBytesPerSecond, 1_024)]);
     net.crash(2);
     for number in 0..100 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), &"v".repeat(1_000))))));
+        net.write(0, put(&format!("k{number}"), &"v".repeat(1_000)));
     }
     let repairs = net.view(0).repairs;
     assert_eq!((repairs.missed_writes(), repairs.under_replicated_keys), (50, 100));
-    net.start(2);
-    net.link_all();
+    net.start_linked(2);
     net.run(5_000);
     assert!((1..50).contains(&net.view(2).repairs.owned_keys), "{:?}", net.view(2).repairs);
-    set(&mut net, &[(Setting::RepairBytesPerSecond, 1 << 20)]);
+    configure(&mut net, &[(Setting::RepairBytesPerSecond, 1 << 20)]);
     net.run(5_000);
     let repairs = net.view(2).repairs;
     assert_eq!((repairs.owned_keys, repairs.under_replicated_keys), (100, 0));
@@ -309,19 +262,17 @@ fn repairs_keep_to_their_rate_and_cover_what_hints_have_dropped() {
 #[test]
 fn partitions_move_at_the_rate_that_is_set() {
     let mut net = Net::cluster(1);
-    set(&mut net, &[(Setting::MoveBytesPerSecond, 1_024)]);
+    configure(&mut net, &[(Setting::MoveBytesPerSecond, 1_024)]);
     // Anti-entropy would copy the keys as well, at a rate of its own.
-    net.hold = Box::new(|envelope| {
-        matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)))
-    });
+    net.hold(|it| matches!(it.message, Message::Eventual(EventualMessage::AntiEntropy(_))));
     for number in 0..30 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), &"v".repeat(20_000))))));
+        net.write(0, put(&format!("k{number}"), &"v".repeat(20_000)));
     }
     net.add(Founding::Join);
     net.link_all();
     net.run(10_000);
     assert!((1..30).contains(&net.view(1).repairs.owned_keys));
-    set(&mut net, &[(Setting::MoveBytesPerSecond, 1 << 30)]);
+    configure(&mut net, &[(Setting::MoveBytesPerSecond, 1 << 30)]);
     assert_eq!(net.view(1).repairs.owned_keys, 30);
 }
 
@@ -330,7 +281,7 @@ fn partitions_move_at_the_rate_that_is_set() {
 fn a_context_does_not_reveal_a_counter_whose_reservation_is_not_durable() {
     let mut net = Net::cluster(1);
     // Once this tombstone is removed, contexts contain the partition clock.
-    assert!(is_written(Some(&net.ask(0, delete("{t}a")))));
+    net.write(0, delete("{t}a"));
     net.run(25_000);
     // The first write after a restart needs a new reservation.
     net.crash(0);

@@ -4,12 +4,13 @@ use kv_core::model::error::RequestError;
 use kv_core::model::request::eventual::Basis;
 use kv_core::model::version::Context;
 
-use super::net::{Net, get, id, is_written, put, put_with};
+use super::calls::{get, is_written, put, put_with};
+use super::net::{Net, id};
 
 #[test]
 fn reads_do_not_wait_for_a_replica_that_is_down() {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.write(0, put("k", "v"));
     net.crash(2);
     for _ in 0..10_100 {
         let read = net.request(0, get("k"));
@@ -21,11 +22,11 @@ fn reads_do_not_wait_for_a_replica_that_is_down() {
 fn siblings_are_limited_to_what_fits_in_a_message() {
     let mut net = Net::cluster(1);
     let large = |fill| put_with("k", vec![fill; 3 << 20], Basis::Context(Context::default()));
-    assert!(is_written(Some(&net.ask(0, large(1)))));
-    assert!(is_written(Some(&net.ask(0, large(2)))));
+    net.write(0, large(1));
+    net.write(0, large(2));
     let third = net.ask(0, large(3));
     assert!(matches!(third, Err(RequestError::Conflict(_))), "{:?}", third.map(drop));
-    assert!(is_written(Some(&net.ask(0, put_with("k", vec![7; 8 << 20], Basis::ReadFirst)))));
+    net.write(0, put_with("k", vec![7; 8 << 20], Basis::ReadFirst));
 }
 
 /// The writes that a node coordinates are also limited by their total size: it accepts at most 32 values of
@@ -37,7 +38,7 @@ fn waiting_writes_are_limited_by_their_total_size() {
     let owners = layout.owners(layout.ring.partition_of(b"k"));
     let asked =
         (0..5).find(|node| !owners.contains(&id(*node))).expect("three of five own the key");
-    net.hold = Box::new(|envelope| envelope.message.name() == "forward");
+    net.hold(|it| it.message.name() == "forward");
     let large = put_with("k", vec![7; 8 << 20], Basis::ReadFirst);
     for _ in 0..32 {
         let write = net.request(asked, large.clone());
@@ -46,7 +47,6 @@ fn waiting_writes_are_limited_by_their_total_size() {
     let more = net.request(asked, large);
     assert_eq!(net.answer(asked, more), Some(&Err(RequestError::Busy)));
     net.run(3_000);
-    net.drop_held();
-    net.hold = Box::new(|_| false);
+    net.lose_held();
     assert!(is_written(Some(&net.ask(asked, put("k", "v")))), "there is room again");
 }

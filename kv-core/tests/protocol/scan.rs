@@ -2,14 +2,11 @@
 
 use bytes::Bytes;
 use kv_core::model::error::{RequestError, Unavailable};
-use kv_core::model::message::Message;
-use kv_core::model::message::eventual::EventualMessage;
-use kv_core::model::request::eventual::{
-    Basis, EventualReply, EventualRequest, QuorumOptions, ScanRequest,
-};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::{Reply, Request};
 
-use super::net::{Net, id, is_written, put, put_with};
+use super::calls::{delete, is_store, put, put_with};
+use super::net::{Net, id};
 
 /// Reads all pages, and returns the keys with their values, sorted.
 fn scan_all(net: &mut Net, index: usize, request: &ScanRequest) -> Vec<(String, Vec<String>)> {
@@ -48,22 +45,13 @@ fn a_scan_lists_each_live_key_once() {
     let mut net = Net::cluster(5);
     let names: Vec<String> = (10..60).map(|number| format!("user/{number}")).collect();
     for name in &names {
-        assert!(is_written(Some(&net.ask(0, put(name, "v")))));
+        net.write(0, put(name, "v"));
     }
-    assert!(is_written(Some(&net.ask(0, put("other", "w")))));
-    let (key, basis) = (Bytes::from("user/10"), Basis::ReadFirst);
+    net.write(0, put("other", "w"));
     // One node misses the delete, and one is down.
-    net.hold = Box::new(|envelope| {
-        envelope.to == id(1)
-            && matches!(envelope.message, Message::Eventual(EventualMessage::Store { .. }))
-    });
-    let delete = Request::Eventual(EventualRequest::Delete {
-        key,
-        basis,
-        options: QuorumOptions::default(),
-    });
-    assert!(is_written(Some(&net.ask(0, delete))));
-    net.drop_held();
+    net.hold(|it| it.to == id(1) && is_store(it));
+    net.write(0, delete("user/10"));
+    net.held.clear();
     net.crash(4);
     for (asked, limit) in [(0, 1), (1, 7), (2, 1_000)] {
         let prefix = Bytes::from("user/");
@@ -78,7 +66,7 @@ fn a_scan_shows_all_values_that_concurrent_writes_left() {
     let mut net = Net::cluster(3);
     for value in ["old", "new"] {
         let basis = Basis::Context(kv_core::model::version::Context::default());
-        assert!(is_written(Some(&net.ask(0, put_with("k", value.into(), basis)))));
+        net.write(0, put_with("k", value.into(), basis));
     }
     let found = scan_all(&mut net, 1, &all_of(10));
     assert_eq!(found, [("k".to_owned(), vec!["new".to_owned(), "old".to_owned()])]);
@@ -90,7 +78,7 @@ fn a_scan_shows_all_values_that_concurrent_writes_left() {
 fn a_node_can_list_what_it_stores_itself() {
     let mut net = Net::cluster(5);
     for number in 0..40 {
-        assert!(is_written(Some(&net.ask(0, put(&format!("k{number}"), "v")))));
+        net.write(0, put(&format!("k{number}"), "v"));
     }
     net.run(1_000);
     let local = ScanRequest { local: true, ..all_of(9) };
@@ -103,7 +91,7 @@ fn a_node_can_list_what_it_stores_itself() {
 #[test]
 fn a_scan_without_a_quorum_fails() {
     let mut net = Net::cluster(3);
-    assert!(is_written(Some(&net.ask(0, put("k", "v")))));
+    net.write(0, put("k", "v"));
     net.crash(1);
     net.crash(2);
     let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(all_of(10))));

@@ -1,7 +1,6 @@
 //! The `strong` keyspace while nodes fail, join and leave.
 
 use bytes::Bytes;
-use kv_core::model::auth::KeyRange;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, Revision, ShardId};
 use kv_core::model::message::Message;
@@ -12,14 +11,17 @@ use kv_core::model::request::strong::{
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::raft::Group;
 
+use super::calls::remove;
 use super::net::{Net, id};
+use super::watch::watch_request;
 
 pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-fn strong(request: StrongRequest) -> Request {
+pub(crate) fn strong(request: StrongRequest) -> Request {
     Request::Strong { request, timeout: None }
 }
 
@@ -49,7 +51,7 @@ pub(crate) fn get(key: &str) -> Request {
     get_as(key, Freshness::Linearizable)
 }
 
-fn get_as(key: &str, freshness: Freshness) -> Request {
+pub(crate) fn get_as(key: &str, freshness: Freshness) -> Request {
     strong(StrongRequest::Get { key: bytes(key), freshness })
 }
 
@@ -80,14 +82,10 @@ fn open_session(net: &mut Net, node: usize) -> Session {
 }
 
 /// The node that leads the shard.
-fn leader(net: &Net) -> usize {
-    let leads = |index: &usize| {
-        let view = net.view(*index);
-        view.groups.iter().any(|group| {
-            group.group == ShardId(0).group() && group.role == kv_core::raft::RaftRole::Leader
-        })
-    };
-    (0..net.len()).filter(|index| net.is_up(*index)).find(leads).expect("there is a leader")
+pub(crate) fn leader(net: &Net) -> usize {
+    let group = |index| net.node(index).raft_group(ShardId(0).group());
+    let leads = |index: &usize| group(*index).is_some_and(Group::is_leader);
+    net.running().find(leads).expect("there is a leader")
 }
 
 #[test]
@@ -178,8 +176,7 @@ fn a_majority_continues_and_a_minority_acknowledges_nothing() {
         "reads of possibly stale values are still served"
     );
     net.start(first);
-    net.start(others[1]);
-    net.link_all();
+    net.start_linked(others[1]);
     net.run(5_000);
     let now = value(&mut net, first, get("k"));
     assert!(matches!(now.as_deref(), Some("2" | "3")), "{now:?}");
@@ -191,7 +188,7 @@ fn a_read_on_a_full_disk_is_served_by_the_leader() {
     let leads = leader(&net);
     let reader = (leads + 1) % 3;
     let to = id(reader);
-    net.hold = Box::new(move |envelope| match &envelope.message {
+    net.hold(move |envelope| match &envelope.message {
         Message::Raft(messages) => {
             envelope.to == to && messages.iter().any(|message| message.payload_bytes() > 0)
         }
@@ -271,15 +268,11 @@ fn a_write_whose_answer_is_lost_is_unknown_without_a_session() {
     let session = open_session(&mut net, 1);
     let first = leader(&net);
     let other = (first + 1) % 3;
-    let answers = move |envelope: &kv_core::model::message::Envelope| {
-        envelope.from == id(first) && envelope.message.name() == "strong_answer"
-    };
-    net.hold = Box::new(answers);
+    net.hold(move |it| it.from == id(first) && it.message.name() == "strong_answer");
     let plain = net.request(other, put("a", "1"));
     let named = net.request(other, put_in_session("b", "1", &session, 1));
     net.run(600);
-    net.drop_held();
-    net.hold = Box::new(|_| false);
+    net.lose_held();
     net.run_until_answered(other, plain);
     net.run_until_answered(other, named);
     let plain = net.answer(other, plain).cloned();
@@ -299,14 +292,7 @@ fn records_expire_by_the_clock_of_the_raft_log() {
     assert_eq!(value(&mut net, 1, get("k")).as_deref(), Some("1"));
     net.run(200);
     assert_eq!(value(&mut net, 1, get("k")), None);
-    let watch = StrongRequest::Watch {
-        shard: ShardId(0),
-        keys: KeyRange::of_prefix(b"k"),
-        previous: false,
-        waits: true,
-        after: Some(Revision(revision - 1)),
-        limit: 10,
-    };
+    let watch = watch_request("k", revision - 1);
     match net.ask(2, strong(watch)) {
         Ok(Reply::Strong(StrongReply::Changes { changes, .. })) => {
             let exists: Vec<bool> = changes.iter().map(|change| change.record.is_some()).collect();
@@ -360,14 +346,7 @@ fn a_watch_continues_where_a_scan_ended() {
     }
     let all: Vec<String> = (0..25).map(|number| format!("k{number:02}")).collect();
     assert_eq!(seen, all);
-    let watch = StrongRequest::Watch {
-        shard,
-        keys: KeyRange::of_prefix(b"k"),
-        previous: false,
-        waits: true,
-        after: Some(revision_seen),
-        limit: 10,
-    };
+    let watch = watch_request("k", revision_seen.0);
     let watching = net.request(1, strong(watch));
     net.run(100);
     assert_eq!(net.answer(1, watching), None, "nothing has happened yet");
@@ -415,9 +394,7 @@ fn all_members_are_replaced_while_clients_write() {
         net.run(5_000);
     }
     for leaving in 0..3 {
-        let removed =
-            Request::Admin(AdminRequest::RemoveMember { node: id(leaving), force: false });
-        assert_eq!(net.ask(4, removed), Ok(Reply::Done));
+        net.change(4, remove(leaving));
         written(&mut net, 4, put("during", &leaving.to_string()));
         net.run(5_000);
     }
@@ -425,12 +402,8 @@ fn all_members_are_replaced_while_clients_write() {
     for number in 0..50 {
         assert_eq!(value(&mut net, 3, get(&format!("k{number}"))).as_deref(), Some("v"));
     }
-    let voters = |net: &Net| {
-        let view = net.view(leader(net));
-        let group = view.groups.iter().find(|group| group.group == ShardId(0).group()).cloned();
-        group.expect("the leader has the group").membership.voters.len()
-    };
-    assert_eq!(voters(&net), 2);
+    let group = net.node(leader(&net)).raft_group(ShardId(0).group()).unwrap();
+    assert_eq!(group.membership().voters.len(), 2);
 }
 
 #[test]
@@ -443,13 +416,11 @@ fn a_removal_waits_until_no_shard_needs_the_member() {
     free.sort_by_key(|node| id(*node));
     let (next, asked) = (free[0], free[1]);
     let is_of_shard = |message: &RaftMessage| ShardId::of_group(message.group).is_some();
-    net.hold = Box::new(move |envelope| match &envelope.message {
+    net.hold(move |envelope| match &envelope.message {
         Message::Raft(messages) => envelope.to == id(next) && messages.iter().any(is_of_shard),
         _ => false,
     });
-    let removal = |at: usize| {
-        Request::Admin(AdminRequest::RemoveMember { node: id(holders[at]), force: false })
-    };
+    let removal = |at: usize| remove(holders[at]);
     let first = net.request(asked, removal(0));
     net.run(3_000);
     assert_eq!(net.answer(asked, first), None, "the shard still needs the member");
@@ -473,9 +444,7 @@ fn either_of_two_members_may_stop_after_its_removal() {
         let mut net = Net::cluster(2);
         let staying = 1 - leaving;
         written(&mut net, staying, put("k", "v"));
-        let removal =
-            Request::Admin(AdminRequest::RemoveMember { node: id(leaving), force: false });
-        assert_eq!(net.ask(staying, removal), Ok(Reply::Done));
+        net.change(staying, remove(leaving));
         net.crash(leaving);
         net.run(3_000);
         assert_eq!(value(&mut net, staying, get("k")).as_deref(), Some("v"));
@@ -498,7 +467,7 @@ fn a_removal_that_would_leave_no_majority_must_be_forced() {
     let dead = |force| Request::Admin(AdminRequest::RemoveMember { node: id(2), force });
     let refused = net.ask(0, dead(false));
     assert!(matches!(refused, Err(RequestError::Conflict(_))), "{refused:?}");
-    assert_eq!(net.ask(0, dead(true)), Ok(Reply::Done));
+    net.change(0, dead(true));
     assert_eq!(net.ask(0, gone(false)), Ok(Reply::Done), "the two remaining members are up");
 }
 
@@ -511,8 +480,7 @@ fn a_wiped_member_receives_and_serves_the_state() {
     let lost = (leader(&net) + 1) % 3;
     net.crash(lost);
     net.wipe(lost);
-    net.start(lost);
-    net.link_all();
+    net.start_linked(lost);
     net.run(10_000);
     let stale = value(&mut net, lost, get_as("k7", Freshness::Stale));
     assert_eq!(stale.as_deref(), Some("v"), "the member has received the state");
@@ -523,10 +491,7 @@ fn a_repeated_request_is_carried_out_once() {
     let mut net = Net::cluster(3);
     let first = leader(&net);
     let other = (first + 1) % 3;
-    let is_request = move |envelope: &kv_core::model::message::Envelope| {
-        envelope.to == id(first) && envelope.message.name() == "strong_ask"
-    };
-    net.hold = Box::new(is_request);
+    net.hold(move |it| it.to == id(first) && it.message.name() == "strong_ask");
     let open = net.request(other, put("k", "1"));
     net.run(100);
     let copies: Vec<Message> = net.held.iter().map(|held| held.message.clone()).collect();

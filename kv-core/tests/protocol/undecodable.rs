@@ -12,7 +12,8 @@ use kv_core::model::request::strong::{
 };
 use kv_core::storage::{Batch, Store, StoreOptions};
 
-use super::net::{Net, get, put};
+use super::calls::{get, put};
+use super::net::Net;
 
 const KEY: Bytes = Bytes::from_static(b"the key");
 const VALUE: Bytes = Bytes::from_static(b"v");

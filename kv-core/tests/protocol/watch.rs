@@ -1,26 +1,28 @@
 //! Watches of the `strong` keyspace report every change once and in order, even while nodes fail.
 
-use kv_core::io::Founding;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{Conflict, RequestError, Unavailable};
 use kv_core::model::id::{RequestId, Revision, ShardId};
-use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_core::strong::{OPERATIONS_MAX, WATCHES_MAX};
 
+use super::calls::remove;
 use super::net::{Net, id};
 use super::strong::{get, put, value, written};
 
 const SHARD: ShardId = ShardId(0);
 
-fn watch_for(prefix: &str, after: u64, millis: u64) -> Request {
+pub(super) fn watch_request(prefix: &str, after: u64) -> StrongRequest {
     let (keys, after) = (KeyRange::of_prefix(prefix.as_bytes()), Some(Revision(after)));
-    let request =
-        StrongRequest::Watch { shard: SHARD, keys, previous: false, waits: true, after, limit: 10 };
-    Request::Strong { request, timeout: Some(Micros::from_millis(millis)) }
+    StrongRequest::Watch { shard: SHARD, keys, previous: false, waits: true, after, limit: 10 }
+}
+
+fn watch_for(prefix: &str, after: u64, millis: u64) -> Request {
+    let timeout = Some(Micros::from_millis(millis));
+    Request::Strong { request: watch_request(prefix, after), timeout }
 }
 
 fn watch(prefix: &str, after: u64) -> Request {
@@ -74,9 +76,7 @@ fn a_watch_continues_after_a_restart_with_changes_from_the_history() {
         expected.push((written(&mut net, 0, put(&key, &value)), key));
     }
     for node in 0..2 {
-        net.crash(node);
-        net.start(node);
-        net.link_all();
+        net.restart(node);
         net.run(5_000);
         let (mut after, mut seen) = (begin, Vec::new());
         while seen.len() < expected.len() {
@@ -149,10 +149,7 @@ fn a_watch_fails_on_a_node_that_receives_no_changes() {
     let mut net = Net::cluster(3);
     let begin = written(&mut net, 0, put("k", "v"));
     let watching = net.request(1, watch("k", begin));
-    assert_eq!(
-        net.ask(0, Request::Admin(AdminRequest::RemoveMember { node: id(1), force: false })),
-        Ok(Reply::Done)
-    );
+    net.change(0, remove(1));
     net.run(1_000);
     match net.answer(1, watching) {
         Some(Err(error)) => assert_eq!(*error, Unavailable::Removed.into()),
@@ -221,11 +218,9 @@ fn all_watches_report_the_same_changes_in_order_despite_faults() {
                     }
                     if rng.below(3) == 0 {
                         net.wipe(node);
-                        net.set_founding(node, Founding::Join);
                     }
                     net.run(rng.below(2_000));
-                    net.start(node);
-                    net.link_all();
+                    net.start_linked(node);
                     net.run(8_000);
                 }
                 1 => {

@@ -3,7 +3,7 @@
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Job, Store, StoreError};
 
-use super::history::SMALL;
+use super::history::{SMALL, batch, work};
 
 #[test]
 fn an_overfull_store_recovers_after_it_is_opened_again() {
@@ -11,9 +11,7 @@ fn an_overfull_store_recovers_after_it_is_opened_again() {
     let (mut store, _) = Store::open(SMALL, &mut disk).unwrap();
     let mut compactions = Vec::new();
     let full = (0..10_000_u64).find_map(|number| {
-        let mut batch = Batch::default();
-        batch.put(number.to_be_bytes(), [7; 500]);
-        let refused = store.apply(&batch, &mut disk).err();
+        let refused = store.apply(&batch(number.to_be_bytes(), [7; 500]), &mut disk).err();
         disk.sync_log(store.end()).unwrap();
         store.synced(store.end());
         while let Some((id, job)) = store.next_job() {
@@ -34,11 +32,7 @@ fn an_overfull_store_recovers_after_it_is_opened_again() {
     batch.put("boot", "1");
     assert_eq!(store.apply(&batch, &mut disk), Err(StoreError::Busy));
     store.apply_always(&batch, &mut disk).unwrap();
-    disk.sync_log(store.end()).unwrap();
-    store.synced(store.end());
-    while let Some((id, job)) = store.next_job() {
-        store.job_done(id, job.run(&mut disk), &mut disk);
-    }
+    work(&mut store, &mut disk);
     store.apply(&batch, &mut disk).unwrap();
     assert!(store.view().levels[0].tables.len() < 4);
 }
@@ -49,9 +43,7 @@ fn mandatory_writes_are_refused_only_when_memory_runs_out() {
     let mut disk = MemoryDisk::default();
     let (mut store, _) = Store::open(SMALL, &mut disk).unwrap();
     let write = |store: &mut Store, disk: &mut MemoryDisk, number: u64| {
-        let mut batch = Batch::default();
-        batch.put(number.to_be_bytes(), [7; 500]);
-        let refused = store.apply_always(&batch, disk).err();
+        let refused = store.apply_always(&batch(number.to_be_bytes(), [7; 500]), disk).err();
         disk.sync_log(store.end()).unwrap();
         store.synced(store.end());
         refused
@@ -61,9 +53,7 @@ fn mandatory_writes_are_refused_only_when_memory_runs_out() {
     assert_eq!(refused, StoreError::Busy);
     store.flush();
     assert!(write(&mut store, &mut disk, first).is_some(), "memory is freed only by jobs");
-    while let Some((id, job)) = store.next_job() {
-        store.job_done(id, job.run(&mut disk), &mut disk);
-    }
+    work(&mut store, &mut disk);
     assert_eq!(write(&mut store, &mut disk, first), None);
 }
 
@@ -74,9 +64,7 @@ fn waiting_memtables_are_limited_by_their_size() {
     let (mut store, _) = Store::open(SMALL, &mut disk).unwrap();
     let value = vec![7; 3 * SMALL.memtable_bytes as usize];
     let refused = (0..10_u64).find_map(|number| {
-        let mut batch = Batch::default();
-        batch.put(number.to_be_bytes(), &value);
-        Some((number, store.apply(&batch, &mut disk).err()?))
+        Some((number, store.apply(&batch(number.to_be_bytes(), &value), &mut disk).err()?))
     });
     assert_eq!(refused, Some((2, StoreError::Busy)));
 }

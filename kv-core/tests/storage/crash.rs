@@ -160,8 +160,7 @@ fn check_continues(disk: MemoryDisk, options: StoreOptions, rng: &mut Rng, conte
         let _ = history.step(&Step::Batch(any_changes(rng, 'k')));
         let _ = history.step(&Step::Unlogged(any_changes(rng, 'u')));
     }
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     let _ = history.step(&Step::Batch(any_changes(rng, 'k')));
     let mut disk = history.disk.clone();
     disk.crash(rng);

@@ -13,7 +13,7 @@ use kv_core::storage::{
 };
 
 use super::history::{
-    Change, Contents, Entry, History, SMALL, Step, any_changes, contents_of, entries,
+    Change, Contents, Entry, History, SMALL, Step, any_changes, batch, contents_of, entries, work,
 };
 use super::image::{Image, disk_of, image_of};
 
@@ -106,19 +106,6 @@ fn verdict_after_compaction(disk: MemoryDisk, expected: &Contents, file: FileId)
     read_all(&mut store, &disk, expected, file)
 }
 
-/// Runs jobs until none is due.
-fn work(store: &mut Store, disk: &mut MemoryDisk) -> Vec<Outcome> {
-    let mut outcomes = Vec::new();
-    let end = store.end();
-    disk.sync_log(end).unwrap();
-    store.synced(end);
-    while let Some((id, job)) = store.next_job() {
-        let result = job.run(disk);
-        outcomes.extend(store.job_done(id, result, disk));
-    }
-    outcomes
-}
-
 #[test]
 fn every_flipped_byte_of_a_closed_store_is_harmless_or_reported() {
     let (flips, reported) = flip_each_byte(true);
@@ -202,8 +189,7 @@ fn store_with_tables(keys: u64) -> History {
     for number in 0..keys {
         history.put(&format!("k{number:02}"), vec![number as u8; 150]);
     }
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     history
 }
 
@@ -244,9 +230,7 @@ fn write_again<'a>(
     lost: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>,
 ) {
     for (key, value) in lost {
-        let mut batch = kv_core::storage::Batch::default();
-        batch.put(key, value);
-        store.apply(&batch, disk).unwrap();
+        store.apply(&batch(key, value), disk).unwrap();
         let found = store.get(key, disk).unwrap().map(|(value, _)| value.to_vec());
         assert_eq!(found.as_ref(), Some(value), "a newer value can be read");
     }
@@ -262,8 +246,7 @@ fn unreadable_keys_stay_suspect_until_they_are_repaired() {
     let known = [&b"k04"[..], b"k05"];
     history.put("k04", "newer, too");
     history.step(&Step::Batch(vec![Change::Remove(b"k05".to_vec())])).unwrap();
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     let suspects = history.store.view().suspects;
     assert_eq!(suspects.len(), 1);
     assert_eq!(suspects[0].file, table);
@@ -330,13 +313,11 @@ fn a_lost_removal_does_not_restore_the_value() {
     for seed in 0..30 {
         let mut rng = Rng::new(seed);
         let mut history = store_with_tables(20);
-        history.step(&Step::CompactEverything).unwrap();
-        history.settle();
+        history.finish(&Step::CompactEverything);
         for _ in 0..12 {
             history.step(&Step::Batch(any_changes(&mut rng, 'k'))).unwrap();
         }
-        history.step(&Step::Flush).unwrap();
-        history.settle();
+        history.finish(&Step::Flush);
         let newest = history.store.view().levels[0].tables[0].clone();
         let offset = rng.below(newest.bytes);
         history.disk.flip(newest.file, offset, rng.below(8) as u8).unwrap();
@@ -379,11 +360,9 @@ fn damage_below_a_removed_range_is_ignored() {
         );
         let expected = Ok(vec![(b"k07".to_vec(), b"new".to_vec())]);
         assert_eq!(shown(&history), expected, "in memory, offset {offset}");
-        history.step(&Step::Flush).unwrap();
-        history.settle();
+        history.finish(&Step::Flush);
         assert_eq!(shown(&history), expected, "in tables, offset {offset}");
-        history.step(&Step::CompactEverything).unwrap();
-        history.settle();
+        history.finish(&Step::CompactEverything);
         assert_eq!(shown(&history), expected, "merged, offset {offset}");
         history.sync();
         let (store, _) = Store::open(history.options, &mut history.disk).unwrap();
@@ -407,8 +386,7 @@ fn damage_that_a_snapshot_sees_is_reported() {
         (entries(scan, &history.disk).is_err(), contents_of(&history.store, &history.disk))
     };
     assert_eq!(seen(&history), (true, Ok(Contents::new())));
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     assert_eq!(history.store.view().suspects.len(), 1);
     assert_eq!(seen(&history), (true, Ok(Contents::new())));
 }
@@ -426,8 +404,7 @@ fn a_missing_or_swapped_table_is_reported() {
     assert_eq!(verdict_of(&mut short, &expected, table, 0), Verdict::Reported);
 
     history.put("k00", "newer");
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     let (other, image) = (deepest_table(&history), image_of(&history.disk));
     let mut swapped = image_of(&missing);
     swapped.insert(table, image[&other].clone());
@@ -444,8 +421,7 @@ fn orphan_files_with_the_largest_numbers_are_harmless() {
         history.reopen();
         assert_eq!(history.disk.len(orphan), Err(DiskError::NotFound));
         history.put("k00", vec![1; 3_000]);
-        history.step(&Step::CompactEverything).unwrap();
-        history.settle();
+        history.finish(&Step::CompactEverything);
         history.reopen();
     }
 }
@@ -556,9 +532,7 @@ fn unreadable_keys_are_errors_and_not_absent() {
     assert!((1..10).contains(&errors), "{errors} of 20 keys");
     assert!(contents_of(&store, &disk).is_err());
     store.compact_everything();
-    let mut batch = kv_core::storage::Batch::default();
-    batch.put("other", "1");
-    store.apply(&batch, &mut disk).unwrap();
+    store.apply(&batch("other", "1"), &mut disk).unwrap();
     store.flush();
     work(&mut store, &mut disk);
     assert_eq!(store.failure(), None, "a compaction skips the unreadable block");

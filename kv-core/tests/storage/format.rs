@@ -70,8 +70,7 @@ fn the_bytes_of_a_small_table_and_its_root_never_change() {
     batch.remove("banana");
     batch.remove_range("c", "d");
     history.store.apply(&batch, &mut history.disk).unwrap();
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     let image = image_of(&history.disk);
     let lines = [
         // The only block: its versions and restarts, in the format of `storage/table/block.rs`.

@@ -5,14 +5,8 @@ use kv_core::rng::Rng;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Store, StoreError, StoreOptions, StoreView};
 
-use super::history::{Change, History, SMALL, Step, any_changes, any_step, contents_of};
+use super::history::{Change, History, SMALL, Step, any_changes, any_step, batch, contents_of};
 use super::image::{image_of, of_kind};
-
-fn batch(key: &str, value: impl Into<Vec<u8>>) -> Batch {
-    let mut batch = Batch::default();
-    batch.put(key, value.into());
-    batch
-}
 
 /// The disk has room for every possible number of bytes, so it fills up within a segment and at the start of
 /// one.
@@ -153,8 +147,7 @@ fn the_reserve_allows_a_flush_on_a_full_disk() {
         history.put(&format!("k{number}"), vec![number; 100]);
     }
     history.disk.limit(Some(history.disk.used()));
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     assert_eq!(history.store.view().levels[0].tables.len(), 1, "the flush had room");
     assert!(history.disk.len(FileId::RESERVE).is_err(), "the flush has used the reserve");
     let write = Step::Batch(vec![Change::Put(b"k".to_vec(), vec![1])]);
@@ -175,8 +168,7 @@ fn a_compaction_without_space_waits_for_a_retry() {
         let mut history = History::new(options);
         for key in ["a", "b"] {
             history.put(key, vec![1; 100]);
-            history.step(&Step::Flush).unwrap();
-            history.settle();
+            history.finish(&Step::Flush);
         }
         history.step(&Step::CompactEverything).unwrap();
         history.disk.limit(Some(0));

@@ -208,6 +208,12 @@ impl History {
         assert!(self.store.is_settled() || self.store.wants_retry());
     }
 
+    /// Performs a step, and runs the jobs that follow from it.
+    pub(crate) fn finish(&mut self, step: &Step) {
+        self.step(step).unwrap();
+        self.settle();
+    }
+
     /// Opens the store again on the same disk, and checks that nothing was lost.
     pub(crate) fn reopen(&mut self) {
         let reopened = Self::on(self.disk.clone(), self.options);
@@ -255,6 +261,20 @@ pub(crate) fn batch_of(changes: &[Change]) -> Batch {
         }
     }
     batch
+}
+
+/// A batch with one put.
+pub(crate) fn batch(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Batch {
+    batch_of(&[Change::Put(key.as_ref().into(), value.as_ref().into())])
+}
+
+/// Syncs, and runs jobs until none is due, for a store without a history.
+pub(crate) fn work(store: &mut Store, disk: &mut MemoryDisk) {
+    disk.sync_log(store.end()).unwrap();
+    store.synced(store.end());
+    while let Some((id, job)) = store.next_job() {
+        store.job_done(id, job.run(disk), disk);
+    }
 }
 
 /// The contents after these changes.

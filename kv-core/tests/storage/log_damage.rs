@@ -4,11 +4,11 @@ use kv_core::model::id::{FileId, LogPosition};
 use kv_core::rng::Rng;
 use kv_core::storage::disk::DiskError;
 use kv_core::storage::{
-    Batch, Damage, Fault, Job, JobResult, OpenError, Outcome, Recovery, Store, StoreOptions,
+    Damage, Fault, Job, JobResult, OpenError, Outcome, Recovery, Store, StoreOptions,
     verify_segment,
 };
 
-use super::history::{Change, History, Step, any_changes, contents_of};
+use super::history::{History, Step, any_changes, batch, contents_of, work};
 use super::image::{Image, disk_of, image_of};
 
 /// No memtable is flushed, so everything stays in the log.
@@ -253,9 +253,7 @@ fn a_batch_that_was_cut_off_does_not_return() {
         let mut disk = disk_of(&crashed);
         let (mut store, recovery) = Store::open(history.options, &mut disk).unwrap();
         assert_eq!((recovery.records, recovery.cut.is_some()), (1, true));
-        let mut batch = Batch::default();
-        batch.put("b", "new");
-        store.apply(&batch, &mut disk).unwrap();
+        store.apply(&batch("b", "new"), &mut disk).unwrap();
 
         let mut image = image_of(&disk);
         for (file, old) in &crashed {
@@ -345,9 +343,7 @@ fn forged_records_are_harmless() {
         }
         let mut disk = disk_of(&image);
         if let Ok((mut store, _)) = Store::open(history.options, &mut disk) {
-            let mut batch = Batch::default();
-            batch.put("still", "alive");
-            store.apply(&batch, &mut disk).unwrap();
+            store.apply(&batch("still", "alive"), &mut disk).unwrap();
             let (reopened, _) = Store::open(history.options, &mut disk).unwrap();
             assert_eq!(contents_of(&reopened, &disk), contents_of(&store, &disk));
             opened += 1;
@@ -390,9 +386,7 @@ fn zeros_after_the_log_are_a_clean_end() {
     let (mut store, recovery) = Store::open(history.options, &mut disk).unwrap();
     assert_eq!(recovery, Recovery { records: 2, cut: None });
     assert_eq!(store.end(), history.store.end());
-    let mut batch = Batch::default();
-    batch.put("b", "2");
-    store.apply(&batch, &mut disk).unwrap();
+    store.apply(&batch("b", "2"), &mut disk).unwrap();
     let (reopened, recovery) = Store::open(history.options, &mut disk).unwrap();
     assert_eq!((recovery.records, recovery.cut), (3, None));
     assert_eq!(contents_of(&reopened, &disk), contents_of(&store, &disk));
@@ -414,13 +408,7 @@ fn verifications(history: &mut History) -> Vec<(FileId, Outcome)> {
 fn full_segments_are_verified_once_they_are_durable() {
     let mut history = log(SEGMENT_BYTES);
     for number in 0..24 {
-        history
-            .store
-            .apply(
-                &super::history::batch_of(&[Change::Put(vec![number], vec![0; 60])]),
-                &mut history.disk,
-            )
-            .unwrap();
+        history.store.apply(&batch([number], [0; 60]), &mut history.disk).unwrap();
     }
     let segments = history.store.view().segments;
     assert!(segments.len() > 3);
@@ -454,9 +442,7 @@ fn verification_ignores_a_segment_that_was_removed_meanwhile() {
     let (verification, verify) = store.next_job().expect("a full segment is durable");
     assert!(matches!(verify, Job::VerifySegment { segment, .. } if segment == FileId::log(1)));
     store.flush();
-    while let Some((id, job)) = store.next_job() {
-        store.job_done(id, job.run(disk), disk);
-    }
+    work(store, disk);
     let result = verify.run(disk);
     assert_eq!(result, Err(DiskError::NotFound), "its batches are in a table");
     assert_eq!(store.job_done(verification, result, disk), None);
@@ -512,9 +498,7 @@ fn after_a_clean_stop_the_loss_of_whole_records_is_noticed() {
     let mut history = closed_log(100_000, 20);
     let (store, disk) = (&mut history.store, &mut history.disk);
     store.record_end();
-    while let Some((id, job)) = store.next_job() {
-        store.job_done(id, job.run(disk), disk);
-    }
+    work(store, disk);
     assert!(!store.is_recording_end());
     Store::open(LOG, &mut disk.clone()).unwrap();
     for start in &history.ends[1..20] {

@@ -117,8 +117,7 @@ fn a_prefix_scan_begins_at_a_start_key() {
     for key in ["a", "b", "b1", "b2", "b\u{ff}", "c"] {
         history.put(key, key);
     }
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     let keys = |prefix: &[u8], start: &[u8]| -> Vec<Vec<u8>> {
         let scan = history.store.scan_prefix(prefix, start);
         entries(scan, &history.disk).unwrap().into_iter().map(|(key, _)| key).collect()
@@ -163,13 +162,11 @@ fn data_of_a_snapshot_is_removed_after_its_release() {
         history.put(&format!("k{number:02}"), vec![number; 100]);
         history.settle();
     }
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     let bytes = history.store.view().table_bytes();
     let snapshot = history.store.snapshot();
     history.step(&Step::Batch(vec![Change::RemoveRange(b"k".into(), b"l".into())])).unwrap();
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     assert_eq!(history.read(), Ok(Contents::new()));
     let found = history.store.get_at(&snapshot, b"k07", &history.disk).unwrap();
     assert_eq!(found.map(|(value, _)| value.to_vec()), Some(vec![7; 100]));
@@ -263,8 +260,7 @@ fn the_later_change_of_a_batch_wins() {
     history.step(&Step::Batch(changes)).unwrap();
     let keys = |history: &History| history.read().unwrap().into_keys().collect::<Vec<_>>();
     assert_eq!(keys(&history), [b"b", b"d"]);
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     assert_eq!(keys(&history), [b"b", b"d"], "from a table");
     history.reopen();
     assert_eq!(keys(&history), [b"b", b"d"], "after opening again");
@@ -296,8 +292,7 @@ fn empty_and_large_keys_and_values_are_kept() {
     history.reopen();
     assert!(history.read().unwrap() == history.expected(), "from the log");
     history.settle();
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     assert!(history.read().unwrap() == history.expected(), "from tables");
     history.reopen();
 }
@@ -359,8 +354,7 @@ fn a_truncated_range_uses_no_more_space_than_its_rest() {
             history.settle();
         }
     }
-    history.step(&Step::CompactEverything).unwrap();
-    history.settle();
+    history.finish(&Step::CompactEverything);
     let view = history.store.view();
     assert!(view.versions < 40, "{} versions", view.versions);
     assert!(history.disk.used() < 10_000, "{} bytes", history.disk.used());

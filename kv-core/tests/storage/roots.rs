@@ -6,7 +6,7 @@ use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Job, JobResult, Store};
 
-use super::history::{SMALL, STREAM, contents_of};
+use super::history::{SMALL, STREAM, batch, contents_of};
 
 /// Runs jobs until none is due or one fails. Returns whether a job failed that installs a root.
 fn work(
@@ -44,9 +44,7 @@ fn the_newest_root_is_never_overwritten_first() {
             put(&mut store, &mut disk, number);
             work(&mut store, &mut disk, |_, _| ());
         }
-        let mut batch = Batch::default();
-        batch.put("unlogged", "1");
-        store.apply_unlogged(&batch, STREAM, 1).unwrap();
+        store.apply_unlogged(&batch("unlogged", "1"), STREAM, 1).unwrap();
         put(&mut store, &mut disk, 9);
         store.flush();
         // Power fails after the first slot is written and synced.

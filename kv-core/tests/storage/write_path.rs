@@ -19,8 +19,7 @@ fn a_write_goes_to_the_log_then_to_memory_and_later_to_a_table() {
     assert_eq!(history.get(b"a"), Ok(Some(b"first".to_vec())));
     assert_eq!(tables(&history), 0);
 
-    history.step(&Step::Flush).unwrap();
-    history.settle();
+    history.finish(&Step::Flush);
     assert_eq!((history.store.view().memtable.versions, tables(&history)), (0, 1));
     assert_eq!(history.get(b"z"), Ok(Some(b"last".to_vec())));
 
