@@ -32,7 +32,7 @@ use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::timers::TimerTable;
+use crate::timers::{self, Timer};
 
 /// How long a member that starts waits for the checks of the others, unless its shell needs longer.
 const START_WAIT: Micros = Micros::from_millis(300);
@@ -42,11 +42,6 @@ const ASK_AGAIN: Micros = Micros::from_millis(400);
 
 /// How long a changed mark may stay unsaved while its link is up.
 const SAVE_DELAY: Micros = Micros::from_millis(5_000);
-
-/// The slots of the timers for these three.
-const START_TIMER: usize = 0;
-const ASK_TIMER: usize = 1;
-const SAVE_TIMER: usize = 2;
 
 /// What the machine needs from its node.
 #[allow(missing_docs, reason = "the names of plain fields say what they are")]
@@ -70,7 +65,9 @@ pub struct Witness {
     admitted: Vec<NodeId>,
     /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
     unheard: Map<NodeId, Incarnation>,
-    timers: TimerTable<3>,
+    start_timer: Timer,
+    ask_timer: Timer,
+    save_timer: Timer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,10 +99,10 @@ impl Witness {
     pub fn new(record: Record, now: Mono, me: &Hello, layout: Option<&Layout>) -> Self {
         let has_others =
             layout.is_some_and(|layout| layout.members.keys().any(|it| *it != me.node));
-        let (mut phase, mut timers) = (Phase::Running, TimerTable::default());
+        let (mut phase, mut start_timer) = (Phase::Running, Timer::default());
         if has_others && checks_folders(me) {
             phase = Phase::Opening;
-            timers.set(START_TIMER, now);
+            start_timer.set(now);
         }
         let members = layout.into_iter().flat_map(|layout| &layout.members);
         let others = members.filter(|(node, _)| **node != me.node);
@@ -117,7 +114,9 @@ impl Witness {
             links: Map::new(),
             admitted: Vec::new(),
             unheard,
-            timers,
+            start_timer,
+            ask_timer: Timer::default(),
+            save_timer: Timer::default(),
         }
     }
 
@@ -125,7 +124,7 @@ impl Witness {
     pub fn wait_at_start(&mut self, env: &Env<'_>, wait: Micros) {
         if env.layout.is_some() && BootCount(1) < env.me.boot && checks_folders(env.me) {
             (self.phase, self.start_wait) = (Phase::Opening, wait);
-            self.timers.set(START_TIMER, env.now);
+            self.start_timer.set(env.now);
         }
     }
 
@@ -164,7 +163,7 @@ impl Witness {
     /// When [`Self::on_timer`] is due.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.timers.next()
+        timers::next(&[&self.start_timer, &self.ask_timer, &self.save_timer])
     }
 
     /// Begins the check of a new link. Two new folders need none, because they have no past.
@@ -180,7 +179,7 @@ impl Witness {
             self.send_check(env, node, false);
         }
         if can_check && !is_unknown {
-            self.timers.set_by(ASK_TIMER, env.now + ASK_AGAIN);
+            self.ask_timer.set_by(env.now + ASK_AGAIN);
         } else {
             self.open(node);
             self.end_start_if_checked(env);
@@ -258,21 +257,21 @@ impl Witness {
 
     /// Ends the wait of a start, asks for missing checks, and saves marks, as far as these are due.
     pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
-        if self.timers.take_due(START_TIMER, env.now) {
+        if self.start_timer.take_due(env.now) {
             if self.phase == Phase::Opening {
                 self.phase = Phase::Waiting;
-                self.timers.set(START_TIMER, env.now + self.start_wait);
+                self.start_timer.set(env.now + self.start_wait);
             } else {
                 self.end_start(env);
             }
         }
-        if self.timers.take_due(ASK_TIMER, env.now) {
+        if self.ask_timer.take_due(env.now) {
             for node in self.nodes(|state| !matches!(state, LinkState::Passed | LinkState::Open)) {
                 self.send_check(env, node, true);
-                self.timers.set(ASK_TIMER, env.now + ASK_AGAIN);
+                self.ask_timer.set(env.now + ASK_AGAIN);
             }
         }
-        if self.timers.take_due(SAVE_TIMER, env.now) {
+        if self.save_timer.take_due(env.now) {
             self.save(env, disk);
         }
     }
@@ -284,7 +283,7 @@ impl Witness {
             links.get(&of.node).is_some_and(|(peer, _)| peer.replica() == of)
                 || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
         });
-        self.timers.stop(SAVE_TIMER);
+        self.save_timer.stop();
         if may_store(layout) {
             self.record.save(env.store, disk);
             self.save_later(env.now);
@@ -297,7 +296,7 @@ impl Witness {
 
     fn save_later(&mut self, now: Mono) {
         if !self.record.is_saved() {
-            self.timers.set_by(SAVE_TIMER, now + SAVE_DELAY);
+            self.save_timer.set_by(now + SAVE_DELAY);
         }
     }
 
@@ -317,7 +316,7 @@ impl Witness {
 
     fn end_start(&mut self, env: &mut Env<'_>) {
         self.phase = Phase::Running;
-        self.timers.stop(START_TIMER);
+        self.start_timer.stop();
         for node in self.nodes(|_| true) {
             if self.links.get(&node).is_some_and(|(peer, _)| checks_folders(peer)) {
                 self.send_check(env, node, false);
