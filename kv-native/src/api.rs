@@ -19,7 +19,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::FutureExt;
 use kv_core::model::error::Code;
-use tonic::codegen::Service;
+use tower::Service as _;
 
 use crate::server::connections;
 use crate::server::connections::{Handler, Peer};
@@ -36,7 +36,7 @@ use http::{guard, headers};
 pub(crate) fn handler(app: App, page: &http::files::PageFiles) -> Handler {
     // The router clones its state several times per request, so that must be cheap.
     let shared = Arc::new(app);
-    let router = document::router()
+    let router = document::router(&shared)
         .merge(dkv::grpc_services())
         .merge(compat::etcd::routes())
         .merge(http::console::routes(page))

@@ -2,6 +2,7 @@
 
 pub(crate) mod app;
 pub(crate) mod body;
+pub(crate) mod call;
 pub(crate) mod caller;
 pub(crate) mod console;
 pub(crate) mod error;

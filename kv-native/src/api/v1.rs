@@ -13,52 +13,51 @@ mod members;
 mod metrics;
 mod params;
 mod plan;
-mod ready;
 mod recovery;
 mod settings;
-mod shards;
 mod status;
 mod strong;
-mod trust;
 mod upgrade;
+
+use std::sync::Arc;
 
 use axum::http::{HeaderValue, StatusCode, Uri};
 use axum::response::Response;
-use axum::routing::any;
+use axum::routing::{any, post};
 use kv_core::model::error::Code;
 use serde::Serialize;
 use utoipa::OpenApi;
 
+use crate::api::http::app::App;
 use crate::api::http::error::{ErrorBody, Failure};
-use crate::api::http::names::RECEIPT;
-use crate::api::http::openapi::{Routes, complete};
+use crate::api::http::names::{PASSWORD_RESET, RECEIPT};
+use crate::api::http::openapi::{Endpoint, Parameters, Routes, complete, endpoints};
 use crate::service::Progress;
 
 /// All operations of the native API.
-pub(crate) fn routes() -> Routes {
-    let routes = Routes::with_openapi(EventsAndReceipts::openapi())
-        .merge(eventual::routes())
-        .merge(causal::routes())
-        .merge(strong::routes())
-        .merge(status::routes())
-        .merge(cluster::routes())
-        .merge(ready::routes())
-        .merge(shards::routes())
-        .merge(members::routes())
-        .merge(plan::routes())
-        .merge(compact::routes())
-        .merge(backup::routes())
-        .merge(upgrade::routes())
-        .merge(recovery::routes())
-        .merge(trust::routes())
-        .merge(settings::routes())
-        .merge(auth::routes())
-        .merge(metrics::routes())
-        .merge(docs::routes())
+pub(crate) fn routes(app: &App) -> Routes {
+    let all = [
+        eventual::all(),
+        strong::all(),
+        endpoints![causal::get, causal::put, causal::delete, causal::scan],
+        endpoints![status::status, status::ring, status::health, status::ready, status::shards],
+        endpoints![cluster::report, cluster::recording, metrics::metrics, docs::page],
+        endpoints![members::list, members::add, members::remove, plan::plan],
+        endpoints![settings::table, settings::patch, compact::compact, upgrade::finalize],
+        endpoints![backup::page, recovery::find, recovery::recover, recovery::trust],
+        endpoints![auth::list, auth::enable, auth::login, auth::token],
+        endpoints![auth::put_user, auth::remove_user, auth::put_role, auth::remove_role],
+    ];
+    let with_parameters = |(schemas, description, handler): Endpoint| {
+        let parameters = Arc::new(Parameters::of(description.clone()));
+        (schemas, description, handler.with_state(Arc::new(App { parameters, ..app.clone() })))
+    };
+    complete::<ErrorBody>(all.into_iter().flatten().map(with_parameters).collect())
+        .merge(Routes::with_openapi(EventsAndReceipts::openapi()))
+        .route(PASSWORD_RESET, post(auth::reset_password))
         .route("/v1/{keyspace}/keys", any(unknown_keyspace))
         .route("/v1/{keyspace}/keys/{*key}", any(unknown_keyspace))
-        .route("/v1/{keyspace}/keys/", any(empty_key));
-    complete::<ErrorBody>(routes)
+        .route("/v1/{keyspace}/keys/", any(empty_key))
 }
 
 /// The schemas of JSON in streams and headers, to which no body refers.
@@ -83,6 +82,15 @@ async fn unknown_keyspace(uri: Uri) -> Failure {
 async fn empty_key() -> Failure {
     let message = "a key must be 1 to 1024 bytes long, but this one is empty. To list keys, use GET /v1/strong/keys or GET /v1/eventual/keys";
     Failure::new(Code::InvalidKey, message)
+}
+
+fn no_value() -> Response {
+    Failure::new(Code::KeyNotFound, "there is no value under this key").into()
+}
+
+/// The failure for a body that is malformed, or that contradicts itself.
+fn invalid_body(message: &str) -> Failure {
+    Failure::new(Code::InvalidBody, format!("{message}; nothing was changed"))
 }
 
 /// Adds the header `KV-Receipt`.

@@ -162,7 +162,16 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     };
     let service = start_service(&handle, shared);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
-    let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
+    let app = App {
+        service,
+        transport,
+        connections,
+        security,
+        audit_log,
+        hosts,
+        shard_format,
+        parameters: Arc::default(),
+    };
     let handler = api::handler(app.clone(), page);
     let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
 

@@ -5,9 +5,10 @@ pub(crate) mod error;
 mod shards;
 mod store;
 
-use crate::api::http::openapi::{Routes, complete};
+use crate::api::http::openapi::{Routes, complete, endpoints};
 
 /// All operations of this dialect.
 pub(crate) fn routes() -> Routes {
-    complete::<error::StoreError>(store::routes().merge(shards::routes()))
+    let keys = endpoints![store::get, store::put, store::delete];
+    complete::<error::StoreError>([keys, shards::all()].concat())
 }

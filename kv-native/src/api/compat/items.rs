@@ -17,21 +17,20 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::request::eventual::{Basis, QuorumOptions};
 use serde::Serialize;
-use utoipa_axum::routes;
 
 use self::error::ItemsError;
 use crate::api::http::app::App;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::names::SIBLINGS;
-use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete};
+use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete, endpoints};
 use crate::api::http::{body, query};
 use bodies::{Item, NewItem, StoredItem};
 
 /// The operations of this module.
 pub(crate) fn routes() -> Routes {
-    let routes =
-        Routes::default().routes(routes!(get, put)).merge(config::routes()).merge(peers::routes());
-    complete::<ItemsError>(routes)
+    let items = endpoints![get, put, config::values, config::put];
+    let peers = endpoints![peers::alive, peers::list, peers::add, peers::health];
+    complete::<ItemsError>([items, peers].concat())
 }
 
 /// Reads the value of a key; the newest one if concurrent writes left several.
@@ -68,7 +67,7 @@ async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
 )]
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
-    let value = value_of(&body::wrapped(&app, &headers, body).await?)?;
+    let value = value_of(&body::around_value(&app, body::WRAPPING, &headers, body).await?)?;
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
     let written =

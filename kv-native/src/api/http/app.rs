@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::openapi::Parameters;
 use crate::server::config::ShardFormat;
 use crate::server::connections::Connections;
 use crate::server::log::AuditLog;
@@ -26,4 +27,6 @@ pub(crate) struct App {
     pub(crate) hosts: Arc<Vec<String>>,
     /// How the causal API writes lists.
     pub(crate) shard_format: ShardFormat,
+    /// What the operation accepts. Each one of `/v1` has its own copy of this state.
+    pub(crate) parameters: Arc<Parameters>,
 }

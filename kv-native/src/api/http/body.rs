@@ -7,6 +7,7 @@ use futures_util::StreamExt;
 use kv_core::model::error::Code;
 
 use super::app::App;
+use super::call::Call;
 use super::error::Failure;
 use crate::server::connections;
 use crate::service::Error;
@@ -19,15 +20,9 @@ const BATCH_WRAPPING: u64 = 4 << 20;
 const SMALL: u64 = 64 << 10;
 
 /// Reads a body that is a value.
-pub(crate) async fn value(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.service.value_bytes_max();
-    read(headers, body, limit, limit).await
-}
-
-/// Reads a JSON body around a value.
-pub(crate) async fn wrapped(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.service.value_bytes_max();
-    read(headers, body, limit.saturating_add(WRAPPING), limit).await
+pub(crate) async fn value(call: &Call, body: Body) -> Result<Bytes, Failure> {
+    let limit = call.service.value_bytes_max();
+    up_to(limit, &call.headers, body).await.map_err(|error| refusal(limit, error))
 }
 
 /// Reads a body that may be larger than a value by `wrapping` bytes.
@@ -38,14 +33,16 @@ pub(crate) async fn around_value(
     body: Body,
 ) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
-    read(headers, body, limit.saturating_add(wrapping), limit).await
+    up_to(limit.saturating_add(wrapping), headers, body)
+        .await
+        .map_err(|error| refusal(limit, error))
 }
 
 /// Reads a JSON body around several base64 values, which together may be as large as one.
-pub(crate) async fn batch(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let limit = app.service.value_bytes_max();
+pub(crate) async fn batch(call: &Call, body: Body) -> Result<Bytes, Failure> {
+    let limit = call.service.value_bytes_max();
     let encoded = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING);
-    read(headers, body, encoded, limit).await
+    up_to(encoded, &call.headers, body).await.map_err(|error| refusal(limit, error))
 }
 
 /// Reads a body that holds no value.
@@ -57,15 +54,6 @@ pub(crate) async fn small(headers: &HeaderMap, body: Body) -> Result<Bytes, Fail
         }
         read => read.map_err(|error| refusal(SMALL, error)),
     }
-}
-
-async fn read(
-    headers: &HeaderMap,
-    body: Body,
-    limit: u64,
-    reported_limit: u64,
-) -> Result<Bytes, Failure> {
-    up_to(limit, headers, body).await.map_err(|error| refusal(reported_limit, error))
 }
 
 fn refusal(limit: u64, error: ReadError) -> Failure {

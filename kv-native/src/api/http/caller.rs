@@ -32,6 +32,7 @@ use crate::server::driver::Caller;
 use crate::server::limits::{Claim, Class, Client, Reservation};
 use crate::server::link::LINK;
 use crate::server::secure::{Channel, Reach};
+use crate::service::Service;
 
 /// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links and
 /// password resets need the cluster secret instead.
@@ -77,14 +78,18 @@ const CONTROL: [&str; 13] = [
 impl FromRequestParts<Arc<Self>> for App {
     type Rejection = Infallible;
 
-    /// Gives handlers the node on behalf of the user who sent the request.
     async fn from_request_parts(parts: &mut Parts, app: &Arc<Self>) -> Result<Self, Infallible> {
-        let caller = parts.extensions.get::<Caller>().cloned().unwrap_or_default();
-        let mut app = Self::clone(app);
-        if let Some(reservation) = parts.extensions.get::<Reservation>() {
-            app.service = app.service.reserving(reservation.clone());
-        }
-        Ok(Self { service: app.service.on_behalf_of(caller), ..app })
+        Ok(Self { service: service_for(app, parts), ..Self::clone(app) })
+    }
+}
+
+/// The node on behalf of the user who has sent a request.
+pub(super) fn service_for(app: &App, parts: &Parts) -> Service {
+    let service =
+        app.service.clone().on_behalf_of(parts.extensions.get().cloned().unwrap_or_default());
+    match parts.extensions.get::<Reservation>() {
+        Some(reservation) => service.reserving(reservation.clone()),
+        None => service,
     }
 }
 

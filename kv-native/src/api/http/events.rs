@@ -4,7 +4,6 @@
 //! A final event named `end` says why the stream ends.
 
 use axum::Extension;
-use axum::http::HeaderMap;
 use axum::response::sse::{self, Sse};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -12,9 +11,9 @@ use futures_util::stream;
 use kv_core::model::error::Code;
 use serde::Serialize;
 
+use super::call::Call;
 use super::error::Failure;
 use super::headers;
-use super::query::Query;
 use crate::server::connections::Farewell;
 use crate::service::watch::{Event, Watch};
 
@@ -48,6 +47,6 @@ fn too_slow() -> Bytes {
 }
 
 /// The id after which a client wants to continue: `Last-Event-ID`, or else the option `after`.
-pub(crate) fn last_id(headers: &HeaderMap, query: &Query) -> Result<Option<String>, Failure> {
+pub(crate) fn last_id(Call { headers, query, .. }: &Call) -> Result<Option<String>, Failure> {
     Ok(headers::one(headers, "last-event-id")?.map(str::to_owned).or_else(|| query.text("after")))
 }

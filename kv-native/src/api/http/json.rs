@@ -26,6 +26,11 @@ impl<'a> Fields<'a> {
     }
 }
 
+/// Parses a body that must be an object with the fields of `T`.
+pub(crate) fn object<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
+    Fields::parse(body).ok()?.to().ok()
+}
+
 /// A stored value inside a JSON response.
 #[derive(Serialize)]
 #[serde(untagged)]

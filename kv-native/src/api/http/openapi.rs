@@ -7,20 +7,29 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use utoipa::openapi::path::Operation;
+use utoipa::openapi::path::{Operation, ParameterIn, PathItem, Paths};
 use utoipa::openapi::request_body::RequestBody;
 use utoipa::openapi::{
     Content, HeaderBuilder, KnownFormat, Object, ObjectBuilder, Ref, RefOr, Required, Response,
     Schema, SchemaFormat, SecurityRequirement, Type,
 };
 use utoipa::{IntoResponses, PartialSchema, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use super::app::App;
 use super::caller::is_open;
 
 /// Handlers together with their descriptions.
 pub(crate) type Routes = OpenApiRouter<Arc<App>>;
+
+/// The schemas, the description and the handler of one operation.
+pub(crate) type Endpoint = UtoipaMethodRouter<Arc<App>>;
+
+/// The [`Endpoint`]s of some handlers.
+macro_rules! endpoints {
+    ($($handler:path),+ $(,)?) => { vec![$(utoipa_axum::routes!($handler)),+] };
+}
+pub(crate) use endpoints;
 
 /// The name of the security scheme for tokens.
 pub(crate) const BEARER: &str = "bearer";
@@ -47,16 +56,39 @@ const HEADERS: [(&str, Type, &str); 10] = [
     ("KV-Version", Type::Integer, "How often the key was written since it was created."),
 ];
 
-/// Completes the descriptions of a dialect whose errors have the body `E`.
-pub(crate) fn complete<E: ToSchema>(mut routes: Routes) -> Routes {
+/// The names of the parameters that an operation lists.
+#[derive(Default)]
+pub(crate) struct Parameters {
+    pub(crate) options: Vec<String>,
+    /// In lower case.
+    pub(crate) headers: Vec<String>,
+}
+
+impl Parameters {
+    pub(crate) fn of(mut description: Paths) -> Self {
+        let mut names = Self::default();
+        let operations = description.paths.values_mut().flat_map(operations);
+        for parameter in operations.flat_map(|it| it.parameters.iter().flatten()) {
+            let RefOr::T(parameter) = parameter else { continue };
+            match parameter.parameter_in {
+                ParameterIn::Query => names.options.push(parameter.name.clone()),
+                ParameterIn::Header => names.headers.push(parameter.name.to_lowercase()),
+                _ => {}
+            }
+        }
+        names
+    }
+}
+
+/// The routes of a dialect whose errors have the body `E`, with complete descriptions.
+pub(crate) fn complete<E: ToSchema>(endpoints: Vec<Endpoint>) -> Routes {
+    let mut routes = endpoints.into_iter().fold(Routes::default(), Routes::routes);
     let document = routes.get_openapi_mut();
     let mut schemas = vec![(E::name().into_owned(), E::schema())];
     E::schemas(&mut schemas);
     document.components.get_or_insert_default().schemas.extend(schemas);
     for (path, item) in &mut document.paths.paths {
-        let methods =
-            [&mut item.get, &mut item.put, &mut item.post, &mut item.patch, &mut item.delete];
-        for operation in methods.into_iter().flatten() {
+        for operation in operations(item) {
             complete_operation(operation, is_open(path), &E::name());
         }
     }
@@ -108,6 +140,11 @@ impl PartialSchema for Binary {
             .description(Some("Any bytes, without an encoding."))
             .into()
     }
+}
+
+fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
+    let PathItem { get, put, post, patch, delete, .. } = item;
+    [get, put, post, patch, delete].into_iter().flatten()
 }
 
 fn complete_operation(operation: &mut Operation, is_public: bool, error_schema: &str) {

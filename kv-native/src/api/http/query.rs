@@ -1,5 +1,6 @@
 //! The options in a query string, and keys in paths. Both are bytes, because keys need not be text.
 
+use std::borrow::Borrow;
 use std::fmt::Display;
 
 use axum::extract::FromRequestParts;
@@ -23,17 +24,17 @@ const PAGE_DEFAULT: u32 = 1_000;
 
 /// The options of a request. If one is repeated, all its values must be valid, and the last one counts.
 #[derive(Debug)]
-pub(crate) struct Query(Vec<(&'static str, Bytes)>);
+pub(crate) struct Query(Vec<(Bytes, Bytes)>);
 
 impl Query {
     /// Decodes a query string, and refuses options that are not `known`. A name without `=` has an empty value.
-    pub(crate) fn parse(uri: &Uri, known: &[&'static str]) -> Result<Self, Failure> {
+    pub(crate) fn parse(uri: &Uri, known: &[impl Borrow<str>]) -> Result<Self, Failure> {
         let decode = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Bytes>();
         let option = |part: &str| {
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
             let name = decode(name);
-            let found = known.iter().find(|known| name == **known);
-            Ok((*found.ok_or_else(|| unsupported(&name, known))?, decode(value)))
+            let is_known = known.iter().any(|known| name == known.borrow());
+            if is_known { Ok((name, decode(value))) } else { Err(unsupported(&name, known)) }
         };
         let parts = uri.query().unwrap_or_default().split('&').filter(|part| !part.is_empty());
         parts.map(option).collect::<Result<_, _>>().map(Self)
@@ -56,6 +57,16 @@ impl Query {
             "0" | "false" => Some(false),
             _ => None,
         })
+    }
+
+    /// The option `timeout_ms`.
+    pub(crate) fn timeout(&self) -> Result<Option<Micros>, Failure> {
+        self.millis("timeout_ms")
+    }
+
+    /// The option `prefix`, which is empty by default.
+    pub(crate) fn prefix(&self) -> Bytes {
+        self.bytes("prefix").unwrap_or_default()
     }
 
     /// A positive number of milliseconds.
@@ -120,19 +131,9 @@ impl Query {
         Ok(last)
     }
 
-    fn positive(&self, name: &str) -> Result<Option<u64>, Failure> {
+    /// A positive number.
+    pub(crate) fn positive(&self, name: &str) -> Result<Option<u64>, Failure> {
         self.parsed(name, "a positive integer", |text| decimal::parse(text).filter(|it| *it > 0))
-    }
-}
-
-/// Refuses a request that has options. A change must not go ahead if its sender has asked for, say, a dry run.
-pub(crate) struct NoOptions;
-
-impl<S: Sync> FromRequestParts<S> for NoOptions {
-    type Rejection = Failure;
-
-    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
-        Query::parse(&parts.uri, &[]).map(|_| Self)
     }
 }
 
@@ -153,7 +154,7 @@ pub(crate) fn encoded(key: &[u8]) -> String {
     percent_encode(key, PLAIN).to_string()
 }
 
-fn unsupported(name: &[u8], known: &[&str]) -> Failure {
+fn unsupported(name: &[u8], known: &[impl Borrow<str>]) -> Failure {
     let name = String::from_utf8_lossy(name);
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
     refused(format!(
@@ -162,9 +163,9 @@ fn unsupported(name: &[u8], known: &[&str]) -> Failure {
 }
 
 /// The parameter in a path, as text. Unlike that of axum, it fails with a code.
-pub(crate) struct Path<T>(pub(crate) T);
+pub(crate) struct Name(pub(crate) String);
 
-impl<S: Send + Sync> FromRequestParts<S> for Path<String> {
+impl<S: Send + Sync> FromRequestParts<S> for Name {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failure> {

@@ -13,21 +13,20 @@ use utoipa::openapi::schema::AdditionalProperties;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::app::App;
 use crate::api::http::body;
 use crate::api::http::error::Failure;
-use crate::service::Progress;
+use crate::service::{Progress, Service};
 
 /// Changes the settings that a body names.
 pub(crate) async fn change(
-    app: &App,
+    service: &Service,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Progress, Failure> {
     let body = body::small(headers, body).await?;
     let changes =
         changes_of(&body).map_err(|message| Failure::new(Code::InvalidSetting, message))?;
-    app.service.cluster().set(changes).await.map_err(Failure::from)
+    service.cluster().set(changes).await.map_err(Failure::from)
 }
 
 /// The value of a setting.

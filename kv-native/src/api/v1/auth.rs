@@ -6,11 +6,9 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
 use axum::http::HeaderMap;
-use axum::routing::post;
 use kv_core::model::auth::Grant;
 use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
-use utoipa_axum::routes;
 
 use super::bodies::auth::{
     AuthChanged, Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange,
@@ -18,33 +16,21 @@ use super::bodies::auth::{
 };
 use crate::api::http::app::App;
 use crate::api::http::body;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::names::PASSWORD_RESET;
-use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::{NoOptions, Path};
+use crate::api::http::openapi::WriteErrors;
+use crate::api::http::query::Name;
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
 use crate::server::secure::Channel;
 use crate::service::Error;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default()
-        .routes(routes!(list))
-        .routes(routes!(enable))
-        .routes(routes!(put_user, remove_user))
-        .routes(routes!(put_role, remove_role))
-        .routes(routes!(login))
-        .routes(routes!(token))
-        .route(PASSWORD_RESET, post(reset_password))
-}
 
 /// Lists the users and roles.
 #[utoipa::path(
     get, path = "/v1/auth", operation_id = "list_users_and_roles", tag = "auth",
     responses((status = 200, body = UsersAndRoles, description = "All of them, without passwords")),
 )]
-async fn list(app: App) -> Result<Json<UsersAndRoles>, Failure> {
+pub(super) async fn list(app: App) -> Answer<UsersAndRoles> {
     let auth = app.service.users().list()?;
     let users = auth.users.iter().map(|(name, user)| {
         let roles = user.roles.iter().cloned().collect();
@@ -70,14 +56,9 @@ async fn list(app: App) -> Result<Json<UsersAndRoles>, Failure> {
         (status = 409, description = "There is no administrator, or the nodes have no cluster secret"),
     ),
 )]
-async fn enable(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<AuthChanged>, Failure> {
-    let enabled: bool = parsed(&headers, body).await?;
-    app.service.users().require_tokens(enabled).await?;
+pub(super) async fn enable(call: Call, body: Body) -> Answer<AuthChanged> {
+    let enabled: bool = parsed(&call.headers, body).await?;
+    call.service.users().require_tokens(enabled).await?;
     Ok(Json(AuthChanged {}))
 }
 
@@ -92,16 +73,10 @@ async fn enable(
         (status = 409, description = "No administrator would remain; nothing was changed"),
     ),
 )]
-async fn put_user(
-    app: App,
-    _: NoOptions,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<UserChanged>, Failure> {
-    let UserChange { password, roles } = parsed(&headers, body).await?;
+pub(super) async fn put_user(call: Call, Name(name): Name, body: Body) -> Answer<UserChanged> {
+    let UserChange { password, roles } = parsed(&call.headers, body).await?;
     let password = password.map(Password::new).transpose().map_err(bad_request)?;
-    let is_new = app.service.users().put_user(name, password, roles).await?;
+    let is_new = call.service.users().put_user(name, password, roles).await?;
     Ok(Json(UserChanged { is_new }))
 }
 
@@ -116,12 +91,8 @@ async fn put_user(
         (status = 409, description = "No administrator would remain; nothing was changed"),
     ),
 )]
-async fn remove_user(
-    app: App,
-    _: NoOptions,
-    Path(name): Path<String>,
-) -> Result<Json<AuthChanged>, Failure> {
-    app.service.users().remove_user(name).await?;
+pub(super) async fn remove_user(call: Call, Name(name): Name) -> Answer<AuthChanged> {
+    call.service.users().remove_user(name).await?;
     Ok(Json(AuthChanged {}))
 }
 
@@ -138,16 +109,10 @@ async fn remove_user(
         (status = 409, description = "Built-in roles cannot be changed"),
     ),
 )]
-async fn put_role(
-    app: App,
-    _: NoOptions,
-    Path(name): Path<String>,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<AuthChanged>, Failure> {
-    let RoleGrants { grants } = parsed(&headers, body).await?;
+pub(super) async fn put_role(call: Call, Name(name): Name, body: Body) -> Answer<AuthChanged> {
+    let RoleGrants { grants } = parsed(&call.headers, body).await?;
     let grants: Result<Vec<Grant>, String> = grants.into_iter().map(KeyGrant::into_grant).collect();
-    app.service.users().put_role(name, grants.map_err(bad_request)?).await?;
+    call.service.users().put_role(name, grants.map_err(bad_request)?).await?;
     Ok(Json(AuthChanged {}))
 }
 
@@ -161,12 +126,8 @@ async fn put_role(
         (status = 404, description = "Unknown role"),
     ),
 )]
-async fn remove_role(
-    app: App,
-    _: NoOptions,
-    Path(name): Path<String>,
-) -> Result<Json<AuthChanged>, Failure> {
-    app.service.users().remove_role(name).await?;
+pub(super) async fn remove_role(call: Call, Name(name): Name) -> Answer<AuthChanged> {
+    call.service.users().remove_role(name).await?;
     Ok(Json(AuthChanged {}))
 }
 
@@ -182,13 +143,12 @@ async fn remove_role(
         (status = 503, description = "The node cannot confirm that its users are the latest"),
     ),
 )]
-async fn login(
+pub(super) async fn login(
     app: App,
-    _: NoOptions,
-    ConnectInfo(peer): ConnectInfo<Peer>,
-    headers: HeaderMap,
+    peer: ConnectInfo<Peer>,
+    Call { headers, .. }: Call,
     body: Body,
-) -> Result<Json<IssuedToken>, Failure> {
+) -> Answer<IssuedToken> {
     let Credentials { user: name, password } = parsed(&headers, body).await?;
     let token = app.service.users().login(&name, password).await;
     if matches!(token, Err(Error::LoginFailed)) {
@@ -210,25 +170,20 @@ async fn login(
         (status = 503, description = "The node cannot confirm that its users are the latest"),
     ),
 )]
-async fn token(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<IssuedToken>, Failure> {
-    let TokenRequest { user: name, ttl_s } = parsed(&headers, body).await?;
+pub(super) async fn token(call: Call, body: Body) -> Answer<IssuedToken> {
+    let TokenRequest { user: name, ttl_s } = parsed(&call.headers, body).await?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
-    Ok(token_answer(app.service.users().create_token(&name, lifetime).await?, lifetime))
+    Ok(token_answer(call.service.users().create_token(&name, lifetime).await?, lifetime))
 }
 
 /// Gives an administrator a new password. The description of the API leaves this out, because no ordinary client can
 /// authenticate with the cluster secret.
-async fn reset_password(
+pub(super) async fn reset_password(
     app: App,
     ConnectInfo(peer): ConnectInfo<Peer>,
     headers: HeaderMap,
     body: Body,
-) -> Result<Json<AuthChanged>, Failure> {
+) -> Answer<AuthChanged> {
     let from = peer.address.ip();
     // The connection may be older than the last change of the secrets.
     let secret = match (peer.connection.channel(), app.security.key_ring()) {

@@ -3,9 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use kv_core::model::error::Code;
 use serde::de::DeserializeOwned;
 
+use super::invalid_body;
 use crate::api::http::error::Failure;
 use crate::api::http::query;
 
@@ -15,14 +15,12 @@ pub(crate) fn parse<B: DeserializeOwned, T, W>(
     operations: fn(B) -> Vec<T>,
     convert: fn(T) -> Result<W, String>,
 ) -> Result<Vec<W>, Failure> {
-    let refused =
-        |message: String| Failure::new(Code::InvalidBody, message + "; nothing was changed");
     let batch = serde_json::from_slice(body).map_err(|error| {
         let example = r#"{"operations": [{"action": "put", "key": "foo", "value": "bar"}]}"#;
-        refused(format!("the body must look like {example}: {error}"))
+        invalid_body(&format!("the body must look like {example}: {error}"))
     })?;
     let one = |(number, operation)| {
-        convert(operation).map_err(|message| refused(message).in_operation(number as u64))
+        convert(operation).map_err(|message| invalid_body(&message).in_operation(number as u64))
     };
     operations(batch).into_iter().enumerate().map(one).collect()
 }

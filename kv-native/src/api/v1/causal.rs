@@ -4,31 +4,23 @@
 //! never sees an effect without its cause, whichever node it asks.
 
 use axum::Json;
-use axum::extract::Request;
-use axum::http::request::Parts;
-use axum::http::{HeaderValue, Method, Uri};
+use axum::body::Body;
+use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::causality::PARTITIONS;
 use kv_core::model::error::Code;
 use kv_core::model::request::causal::{Access, CausalScan, Cursor};
-use utoipa_axum::routes;
 
 use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
 use super::eventual::refuse_headers;
-use super::{attach_receipt, params};
-use crate::api::http::app::App;
+use super::{attach_receipt, no_value, params};
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
-use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
-use crate::api::http::query::Query;
+use crate::api::http::openapi::{Binary, ReadErrors, WriteErrors};
 use crate::api::http::{body, query};
 use crate::service::causal::dot_text;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(get, put, delete)).routes(routes!(scan))
-}
 
 /// Reads a value that is at least as new as the context.
 #[utoipa::path(
@@ -42,8 +34,8 @@ pub(super) fn routes() -> Routes {
         (status = 503, description = "No replica responded, or it lacks writes in the context"),
     ),
 )]
-async fn get(app: App, request: Request) -> Result<Response, Failure> {
-    serve(app, request).await
+pub(super) async fn get(call: Call, body: Body) -> Result<Response, Failure> {
+    serve(call, body).await
 }
 
 /// Stores a value, ordered after everything in the context.
@@ -59,8 +51,8 @@ async fn get(app: App, request: Request) -> Result<Response, Failure> {
         (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
     ),
 )]
-async fn put(app: App, request: Request) -> Result<Response, Failure> {
-    serve(app, request).await
+pub(super) async fn put(call: Call, body: Body) -> Result<Response, Failure> {
+    serve(call, body).await
 }
 
 /// Deletes a key, ordered after everything in the context.
@@ -74,36 +66,34 @@ async fn put(app: App, request: Request) -> Result<Response, Failure> {
         (status = 503, description = "No replica responded, or it lacks writes in the context; nothing was changed"),
     ),
 )]
-async fn delete(app: App, request: Request) -> Result<Response, Failure> {
-    serve(app, request).await
+pub(super) async fn delete(call: Call, body: Body) -> Result<Response, Failure> {
+    serve(call, body).await
 }
 
-async fn serve(app: App, request: Request) -> Result<Response, Failure> {
-    let (Parts { method, uri, headers, .. }, body) = request.into_parts();
-    let key = query::rest_of_path(&uri, "/v1/causal/keys/").into();
-    let query = Query::parse(&uri, &["timeout_ms", "receipt"])?;
-    let (timeout, receipt) = (query.millis("timeout_ms")?, query.flag("receipt")?.unwrap_or(false));
-    refuse_headers(&headers)?;
-    let text = headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
-    let causal = app.service.causal();
+async fn serve(call: Call, body: Body) -> Result<Response, Failure> {
+    let key = query::rest_of_path(&call.uri, "/v1/causal/keys/").into();
+    let (timeout, receipt) = (call.query.timeout()?, call.query.flag("receipt")?.unwrap_or(false));
+    refuse_headers(&call.headers)?;
+    let text = call.headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
+    let causal = call.service.causal();
     let context = causal.decode_context(text)?;
-    let access = match method {
-        Method::PUT => Access::Put(body::value(&app, &headers, body).await?),
+    let access = match call.method {
+        Method::PUT => Access::Put(body::value(&call, body).await?),
         Method::DELETE => Access::Delete,
         _ => Access::Get,
     };
     let reply = causal.access(key, access, context, timeout).await?;
     let dot = || reply.version.as_ref().map(|version| dot_text(version.dot));
     let mut response = match reply.value() {
-        _ if !method.is_safe() => Json(CausalWritten { dot: dot() }).into_response(),
+        _ if !call.method.is_safe() => Json(CausalWritten { dot: dot() }).into_response(),
         Some(value) => value.clone().into_response(),
-        None => Failure::new(Code::KeyNotFound, "there is no value under this key").into(),
+        None => no_value(),
     };
     if let Ok(context) = HeaderValue::try_from(causal.encode_context(&reply.context)) {
         response.headers_mut().insert(CONTEXT, context);
     }
     if receipt {
-        let replica = app.service.status().name_of(reply.replica);
+        let replica = call.service.status().name_of(reply.replica);
         attach_receipt(&mut response, &CausalReceipt { replica, shard: reply.shard, dot: dot() });
     }
     Ok(response)
@@ -115,17 +105,16 @@ async fn serve(app: App, request: Request) -> Result<Response, Failure> {
     params(params::Scan, params::Coverage, params::Timeout),
     responses(ReadErrors, (status = 200, body = CausalPage, description = "One page")),
 )]
-async fn scan(app: App, uri: Uri) -> Result<Json<CausalPage>, Failure> {
-    let query = Query::parse(&uri, &["prefix", "cursor", "after", "limit", "read", "timeout_ms"])?;
-    let (prefix, after) = (query.bytes("prefix").unwrap_or_default(), query.scan_position()?);
-    let (limit, timeout) = (query.limit()?, query.millis("timeout_ms")?);
+pub(super) async fn scan(call: Call) -> Answer<CausalPage> {
+    let (prefix, after) = (call.query.prefix(), call.query.scan_position()?);
+    let (limit, timeout) = (call.query.limit()?, call.query.timeout()?);
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
     let start = start.ok_or_else(|| {
         let message = "cursor or after must be the previous page's `next` field";
         Failure::new(Code::InvalidOption, message)
     })?;
-    let scan = CausalScan { prefix, start, limit, values: true, coverage: query.coverage()? };
-    let page = app.service.causal().scan(scan, timeout).await?;
+    let scan = CausalScan { prefix, start, limit, values: true, coverage: call.query.coverage()? };
+    let page = call.service.causal().scan(scan, timeout).await?;
     let Cursor { partition, key } = page.next;
     let next = (partition < PARTITIONS)
         .then(|| query::encoded(&[&partition.to_be_bytes()[..], &key].concat()));

@@ -4,22 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::http::Uri;
 use axum::http::header::AGE;
 use axum::response::IntoResponse;
 use kv_core::model::settings::Setting;
-use utoipa_axum::routes;
 
-use crate::api::http::app::App;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::Routes;
-use crate::api::http::query::Query;
 use crate::service::monitor::{ClusterReport, Recording};
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(report)).routes(routes!(recording))
-}
 
 /// Asks all members, and says what is wrong and which members are safe to stop. It needs no quorum.
 #[utoipa::path(
@@ -35,14 +26,14 @@ pub(super) fn routes() -> Routes {
         (status = 503, description = "This node is not a member"),
     ),
 )]
-async fn report(app: App, uri: Uri) -> Result<impl IntoResponse, Failure> {
-    let (query, monitor) = (Query::parse(&uri, &["timeout_ms", "suppose"])?, app.service.monitor());
+pub(super) async fn report(call: Call) -> Result<impl IntoResponse, Failure> {
+    let monitor = call.service.monitor();
     let supposed =
-        query.parsed("suppose", "a setting and a number, such as read_quorum:3", |text| {
+        call.query.parsed("suppose", "a setting and a number, such as read_quorum:3", |text| {
             let (name, value) = text.split_once(':')?;
             Some((Setting::of_name(name)?, value.parse().ok()?))
         })?;
-    let (mut report, age) = match query.millis("timeout_ms")? {
+    let (mut report, age) = match call.query.timeout()? {
         Some(wait) => {
             (Arc::new(monitor.fresh_report(Duration::from_micros(wait.0)).await?), Duration::ZERO)
         }
@@ -63,8 +54,7 @@ async fn report(app: App, uri: Uri) -> Result<impl IntoResponse, Failure> {
         (status = 503, description = "This node is not a member, or is busy"),
     ),
 )]
-async fn recording(app: App, uri: Uri) -> Result<Json<Recording>, Failure> {
-    let after_ms = Query::parse(&uri, &["after_ms"])?
-        .parsed("after_ms", "a number", |text| text.parse().ok())?;
-    Ok(Json(app.service.monitor().recording(after_ms.unwrap_or(0)).await?))
+pub(super) async fn recording(call: Call) -> Answer<Recording> {
+    let after_ms = call.query.parsed("after_ms", "a number", |text| text.parse().ok())?;
+    Ok(Json(call.service.monitor().recording(after_ms.unwrap_or(0)).await?))
 }

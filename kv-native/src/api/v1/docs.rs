@@ -1,20 +1,12 @@
 //! `/docs`, a page that shows `/openapi.json`. It is part of the binary and needs no network.
 
 use axum::response::Html;
-use utoipa_axum::routes;
-
-use crate::api::http::openapi::Routes;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(page))
-}
 
 /// Shows this documentation.
 #[utoipa::path(
     get, path = "/docs", operation_id = "get_docs", tag = "node",
     responses((status = 200, body = String, content_type = "text/html", description = "A web page")),
 )]
-async fn page() -> Html<&'static str> {
+pub(super) async fn page() -> Html<&'static str> {
     Html(include_str!("docs.html"))
 }

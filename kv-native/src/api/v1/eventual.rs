@@ -12,7 +12,7 @@ mod watch;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::error::Code;
@@ -20,14 +20,13 @@ use kv_core::model::id::NodeId;
 use kv_core::model::request::eventual::{Basis, ReadValue, Receipt};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
-use utoipa_axum::routes;
 
 use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
-use super::{attach_receipt, params};
-use crate::api::http::app::App;
+use super::{attach_receipt, no_value, params};
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
-use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
+use crate::api::http::openapi::{Binary, Endpoint, ReadErrors, WriteErrors, endpoints};
 use crate::api::http::{body, query};
 use crate::server::driver::PublishedState;
 use crate::service::eventual::{Read, Written};
@@ -35,13 +34,9 @@ use crate::service::eventual::{Read, Written};
 /// Headers that only the `strong` keyspace understands. Conditions are refused earlier.
 const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default()
-        .routes(routes!(get, put, delete))
-        .merge(scan::routes())
-        .merge(batch::routes())
-        .merge(watch::routes())
+/// The operations of this keyspace.
+pub(super) fn all() -> Vec<Endpoint> {
+    endpoints![get, put, delete, scan::scan, batch::batch, watch::watch]
 }
 
 /// Reads the value of a key, or all values if concurrent writes left several.
@@ -57,16 +52,16 @@ pub(super) fn routes() -> Routes {
         (status = 404, description = "The key has no value", headers(("KV-Context"), ("KV-Receipt"))),
     ),
 )]
-async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    let key = key_of(&uri);
-    refuse_headers(&headers)?;
-    let Options { quorum: options, receipt: receipt_wanted } = Options::of_read(&uri)?;
-    let Read { values, context, receipt } = app.service.eventual().get(key, options).await?;
+async fn get(call: Call) -> Result<Response, Failure> {
+    let key = key_of(&call.uri);
+    refuse_headers(&call.headers)?;
+    let Options { quorum: options, receipt: receipt_wanted } = Options::of(&call)?;
+    let Read { values, context, receipt } = call.service.eventual().get(key, options).await?;
     let mut response = read(&values);
     add_context(&mut response, &context, values.len());
     if receipt_wanted {
         let dots = values.iter().map(|value| value.dot).collect();
-        add_receipt(&mut response, &app.service.status(), &receipt, dots, false);
+        add_receipt(&mut response, &call.service.status(), &receipt, dots, false);
     }
     Ok(response)
 }
@@ -89,13 +84,12 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
         (status = 413, description = "The value is larger than `value_bytes_max`"),
     ),
 )]
-async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    let key = key_of(&uri);
-    let Options { quorum: options, receipt } =
-        Options::of_write(&uri, &app.service.status().settings, options::PUT)?;
-    let basis = basis_of(&headers)?;
-    let value = body::value(&app, &headers, body).await?;
-    Ok(written(&app, app.service.eventual().put(key, value, basis, options).await?, receipt))
+async fn put(call: Call, body: Body) -> Result<Response, Failure> {
+    let key = key_of(&call.uri);
+    let Options { quorum: options, receipt } = Options::of(&call)?;
+    let basis = basis_of(&call.headers)?;
+    let value = body::value(&call, body).await?;
+    Ok(written(&call, call.service.eventual().put(key, value, basis, options).await?, receipt))
 }
 
 /// Deletes a key.
@@ -111,33 +105,28 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
             headers(("KV-Context"), ("KV-Siblings"), ("KV-Receipt"))),
     ),
 )]
-async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    let key = key_of(&uri);
-    let Options { quorum: options, receipt } =
-        Options::of_write(&uri, &app.service.status().settings, options::DELETE)?;
-    let basis = basis_of(&headers)?;
-    Ok(written(&app, app.service.eventual().delete(key, basis, options).await?, receipt))
+async fn delete(call: Call) -> Result<Response, Failure> {
+    let key = key_of(&call.uri);
+    let Options { quorum: options, receipt } = Options::of(&call)?;
+    let basis = basis_of(&call.headers)?;
+    Ok(written(&call, call.service.eventual().delete(key, basis, options).await?, receipt))
 }
 
-fn written(app: &App, written: Written, receipt_wanted: bool) -> Response {
+fn written(call: &Call, written: Written, receipt_wanted: bool) -> Response {
     let Written { dot, context, siblings, receipt } = written;
     let mut response = Json(EventualWritten { dot: dot_text(dot), siblings }).into_response();
     add_context(&mut response, &context, siblings as usize);
     if receipt_wanted {
-        add_receipt(&mut response, &app.service.status(), &receipt, vec![dot], true);
+        add_receipt(&mut response, &call.service.status(), &receipt, vec![dot], true);
     }
     response
 }
 
 fn read(values: &[ReadValue]) -> Response {
     match values {
-        [] => {
-            let message = "there is no value under this key";
-            Failure::new(Code::KeyNotFound, message).into()
-        }
+        [] => no_value(),
         [one] => {
-            let bytes = HeaderValue::from_static("application/octet-stream");
-            let mut response = ([(header::CONTENT_TYPE, bytes)], one.value.clone()).into_response();
+            let mut response = one.value.clone().into_response();
             if let Some(ttl) = one.ttl {
                 response.headers_mut().insert(TTL, HeaderValue::from(ttl.as_millis()));
             }

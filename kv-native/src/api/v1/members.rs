@@ -2,35 +2,26 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
-use kv_core::model::error::Code;
 use kv_core::model::ring::layout::Layout;
-use utoipa_axum::routes;
 
 use super::bodies::cluster::{MemberAdded, NewMember, Removal};
-use super::status_of;
-use crate::api::http::app::App;
-use crate::api::http::body;
+use super::{invalid_body, status_of};
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::json::Fields;
-use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::{NoOptions, Path, Query};
+use crate::api::http::openapi::WriteErrors;
+use crate::api::http::query::Name;
+use crate::api::http::{body, json};
 use crate::service::Progress;
 use crate::service::status::MemberList;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(list, add)).routes(routes!(remove))
-}
 
 /// Lists the members.
 #[utoipa::path(
     get, path = "/v1/members", operation_id = "list_members", tag = "cluster",
     responses((status = 200, body = MemberList, description = "Their state as this node sees it")),
 )]
-pub(crate) async fn list(app: App, _: NoOptions) -> Result<Json<MemberList>, Failure> {
-    let view = app.service.view().await?;
+pub(super) async fn list(call: Call) -> Answer<MemberList> {
+    let view = call.service.view().await?;
     Ok(Json(MemberList::of(&view)))
 }
 
@@ -46,20 +37,12 @@ pub(crate) async fn list(app: App, _: NoOptions) -> Result<Json<MemberList>, Fai
         (status = 502, description = "No node can be reached there"),
     ),
 )]
-async fn add(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<MemberAdded>, Failure> {
-    let body = body::small(&headers, body).await?;
-    let member = Fields::parse(&body).and_then(|fields| fields.to::<NewMember>()).ok();
+pub(super) async fn add(call: Call, body: Body) -> Answer<MemberAdded> {
+    let body = body::small(&call.headers, body).await?;
+    let member = json::object::<NewMember>(&body);
     let address = member.map(|member| member.address).filter(|address| is_address(address));
-    let Some(address) = address else {
-        let message = "send {\"address\": \"HOST:PORT\"}; nothing was changed";
-        return Err(Failure::new(Code::InvalidBody, message));
-    };
-    let name = app.service.cluster().add_member(&address).await?;
+    let address = address.ok_or_else(|| invalid_body(r#"send {"address": "HOST:PORT"}"#))?;
+    let name = call.service.cluster().add_member(&address).await?;
     Ok(Json(MemberAdded { name }))
 }
 
@@ -83,10 +66,10 @@ pub(crate) fn is_address(text: &str) -> bool {
         (status = 409, description = "It cannot be reached, or a Raft group would lose its majority or has lost it; nothing was changed"),
     ),
 )]
-async fn remove(app: App, Path(name): Path<String>, uri: Uri) -> Result<Response, Failure> {
-    let force = Query::parse(&uri, &["force"])?.flag("force")?.unwrap_or(false);
-    let progress = app.service.cluster().remove_member(&name, force).await?;
+pub(super) async fn remove(call: Call, Name(name): Name) -> Result<Response, Failure> {
+    let force = call.query.flag("force")?.unwrap_or(false);
+    let progress = call.service.cluster().remove_member(&name, force).await?;
     let done = progress == Progress::Done;
-    let moving = (!done).then(|| app.service.status().layout.as_ref().and_then(Layout::progress));
+    let moving = (!done).then(|| call.service.status().layout.as_ref().and_then(Layout::progress));
     Ok((status_of(progress), Json(Removal { done, moving })).into_response())
 }

@@ -1,22 +1,13 @@
 //! `/metrics`: counters, gauges and histograms for Prometheus.
 
-use axum::Json;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
-use utoipa_axum::routes;
 
-use super::status::status;
+use super::status;
 use crate::api::http::app::App;
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::Routes;
-use crate::api::http::query::NoOptions;
 use crate::service::metrics::{MEDIA_TYPE, encode};
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(metrics))
-}
 
 /// Reports metrics for Prometheus.
 #[utoipa::path(
@@ -24,8 +15,8 @@ pub(super) fn routes() -> Routes {
     responses((status = 200, description = "All metrics; the text is the same for both media types",
         content((String = "text/plain"), (String = "application/openmetrics-text")))),
 )]
-async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
-    let Json(status) = status(app.clone(), NoOptions).await?;
+pub(super) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
+    let status = status::current(&app).await?;
     let text = encode(app.service.metrics(status)).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
         Failure::new(Code::Internal, message)

@@ -1,7 +1,7 @@
 //! The parameters that several operations of `/v1` share, as `/openapi.json` describes them.
 //!
-//! Handlers parse parameters as bytes, because keys need not be text. A test checks that each operation accepts
-//! exactly the query parameters that it lists.
+//! Handlers parse parameters as bytes, because keys need not be text. A [`Call`](crate::api::http::call::Call) accepts
+//! exactly the query parameters that its operation lists.
 
 use kv_core::model::request::strong::PAGE_MAX;
 use utoipa::IntoParams;

@@ -1,24 +1,17 @@
 //! `/v1/plan`: what adding or removing a member would copy.
 
 use axum::Json;
-use axum::http::Uri;
 use kv_core::model::error::Code;
 use kv_core::model::ring::{Placement, WEIGHT_MAX};
-use utoipa_axum::routes;
 
 use super::bodies::cluster::{Plan, PlannedMember};
 use super::members;
 use crate::api::http::app::App;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::Routes;
 use crate::api::http::query::Query;
 use crate::service::cluster::MemberChange;
 use crate::service::status::zone_warning;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(plan))
-}
 
 /// Shows what adding or removing a member would copy.
 #[utoipa::path(
@@ -36,10 +29,10 @@ pub(super) fn routes() -> Routes {
         (status = 409, description = "The node is already a member, or no other member would remain"),
     ),
 )]
-async fn plan(app: App, uri: Uri) -> Result<Json<Plan>, Failure> {
+pub(super) async fn plan(app: App, call: Result<Call, Failure>) -> Answer<Plan> {
     // A caller without the right is refused, whatever the options are.
     app.service.check_view()?;
-    let plan = app.service.cluster().plan(change_of(&uri)?).await?;
+    let plan = app.service.cluster().plan(change_of(&call?.query)?).await?;
     let members = plan.members.iter().map(|planned| {
         let (member, share) = (&planned.member, planned.share);
         PlannedMember {
@@ -60,8 +53,7 @@ async fn plan(app: App, uri: Uri) -> Result<Json<Plan>, Failure> {
 }
 
 /// The change that the options describe.
-fn change_of(uri: &Uri) -> Result<MemberChange, Failure> {
-    let query = Query::parse(uri, &["add", "weight", "zone", "remove"])?;
+fn change_of(query: &Query) -> Result<MemberChange, Failure> {
     let weight =
         query.parsed("weight", format_args!("a number from 1 to {WEIGHT_MAX}"), |text| {
             text.parse().ok()

@@ -1,27 +1,20 @@
 //! `/v1/recovery`: finds and recovers the shards of `strong` that have lost their majority.
+//! `/v1/trust`: chooses the replica with which a Raft group goes on, if no majority has the same data.
 
 use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::HeaderMap;
-use kv_core::model::error::Code;
-use kv_core::model::id::{NodeId, ShardId};
+use kv_core::model::id::{GroupId, NodeId, ShardId};
 use kv_core::model::request::admin;
-use utoipa_axum::routes;
+use serde::de::DeserializeOwned;
 
-use super::bodies::cluster::{LostShard, LostShards};
-use crate::api::http::app::App;
-use crate::api::http::body;
+use super::bodies::cluster::{LostShard, LostShards, TrustedReplica};
+use super::invalid_body;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::json::Fields;
-use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors};
-use crate::api::http::query::NoOptions;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(find, recover))
-}
+use crate::api::http::openapi::{ReadErrors, WriteErrors};
+use crate::api::http::{body, json};
 
 /// Lists the shards that have lost their majority, with what a recovery would lose.
 #[utoipa::path(
@@ -32,8 +25,8 @@ pub(super) fn routes() -> Routes {
         (status = 409, description = "The last upgrade is not finalized"),
     ),
 )]
-async fn find(app: App, _: NoOptions) -> Result<Json<LostShards>, Failure> {
-    Ok(describe(&app, app.service.cluster().lost_shards().await?))
+pub(super) async fn find(call: Call) -> Answer<LostShards> {
+    Ok(describe(&call, call.service.cluster().lost_shards().await?))
 }
 
 /// Lets shards go on without their majority. Acknowledged writes may be lost.
@@ -49,27 +42,17 @@ async fn find(app: App, _: NoOptions) -> Result<Json<LostShards>, Failure> {
         (status = 409, description = "A shard now has another survivor, or the last upgrade is not finalized; nothing was changed"),
     ),
 )]
-async fn recover(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<LostShards>, Failure> {
-    app.service.check_administrator()?;
-    let body = body::small(&headers, body).await?;
-    let Ok(LostShards { shards }) = Fields::parse(&body).and_then(|fields| fields.to()) else {
-        return Err(Failure::new(
-            Code::InvalidBody,
-            "send the answer of GET /v1/recovery as the body; nothing was changed",
-        ));
-    };
+pub(super) async fn recover(call: Call, body: Body) -> Answer<LostShards> {
+    call.service.check_administrator()?;
+    let advice = "send the answer of GET /v1/recovery as the body";
+    let LostShards { shards } = parse_object(&call, body, advice).await?;
     let source = |lost: &LostShard| (!lost.empty).then(|| NodeId::of_name(&lost.survivor));
     let shards = shards.iter().map(|lost| (ShardId(lost.shard), source(lost))).collect();
-    Ok(describe(&app, app.service.cluster().recover_shards(shards).await?))
+    Ok(describe(&call, call.service.cluster().recover_shards(shards).await?))
 }
 
-fn describe(app: &App, shards: Vec<admin::LostShard>) -> Json<LostShards> {
-    let status = app.service.status();
+fn describe(call: &Call, shards: Vec<admin::LostShard>) -> Json<LostShards> {
+    let status = call.service.status();
     let member = |node| status.layout.as_ref()?.members.get(&node);
     let name = |node| member(node).map_or("a removed member", |member| &member.name).to_owned();
     let describe = |lost: admin::LostShard| LostShard {
@@ -79,4 +62,29 @@ fn describe(app: &App, shards: Vec<admin::LostShard>) -> Json<LostShards> {
         missing: lost.missing.into_iter().map(name).collect::<BTreeSet<_>>().into_iter().collect(),
     };
     Json(LostShards { shards: shards.into_iter().map(describe).collect() })
+}
+
+/// Lets a Raft group whose replicas disagree go on with the data of this node. The others lose what differs.
+#[utoipa::path(
+    post, path = "/v1/trust", operation_id = "trust_replica", tag = "node",
+    request_body(content = TrustedReplica, example = json!({"group": 1})),
+    responses(
+        WriteErrors,
+        (status = 200, body = TrustedReplica, description = "The next comparison of the replicas follows this one"),
+    ),
+)]
+pub(super) async fn trust(call: Call, body: Body) -> Answer<TrustedReplica> {
+    call.service.check_administrator()?;
+    let advice = "send the id of a Raft group, as in {\"group\": 1}";
+    let TrustedReplica { group } = parse_object(&call, body, advice).await?;
+    call.service.cluster().trust_replica(GroupId(group)).await?;
+    Ok(Json(TrustedReplica { group }))
+}
+
+async fn parse_object<T: DeserializeOwned>(
+    call: &Call,
+    body: Body,
+    advice: &str,
+) -> Result<T, Failure> {
+    json::object(&body::small(&call.headers, body).await?).ok_or_else(|| invalid_body(advice))
 }

@@ -2,32 +2,24 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use kv_core::model::settings::{Kind, TABLE};
-use utoipa_axum::routes;
 
 use super::bodies::settings::{SettingRow, SettingValue, SettingValues, SettingsTable};
 use super::status_of;
-use crate::api::http::app::App;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::NoOptions;
+use crate::api::http::openapi::WriteErrors;
 use crate::api::http::settings::change;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(table, patch))
-}
 
 /// Lists the settings with their ranges and meanings.
 #[utoipa::path(
     get, path = "/v1/settings", operation_id = "get_settings", tag = "cluster",
     responses((status = 200, body = SettingsTable, description = "The current settings")),
 )]
-async fn table(app: App, _: NoOptions) -> Result<Json<SettingsTable>, Failure> {
-    let view = app.service.view().await?;
-    let status = app.service.status();
+pub(super) async fn table(call: Call) -> Answer<SettingsTable> {
+    let view = call.service.view().await?;
+    let status = call.service.status();
     let settings = TABLE
         .iter()
         .map(|spec| {
@@ -65,12 +57,7 @@ async fn table(app: App, _: NoOptions) -> Result<Json<SettingsTable>, Failure> {
         (status = 400, description = "An unknown name or a value out of range; nothing was changed"),
     ),
 )]
-async fn patch(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
-    let progress = change(&app, &headers, body).await?;
-    Ok((status_of(progress), table(app, NoOptions).await?).into_response())
+pub(super) async fn patch(call: Call, body: Body) -> Result<Response, Failure> {
+    let progress = change(&call.service, &call.headers, body).await?;
+    Ok((status_of(progress), table(call).await?).into_response())
 }

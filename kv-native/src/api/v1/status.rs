@@ -1,40 +1,32 @@
-//! The state of a node: `/v1/status`, `/v1/ring`, `/health`.
+//! The state of a node: `/v1/status`, `/v1/ring`, `/v1/shards`, `/health` and `/ready`.
 
 use axum::Json;
 use axum::response::IntoResponse;
 use kv_core::model::error::Code;
 use kv_core::model::id::{GroupId, ShardId};
-use kv_core::node::NodeView;
-use utoipa_axum::routes;
 
 use super::bodies::cluster::Healthy;
 use crate::api::http::app::App;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
 use crate::api::http::names::{LAYOUT, METADATA_LEADER};
-use crate::api::http::openapi::Routes;
-use crate::api::http::query::NoOptions;
-use crate::service::status::{Ring, ServerStatus, Status};
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(status)).routes(routes!(health)).routes(routes!(ring))
-}
-
-async fn view(app: &App) -> Result<NodeView, Failure> {
-    app.service.view().await.map_err(Failure::from)
-}
+use crate::service::status::{Ring, ServerStatus, ShardList, Status};
 
 /// Reports the state of this node.
 #[utoipa::path(
     get, path = "/v1/status", operation_id = "get_status", tag = "node",
     responses((status = 200, body = Status, description = "Its cluster, peers, Raft groups, repairs and storage")),
 )]
-pub(super) async fn status(app: App, _: NoOptions) -> Result<Json<Status>, Failure> {
-    let core = view(&app).await?.status();
+pub(super) async fn status(app: App, _: Call) -> Answer<Status> {
+    Ok(Json(current(&app).await?))
+}
+
+pub(super) async fn current(app: &App) -> Result<Status, Failure> {
+    let core = app.service.view().await?.status();
     let dormant = app.service.status().dormant;
     let server =
         ServerStatus::of(&app.transport, &app.connections, &app.security, &app.audit_log, dormant);
-    Ok(Json(Status { core, server }))
+    Ok(Status { core, server })
 }
 
 /// Lists the owners of each partition of the `eventual` keyspace.
@@ -42,8 +34,8 @@ pub(super) async fn status(app: App, _: NoOptions) -> Result<Json<Status>, Failu
     get, path = "/v1/ring", operation_id = "get_ring", tag = "cluster",
     responses((status = 200, body = Ring, description = "The ring as this node knows it")),
 )]
-async fn ring(app: App, _: NoOptions) -> Result<Json<Ring>, Failure> {
-    Ok(Json(Ring::of(&view(&app).await?)))
+pub(super) async fn ring(call: Call) -> Answer<Ring> {
+    Ok(Json(Ring::of(&call.service.view().await?)))
 }
 
 /// Checks that this node is a member of a cluster.
@@ -60,10 +52,9 @@ async fn ring(app: App, _: NoOptions) -> Result<Json<Ring>, Failure> {
         (status = 503, description = "It is not a member, or it is stopping"),
     ),
 )]
-async fn health(app: App) -> Result<impl IntoResponse, Failure> {
+pub(super) async fn health(app: App) -> Result<impl IntoResponse, Failure> {
     // Load balancers have no token.
-    let app = App { service: app.service.as_node(), ..app };
-    let view = view(&app).await?;
+    let view = app.service.as_node().view().await?;
     if !app.service.status().is_member() {
         let message = match &view.waits_for {
             Some(reason) => format!("this node is not a member of a cluster yet; {reason}"),
@@ -73,18 +64,39 @@ async fn health(app: App) -> Result<impl IntoResponse, Failure> {
     }
     let has_leader = match app.service.status().first_shard {
         Some((_, leader)) => leader.is_some(),
-        None => app.service.strong().leader(&view, ShardId(0)).await.is_some(),
+        None => app.service.as_node().strong().leader(&view, ShardId(0)).await.is_some(),
     };
     let leader = view.groups.iter().find(|it| it.group == GroupId(0)).and_then(|it| it.leader);
     let header =
         leader.map(|leader| [(METADATA_LEADER, app.service.status().name_of(leader.node))]);
-    Ok((
-        header,
-        view.layout.map(|layout| [(LAYOUT, format!("{}:{}", layout.cluster, layout.epoch.0))]),
-        Json(Healthy {
-            status: "ok".into(),
-            node: view.name,
-            health: Some(has_leader.to_string()),
-        }),
-    ))
+    let layout = view.layout.map(|it| [(LAYOUT, format!("{}:{}", it.cluster, it.epoch.0))]);
+    let health = Some(has_leader.to_string());
+    Ok((header, layout, Json(Healthy { status: "ok".into(), node: view.name, health })))
+}
+
+/// Checks that this node should get clients, for load balancers and rolling restarts.
+#[utoipa::path(
+    get, path = "/ready", operation_id = "get_readiness", tag = "node",
+    responses(
+        (status = 200, body = Healthy,
+            description = "It is a member, its disk works, it reaches at least half of the members, and it has caught up"),
+        (status = 503, description = "Use another node; the error says why"),
+    ),
+)]
+pub(super) async fn ready(app: App) -> Answer<Healthy> {
+    let name = &app.service.status().hello.name;
+    match app.service.cluster().not_ready_reason().await? {
+        None => Ok(Json(Healthy { status: "ready".into(), node: name.clone(), health: None })),
+        Some((code, message)) => Err(Failure::new(code, message)),
+    }
+}
+
+/// Lists the shards of the `strong` keyspace.
+#[utoipa::path(
+    get, path = "/v1/shards", operation_id = "list_shards", tag = "cluster",
+    responses((status = 200, body = ShardList, description = "Their replicas and leaders, and this node's progress")),
+)]
+pub(super) async fn shards(call: Call) -> Answer<ShardList> {
+    let view = call.service.view().await?;
+    Ok(Json(ShardList::of(&view, |shard| call.service.strong().leader(&view, shard)).await))
 }

@@ -25,30 +25,25 @@ use kv_core::model::error::Code;
 use kv_core::model::id::Revision;
 use serde::de::DeserializeOwned;
 
+use super::invalid_body;
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::Routes;
+use crate::api::http::openapi::{Endpoint, endpoints};
 use crate::service::Error;
 
 /// The operations of this keyspace.
-pub(super) fn routes() -> Routes {
-    keys::routes()
-        .merge(scan::routes())
-        .merge(batch::routes())
-        .merge(transaction::routes())
-        .merge(leases::routes())
-        .merge(history::routes())
-        .merge(session::routes())
-        .merge(watch::routes())
+pub(super) fn all() -> Vec<Endpoint> {
+    [
+        endpoints![keys::get, keys::put, keys::delete, scan::scan, watch::watch],
+        endpoints![batch::batch, transaction::transact, session::open],
+        endpoints![leases::list, leases::grant, leases::inspect, leases::renew, leases::revoke],
+        endpoints![history::current, history::compact, history::advance],
+    ]
+    .concat()
 }
 
 /// The failure for an invalid header.
 fn bad_request(message: impl Into<String>) -> Failure {
     Failure::new(Code::InvalidHeader, message)
-}
-
-/// The failure for a body that is malformed, or that contradicts itself.
-fn invalid_body(message: &str) -> Failure {
-    Failure::new(Code::InvalidBody, format!("{message}; nothing was changed"))
 }
 
 /// Parses a JSON body. An error shows the example.

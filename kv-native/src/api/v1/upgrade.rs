@@ -1,18 +1,10 @@
 //! `/v1/upgrade`: ends a rolling upgrade.
 
 use axum::Json;
-use utoipa_axum::routes;
 
 use super::bodies::cluster::Finalized;
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::query::NoOptions;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(finalize))
-}
+use crate::api::http::call::{Answer, Call};
+use crate::api::http::openapi::WriteErrors;
 
 /// Raises the cluster version to the newest one that the members support. Their earlier release cannot return
 /// afterwards.
@@ -24,8 +16,8 @@ pub(super) fn routes() -> Routes {
         (status = 409, description = "A member is down, or has not been upgraded; nothing was changed"),
     ),
 )]
-async fn finalize(app: App, _: NoOptions) -> Result<Json<Finalized>, Failure> {
-    let before = app.service.status().layout.as_ref().map(|layout| layout.version);
-    let version = app.service.cluster().finalize_upgrade().await?;
+pub(super) async fn finalize(call: Call) -> Answer<Finalized> {
+    let before = call.service.status().layout.as_ref().map(|layout| layout.version);
+    let version = call.service.cluster().finalize_upgrade().await?;
     Ok(Json(Finalized { version: version.0, raised: before != Some(version) }))
 }

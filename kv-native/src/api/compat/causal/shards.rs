@@ -13,8 +13,6 @@ use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::sharding::ShardingChange;
-use serde::de::DeserializeOwned;
-use utoipa_axum::routes;
 
 use super::bodies::{
     ChangeMessage, Identifiers, KeyCount, NodeShard, ShardCount, ShardIds, ShardMembers,
@@ -22,10 +20,9 @@ use super::bodies::{
 };
 use super::store::{WAIT, bad_request};
 use crate::api::http::app::App;
-use crate::api::http::body;
 use crate::api::http::error::Failure;
-use crate::api::http::json::Fields;
-use crate::api::http::openapi::Routes;
+use crate::api::http::openapi::{Endpoint, endpoints};
+use crate::api::http::{body, json};
 use crate::server::config::Address;
 use crate::service::Progress;
 use crate::service::causal::Shards;
@@ -45,15 +42,9 @@ struct Call {
 type Answer = Result<Response, Failure>;
 
 /// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default()
-        .routes(routes!(shard_ids))
-        .routes(routes!(own_shard))
-        .routes(routes!(members))
-        .routes(routes!(key_count))
-        .routes(routes!(add_member))
-        .routes(routes!(reshard))
-        .routes(routes!(view, add_to_view, delete_from_view))
+pub(super) fn all() -> Vec<Endpoint> {
+    let shards = endpoints![shard_ids, own_shard, members, key_count, add_member, reshard];
+    [shards, endpoints![view, add_to_view, delete_from_view]].concat()
 }
 
 /// Lists the shards.
@@ -154,7 +145,9 @@ async fn add_member(call: Call) -> Answer {
     ),
 )]
 async fn reshard(call: Call) -> Answer {
-    let count = call.body().map(|body: ShardCount| body.shard_count).filter(|count| *count > 0);
+    let count = json::object(&call.body)
+        .map(|body: ShardCount| body.shard_count)
+        .filter(|count| *count > 0);
     let count = count.ok_or_else(|| bad_request("Shard count must be a positive integer"))?;
     let count = u32::try_from(count).unwrap_or(u32::MAX);
     require_done(call.app.service.causal().reshard(count, WAIT).await?)?;
@@ -230,17 +223,13 @@ impl FromRequest<Arc<App>> for Call {
 }
 
 impl Call {
-    fn body<T: DeserializeOwned>(&self) -> Option<T> {
-        Fields::parse(&self.body).ok()?.to().ok()
-    }
-
     fn shard(&self) -> Result<usize, Failure> {
         let shard = self.id.parse().ok().filter(|shard| *shard < self.shards.count());
         shard.ok_or_else(|| Failure::new(Code::UnknownPath, "Shard ID does not exist"))
     }
 
     fn address(&self) -> Result<String, Failure> {
-        let text = self.body().map(|body: SocketAddress| body.socket_address);
+        let text = json::object(&self.body).map(|body: SocketAddress| body.socket_address);
         let text = text.filter(|it| it.len() <= ADDRESS_BYTES_MAX);
         let address = text.and_then(|text| Address::parse(&text).ok()).map(|it| it.to_string());
         address.ok_or_else(|| bad_request("Socket address is missing, or is not HOST:PORT"))

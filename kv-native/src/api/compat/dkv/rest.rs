@@ -7,13 +7,12 @@ use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use tonic::Status;
-use utoipa_axum::routes;
 
 use super::error::{DkvError, unread};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
 use crate::api::http::app::App;
-use crate::api::http::openapi::{Routes, complete};
+use crate::api::http::openapi::{Routes, complete, endpoints};
 use crate::api::http::{body, query};
 
 const PUT: &str = "/v0/kv";
@@ -22,15 +21,14 @@ const STATUS: &str = "/v0/cluster/status";
 
 /// The operations of this module.
 pub(crate) fn routes() -> Routes {
-    let mut routes =
-        Routes::default().routes(routes!(put)).routes(routes!(get)).routes(routes!(status));
+    let mut routes = complete::<DkvError>(endpoints![put, get, status]);
     for path in [PUT, GET, STATUS] {
         routes = routes.route(path, any(wrong_method));
     }
     for path in ["/v0", "/v0/", "/v0/{*rest}"] {
         routes = routes.route(path, any(unknown_path));
     }
-    complete::<DkvError>(routes.route("/v0/kv/key/", any(empty_key)))
+    routes.route("/v0/kv/key/", any(empty_key))
 }
 
 /// Stores a value, like `dkv.v0.KVStore/Put` over gRPC. The key and the value are in base64.

@@ -3,24 +3,18 @@
 use axum::Json;
 use axum::body::Body;
 use axum::http::HeaderMap;
-use utoipa_axum::routes;
 
 use super::error::ItemsError;
 use crate::api::http::app::App;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::api::http::settings::{SettingValues, change};
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(values, put))
-}
 
 /// Lists the settings by name.
 #[utoipa::path(
     get, path = "/config", operation_id = "get_config", tag = "items",
     responses((status = 200, body = SettingValues, description = "The current settings")),
 )]
-async fn values(app: App) -> Result<Json<SettingValues>, ItemsError> {
+pub(super) async fn values(app: App) -> Result<Json<SettingValues>, ItemsError> {
     app.service.check_view()?;
     Ok(Json(SettingValues::from(&app.service.status().settings)))
 }
@@ -35,7 +29,11 @@ async fn values(app: App) -> Result<Json<SettingValues>, ItemsError> {
         (status = 400, description = "An unknown name or a value out of range; nothing was changed"),
     ),
 )]
-async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<SettingValues>, ItemsError> {
-    change(&app, &headers, body).await?;
+pub(super) async fn put(
+    app: App,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<SettingValues>, ItemsError> {
+    change(&app.service, &headers, body).await?;
     Ok(Json(SettingValues::from(&app.service.status().settings)))
 }

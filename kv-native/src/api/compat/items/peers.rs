@@ -10,26 +10,20 @@ use axum::body::Body;
 use axum::http::{HeaderMap, Uri};
 use kv_core::model::id::NodeId;
 use serde_json::Value;
-use utoipa_axum::routes;
 
 use super::bodies::{Confirmation, NewPeer, PeerHealth, PeerUrls};
 use super::error::ItemsError;
 use crate::api::http::app::App;
 use crate::api::http::body;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::server::driver::PublishedState;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(alive)).routes(routes!(list, add)).routes(routes!(health))
-}
 
 /// Checks that this node responds.
 #[utoipa::path(
     get, path = "/healthcheck", operation_id = "check_alive", tag = "items",
     responses((status = 200, body = Confirmation, description = "It is running")),
 )]
-async fn alive() -> Json<Confirmation> {
+pub(super) async fn alive() -> Json<Confirmation> {
     Json(Confirmation { message: "I'm alive" })
 }
 
@@ -38,7 +32,7 @@ async fn alive() -> Json<Confirmation> {
     get, path = "/peers", operation_id = "list_peers", tag = "items",
     responses((status = 200, body = PeerUrls, description = "Their URLs")),
 )]
-async fn list(app: App) -> Result<Json<PeerUrls>, ItemsError> {
+pub(super) async fn list(app: App) -> Result<Json<PeerUrls>, ItemsError> {
     app.service.check_view()?;
     let urls: Vec<String> = others(&app.service.status()).into_keys().collect();
     Ok(Json(PeerUrls { peers: urls }))
@@ -49,7 +43,7 @@ async fn list(app: App) -> Result<Json<PeerUrls>, ItemsError> {
     get, path = "/peers/healthcheck", operation_id = "check_peers", tag = "items",
     responses((status = 200, body = BTreeMap<String, PeerHealth>, description = "The result for each URL")),
 )]
-async fn health(app: App) -> Result<Json<BTreeMap<String, PeerHealth>>, ItemsError> {
+pub(super) async fn health(app: App) -> Result<Json<BTreeMap<String, PeerHealth>>, ItemsError> {
     app.service.check_view()?;
     let status = app.service.status();
     // A dormant link stays up when its peer dies, so gossip counts, too.
@@ -83,7 +77,11 @@ fn others(status: &PublishedState) -> BTreeMap<String, NodeId> {
         (status = 502, description = "No node can be reached at the URL; nothing was recorded"),
     ),
 )]
-async fn add(app: App, headers: HeaderMap, body: Body) -> Result<Json<Confirmation>, ItemsError> {
+pub(super) async fn add(
+    app: App,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Confirmation>, ItemsError> {
     let body = body::small(&headers, body).await?;
     let address = address_of(&body)?;
     app.service.cluster().add_member(&address).await?;

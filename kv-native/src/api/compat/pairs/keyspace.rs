@@ -10,7 +10,6 @@ use axum::response::Response;
 use futures_util::future::join_all;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::eventual::ScanRequest;
-use utoipa_axum::routes;
 
 use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
@@ -18,7 +17,7 @@ use super::{
 };
 use crate::api::http::app::App;
 use crate::api::http::error::{ErrorBody, Failure};
-use crate::api::http::openapi::{ReadErrors, Routes, complete};
+use crate::api::http::openapi::{ReadErrors, Routes, complete, endpoints};
 use crate::server::limits::{Reservation, Shortage};
 use crate::service::eventual::{Bulk, Read};
 use crate::service::{Error, Service};
@@ -28,12 +27,7 @@ const PAGE: u32 = 1_000;
 
 /// The operations of this module.
 pub(crate) fn routes() -> Routes {
-    let routes = Routes::default()
-        .routes(routes!(set))
-        .routes(routes!(fetch, list))
-        .routes(routes!(query))
-        .routes(routes!(locate));
-    complete::<ErrorBody>(routes)
+    complete::<ErrorBody>(endpoints![set, fetch, list, query, locate])
 }
 
 /// Stores many pairs.

@@ -2,30 +2,23 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
 use kv_core::model::request::eventual::{Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
-use utoipa_axum::routes;
 
 use super::options::Options;
-use super::{add_receipt, dot_text, options, refuse_headers};
-use crate::api::http::app::App;
+use super::{add_receipt, dot_text, refuse_headers};
 use crate::api::http::body;
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
 use crate::api::v1::params;
 use crate::service::eventual::Written;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(batch))
-}
 
 /// Changes several keys that begin with the same `{tag}`, all or none.
 #[utoipa::path(
@@ -44,21 +37,22 @@ pub(super) fn routes() -> Routes {
         (status = 413, description = "The values together are larger than `value_bytes_max`"),
     ),
 )]
-async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    refuse_headers(&headers)?;
-    if headers.contains_key(CONTEXT) {
+pub(super) async fn batch(call: Call, body: Body) -> Result<Response, Failure> {
+    refuse_headers(&call.headers)?;
+    if call.headers.contains_key(CONTEXT) {
         let message =
             "a batch takes no KV-Context; nothing was changed. Give each operation its own context";
         return Err(Failure::new(Code::InvalidHeader, message));
     }
-    let status = app.service.status();
-    let options = Options::of_write(&uri, &status.settings, options::DELETE)?;
+    let status = call.service.status();
+    let options = Options::of(&call)?;
     let writes = parse(
-        &body::batch(&app, &headers, body).await?,
+        &body::batch(&call, body).await?,
         |batch: EventualBatch| batch.operations,
         EventualOperation::into_write,
     )?;
-    let Written { dot, receipt, .. } = app.service.eventual().batch(writes, options.quorum).await?;
+    let Written { dot, receipt, .. } =
+        call.service.eventual().batch(writes, options.quorum).await?;
     let mut response = Json(EventualBatchWritten { dot: dot_text(dot) }).into_response();
     if options.receipt {
         add_receipt(&mut response, &status, &receipt, vec![dot], true);

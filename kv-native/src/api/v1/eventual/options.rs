@@ -1,59 +1,33 @@
 //! The query parameters of reads and writes in the `eventual` keyspace.
 
-use axum::http::Uri;
 use kv_core::model::request::eventual::QuorumOptions;
-use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::settings::Setting;
 
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
 
-/// The options that a put supports.
-pub(super) const PUT: &[&str] =
-    &["n", "w", "dw", "pw", "r", "pr", "mode", "ttl_ms", "siblings_max", "timeout_ms", "receipt"];
-/// The options that a delete or a batch supports.
-pub(super) const DELETE: &[&str] =
-    &["n", "w", "dw", "pw", "r", "pr", "mode", "timeout_ms", "receipt"];
-const READ: &[&str] = &["n", "r", "pr", "mode", "timeout_ms", "receipt"];
-
-/// The parsed parameters of a request.
+/// The parsed options of a request.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
-    /// Quorums and timeout.
     pub(super) quorum: QuorumOptions,
     /// Whether the client wants a receipt.
     pub(super) receipt: bool,
 }
 
 impl Options {
-    /// Parses the parameters of a read.
-    pub(super) fn of_read(uri: &Uri) -> Result<Self, Failure> {
-        Self::of(&Query::parse(uri, READ)?)
+    pub(super) fn of(call: &Call) -> Result<Self, Failure> {
+        Self::parse(&call.query, || call.service.status().settings.get(Setting::WriteQuorum))
     }
 
-    /// Parses the parameters of a write, which are [`PUT`] or [`DELETE`].
-    pub(super) fn of_write(
-        uri: &Uri,
-        settings: &Settings,
-        known: &[&'static str],
-    ) -> Result<Self, Failure> {
-        let query = Query::parse(uri, known)?;
-        let mut options = Self::of(&query)?;
-        if let Some(durable) = query.count("dw")? {
-            let default = u32::try_from(settings.get(Setting::WriteQuorum)).unwrap_or(u32::MAX);
-            let quorum = options.quorum.write_quorum.unwrap_or(default);
-            options.quorum.write_quorum = Some(quorum.max(durable));
-        }
-        Ok(options)
-    }
-
-    fn of(query: &Query) -> Result<Self, Failure> {
-        let quorum = QuorumOptions {
+    fn parse(query: &Query, default_w: impl Fn() -> u64) -> Result<Self, Failure> {
+        let mut quorum = QuorumOptions {
             replicas: query.count("n")?,
             read_quorum: query.count("r")?,
             write_quorum: query.count("w")?,
             owner_reads: query.count("pr")?,
             owner_writes: query.count("pw")?,
-            timeout: query.millis("timeout_ms")?,
+            timeout: query.timeout()?,
             sloppy: query.parsed("mode", "strict or sloppy", |mode| match mode {
                 "strict" => Some(false),
                 "sloppy" => Some(true),
@@ -62,6 +36,10 @@ impl Options {
             ttl: query.millis("ttl_ms")?,
             siblings_max: query.count("siblings_max")?,
         };
+        if let Some(durable) = query.count("dw")? {
+            let default = u32::try_from(default_w()).unwrap_or(u32::MAX);
+            quorum.write_quorum = Some(quorum.write_quorum.unwrap_or(default).max(durable));
+        }
         Ok(Self { quorum, receipt: query.flag("receipt")?.unwrap_or(false) })
     }
 }
@@ -71,11 +49,18 @@ mod tests {
     use kv_core::model::time::Micros;
 
     use super::*;
+    use crate::api::http::openapi::{Endpoint, Parameters, endpoints};
+    use crate::api::v1::eventual;
+
+    fn parse(mut endpoints: Vec<Endpoint>, query: &str) -> Result<QuorumOptions, String> {
+        let known = Parameters::of(endpoints.remove(0).1).options;
+        let query = Query::parse(&format!("/?{query}").parse().unwrap(), &known);
+        let options = query.and_then(|query| Options::parse(&query, || 2));
+        options.map(|options| options.quorum).map_err(|failure| format!("{failure:?}"))
+    }
 
     fn of_write(query: &str) -> Result<QuorumOptions, String> {
-        let uri = format!("/v1/eventual/keys/k?{query}").parse().unwrap();
-        let options = Options::of_write(&uri, &Settings::default(), PUT);
-        options.map(|options| options.quorum).map_err(|failure| format!("{failure:?}"))
+        parse(endpoints![eventual::put], query)
     }
 
     #[test]
@@ -100,14 +85,12 @@ mod tests {
     #[test]
     fn only_values_have_a_lifetime() {
         assert_eq!(of_write("ttl_ms=5").unwrap().ttl, Some(Micros(5_000)));
-        let uri = Uri::from_static("/v1/eventual/keys/k?ttl_ms=5");
-        assert!(Options::of_write(&uri, &Settings::default(), DELETE).is_err());
+        assert!(parse(endpoints![eventual::delete], "ttl_ms=5").is_err());
     }
 
     #[test]
     fn reads_have_no_write_quorum() {
-        let uri = Uri::from_static("/v1/eventual/keys/k?w=1");
-        let failure = format!("{:?}", Options::of_read(&uri).unwrap_err());
+        let failure = parse(endpoints![eventual::get], "w=1").unwrap_err();
         assert!(failure.contains("n, r, pr, mode, timeout_ms, receipt"), "{failure}");
     }
 }

@@ -4,30 +4,23 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
-use utoipa_axum::routes;
 
 use super::options::Options;
-use super::{header, receipt, session, write_failed};
-use crate::api::http::app::App;
+use super::{receipt, session, write_failed};
 use crate::api::http::body;
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::strong::{
     Expected, KeyState, StrongBatch, StrongBatchWritten, StrongOperation,
 };
 use crate::api::v1::params;
 use crate::service::strong::Written;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(batch))
-}
 
 /// Changes several keys of one shard, all or none.
 #[utoipa::path(
@@ -49,19 +42,18 @@ pub(super) fn routes() -> Routes {
         (status = 413, description = "The values together are larger than `value_bytes_max`"),
     ),
 )]
-async fn batch(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    header::refuse(&headers, &[header::SESSION, header::SEQ, header::ACK])?;
-    let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
-    let session = session::of(&app, &headers)?;
-    let operations = operations_of(&body::batch(&app, &headers, body).await?)?;
+pub(super) async fn batch(call: Call, body: Body) -> Result<Response, Failure> {
+    let options = Options::of(&call)?;
+    let session = session::of(&call)?;
+    let operations = operations_of(&body::batch(&call, body).await?)?;
     let first = operations.first().map(|operation| operation.key.clone()).unwrap_or_default();
-    match app.service.strong().write(operations, session, options.timeout).await {
+    match call.service.strong().write(operations, session, options.timeout).await {
         Ok(Written { revision, replaced }) => {
             let replaced: Vec<_> = replaced.into_iter().map(|old| old.map(|old| old.0)).collect();
             let body = StrongBatchWritten { revision: revision.0, replaced };
             let mut response = Json(body).into_response();
             if options.receipt {
-                receipt::add(&mut response, &app, &first, receipt::of_write(revision));
+                receipt::add(&mut response, &call, &first, receipt::of_write(revision));
             }
             Ok(response)
         }

@@ -1,8 +1,7 @@
 //! The request headers of the `strong` keyspace.
 
-use axum::http::HeaderMap;
-
 use super::bad_request;
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 
 /// The context of the `eventual` keyspace, which is not supported here.
@@ -11,8 +10,6 @@ const CONTEXT: &str = "kv-context";
 pub(super) const IF_MATCH: &str = "if-match";
 /// The entity tag that the value must not have.
 pub(super) const IF_NONE_MATCH: &str = "if-none-match";
-/// The headers that every read understands. [`crate::api::http::headers`] handles them.
-pub(super) const OF_READS: [&str; 2] = [IF_MATCH, IF_NONE_MATCH];
 /// The token of the client's session.
 pub(super) const SESSION: &str = "kv-session";
 /// The number of a write in its session.
@@ -20,13 +17,18 @@ pub(super) const SEQ: &str = "kv-seq";
 /// The number up to which the client has received all answers.
 pub(super) const ACK: &str = "kv-ack";
 
-/// Refuses headers of this API that the request does not support.
-pub(super) fn refuse(headers: &HeaderMap, known: &[&str]) -> Result<(), Failure> {
+/// Refuses headers of this API that the operation does not list. Every read understands conditions, which
+/// [`crate::api::http::headers`] handles.
+pub(super) fn check(call: &Call) -> Result<(), Failure> {
     let all = [CONTEXT, IF_MATCH, IF_NONE_MATCH, SESSION, SEQ, ACK];
-    let Some(name) = all.iter().find(|name| !known.contains(name) && headers.contains_key(**name))
-    else {
+    let is_known = |name: &&str| {
+        call.method.is_safe() && [IF_MATCH, IF_NONE_MATCH].contains(name)
+            || call.parameters.headers.iter().any(|listed| listed == name)
+    };
+    let Some(name) = all.iter().find(|it| call.headers.contains_key(**it) && !is_known(it)) else {
         return Ok(());
     };
+    let known: Vec<&str> = all.into_iter().filter(is_known).collect();
     let advice = match (*name, known.is_empty()) {
         (CONTEXT, _) => "The strong keyspace has no contexts; use If-Match".to_owned(),
         (_, true) => "Send the request without it".to_owned(),

@@ -2,24 +2,16 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use kv_core::model::id::{Revision, ShardId};
-use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{header, parse_body, shard};
-use crate::api::http::app::App;
 use crate::api::http::body;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors};
-use crate::api::http::query::NoOptions;
+use crate::api::http::openapi::{ReadErrors, WriteErrors};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
 use crate::api::v1::params;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(current)).routes(routes!(compact)).routes(routes!(advance))
-}
 
 /// Reads the current revision of a shard.
 #[utoipa::path(
@@ -27,11 +19,10 @@ pub(super) fn routes() -> Routes {
     params(params::Shard, params::Freshness),
     responses(ReadErrors, (status = 200, body = ShardRevision, description = "The revision")),
 )]
-async fn current(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<ShardRevision>, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let options = Options::of(&uri, &["shard", "read"])?;
-    let shard = shard::numbered(&app, options.shard)?;
-    Ok(answer(shard, app.service.strong().revision(shard, options.freshness, None).await?))
+pub(super) async fn current(call: Call) -> Answer<ShardRevision> {
+    let options = Options::of(&call)?;
+    let shard = shard::numbered(&call, options.shard)?;
+    Ok(answer(shard, call.service.strong().revision(shard, options.freshness, None).await?))
 }
 
 /// Discards the history of a shard before a revision.
@@ -45,14 +36,9 @@ async fn current(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<ShardRev
         (status = 410, description = "The history before this revision is gone already; nothing was changed"),
     ),
 )]
-async fn compact(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<ShardRevision>, Failure> {
-    let (shard, revision) = change_of(&app, &headers, body).await?;
-    Ok(answer(shard, app.service.strong().compact(shard, revision).await?))
+pub(super) async fn compact(call: Call, body: Body) -> Answer<ShardRevision> {
+    let (shard, revision) = change_of(&call, body).await?;
+    Ok(answer(shard, call.service.strong().compact(shard, revision).await?))
 }
 
 /// Raises the revision of a shard, for clients that remember the revisions of another store.
@@ -64,25 +50,16 @@ async fn compact(
         (status = 200, body = ShardRevision, description = "The shard has at least this revision"),
     ),
 )]
-async fn advance(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<ShardRevision>, Failure> {
-    let (shard, revision) = change_of(&app, &headers, body).await?;
-    Ok(answer(shard, app.service.strong().advance(shard, revision).await?))
+pub(super) async fn advance(call: Call, body: Body) -> Answer<ShardRevision> {
+    let (shard, revision) = change_of(&call, body).await?;
+    Ok(answer(shard, call.service.strong().advance(shard, revision).await?))
 }
 
-async fn change_of(
-    app: &App,
-    headers: &HeaderMap,
-    body: Body,
-) -> Result<(ShardId, Revision), Failure> {
-    header::refuse(headers, &[])?;
+async fn change_of(call: &Call, body: Body) -> Result<(ShardId, Revision), Failure> {
+    header::check(call)?;
     let change: HistoryChange =
-        parse_body(&body::small(headers, body).await?, r#"{"revision": 17}"#)?;
-    Ok((shard::numbered(app, change.shard)?, Revision(change.revision)))
+        parse_body(&body::small(&call.headers, body).await?, r#"{"revision": 17}"#)?;
+    Ok((shard::numbered(call, change.shard)?, Revision(change.revision)))
 }
 
 fn answer(shard: ShardId, revision: Revision) -> Json<ShardRevision> {

@@ -2,31 +2,23 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Uri, header as http_header};
+use axum::http::{HeaderValue, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::error::Code;
-use kv_core::model::id::{LeaseId, Revision};
+use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
-use kv_core::model::time::Micros;
-use utoipa_axum::routes;
 
 use super::options::Options;
-use super::{add_tag, condition, header, receipt, session, write_failed};
-use crate::api::http::app::App;
+use super::{add_tag, condition, receipt, session, write_failed};
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
-use crate::api::http::openapi::{Binary, ReadErrors, Routes, WriteErrors};
+use crate::api::http::openapi::{Binary, ReadErrors, WriteErrors};
 use crate::api::http::{body, query};
 use crate::api::v1::bodies::strong::{StrongDeleted, StrongWritten};
-use crate::api::v1::params;
-use crate::service::Error;
-use crate::service::strong::Read;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(get, put, delete))
-}
+use crate::api::v1::{no_value, params};
+use crate::service::strong::{Read, Written};
 
 /// Reads the value of a key as of the last acknowledged write, or of an earlier revision.
 #[utoipa::path(
@@ -47,11 +39,10 @@ pub(super) fn routes() -> Routes {
         (status = 412, description = "The value does not match `If-Match`"),
     ),
 )]
-async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let options = Options::of(&uri, &["revision", "read", "timeout_ms", "receipt"])?;
-    let key = key_of(&uri);
-    let strong = app.service.strong();
+pub(super) async fn get(call: Call) -> Result<Response, Failure> {
+    let options = Options::of(&call)?;
+    let key = key_of(&call.uri);
+    let strong = call.service.strong();
     let Read { record, applied } = match options.revision {
         None => strong.get(key.clone(), options.freshness, options.timeout).await?,
         Some(revision) => strong.get_at(&key, revision, options.freshness, options.timeout).await?,
@@ -59,12 +50,8 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
     let found = record.as_ref().map(|record| record.revision);
     let mut response = read(record);
     if options.receipt {
-        receipt::add(
-            &mut response,
-            &app,
-            &key,
-            receipt::of_read(options.freshness, found, applied),
-        );
+        let receipt = receipt::of_read(options.freshness, found, applied);
+        receipt::add(&mut response, &call, &key, receipt);
     }
     Ok(response)
 }
@@ -87,29 +74,21 @@ async fn get(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure
         (status = 413, description = "The value is larger than `value_bytes_max`"),
     ),
 )]
-async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
-    let names =
-        [header::IF_MATCH, header::IF_NONE_MATCH, header::SESSION, header::SEQ, header::ACK];
-    header::refuse(&headers, &names)?;
-    let options = Options::of(&uri, &["ttl_ms", "lease", "timeout_ms", "receipt"])?;
+pub(super) async fn put(call: Call, body: Body) -> Result<Response, Failure> {
+    let options = Options::of(&call)?;
     if options.ttl.is_some() && options.lease.is_some() {
         let message =
             "ttl_ms and lease cannot be combined; nothing was changed. Send only one of them";
         return Err(Failure::new(Code::InvalidOption, message));
     }
-    let write = Write::of(&app, &headers, &uri, &options)?;
-    let value = body::value(&app, &headers, body).await?;
-    match write.carry_out(&app, Action::Put { value, ttl: options.ttl }).await {
-        Ok((revision, replaced)) => {
-            let replaced = replaced.map(|old| old.0);
-            let mut response =
-                Json(StrongWritten { revision: revision.0, replaced }).into_response();
-            add_tag(&mut response, revision);
-            write.add_receipt(&mut response, &app, revision);
-            Ok(response)
-        }
-        Err(error) => Ok(write_failed(error, false)),
-    }
+    let write = Write::of(&call, &options)?;
+    let action = Action::Put { value: body::value(&call, body).await?, ttl: options.ttl };
+    let answer = |revision: Revision, replaced| {
+        let mut response = Json(StrongWritten { revision: revision.0, replaced }).into_response();
+        add_tag(&mut response, revision);
+        response
+    };
+    Ok(write.carry_out(action, answer).await)
 }
 
 /// Deletes a key. An absent key is an error only with `If-Match`.
@@ -123,64 +102,50 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
         (status = 412, description = "The condition is not met: `found` is the current revision", headers(("ETag"))),
     ),
 )]
-async fn delete(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    header::refuse(&headers, &[header::IF_MATCH, header::SESSION, header::SEQ, header::ACK])?;
-    let options = Options::of(&uri, &["timeout_ms", "receipt"])?;
-    let write = Write::of(&app, &headers, &uri, &options)?;
-    match write.carry_out(&app, Action::Delete).await {
-        Ok((revision, replaced)) => {
-            let body = StrongDeleted { revision: revision.0, existed: replaced.is_some() };
-            let mut response = Json(body).into_response();
-            write.add_receipt(&mut response, &app, revision);
-            Ok(response)
-        }
-        Err(error) => Ok(write_failed(error, false)),
-    }
+pub(super) async fn delete(call: Call) -> Result<Response, Failure> {
+    let options = Options::of(&call)?;
+    let answer = |Revision(revision), replaced: Option<u64>| {
+        Json(StrongDeleted { revision, existed: replaced.is_some() }).into_response()
+    };
+    Ok(Write::of(&call, &options)?.carry_out(Action::Delete, answer).await)
 }
 
 /// A write of one key, without its action.
-struct Write {
-    key: Bytes,
+struct Write<'a> {
+    call: &'a Call,
+    options: &'a Options,
     condition: Condition,
-    lease: Option<LeaseId>,
     session: Option<SessionSeq>,
-    timeout: Option<Micros>,
-    receipt: bool,
 }
 
-impl Write {
-    fn of(app: &App, headers: &HeaderMap, uri: &Uri, options: &Options) -> Result<Self, Failure> {
-        Ok(Self {
-            key: key_of(uri),
-            condition: condition::of(headers)?,
-            lease: options.lease,
-            session: session::of(app, headers)?,
-            timeout: options.timeout,
-            receipt: options.receipt,
-        })
+impl<'a> Write<'a> {
+    fn of(call: &'a Call, options: &'a Options) -> Result<Self, Failure> {
+        let (condition, session) = (condition::of(&call.headers)?, session::of(call)?);
+        Ok(Self { call, options, condition, session })
     }
 
-    /// Returns the revision of the write, and that of the value that it replaced.
+    /// `answer` gets the revision of the write, and that of the value that it has replaced.
     async fn carry_out(
-        &self,
-        app: &App,
+        self,
         action: Action,
-    ) -> Result<(Revision, Option<Revision>), Error> {
-        let operation = WriteOperation { key: self.key.clone(), condition: self.condition, action };
-        let (strong, session) = (app.service.strong(), self.session.clone());
-        let written = match self.lease {
-            None => strong.write(vec![operation], session, self.timeout).await?,
-            Some(lease) => {
-                strong.write_leased(vec![operation], lease, session, self.timeout).await?
-            }
+        answer: fn(Revision, Option<u64>) -> Response,
+    ) -> Response {
+        let Self { call, options, condition, session } = self;
+        let (strong, key) = (call.service.strong(), key_of(&call.uri));
+        let operations = vec![WriteOperation { key: key.clone(), condition, action }];
+        let written = match options.lease {
+            None => strong.write(operations, session, options.timeout).await,
+            Some(lease) => strong.write_leased(operations, lease, session, options.timeout).await,
         };
-        Ok((written.revision, written.replaced.first().copied().flatten()))
-    }
-
-    fn add_receipt(&self, response: &mut Response, app: &App, revision: Revision) {
-        if self.receipt {
-            receipt::add(response, app, &self.key, receipt::of_write(revision));
+        let Written { revision, replaced } = match written {
+            Ok(written) => written,
+            Err(error) => return write_failed(error, false),
+        };
+        let mut response = answer(revision, replaced.first().copied().flatten().map(|old| old.0));
+        if options.receipt {
+            receipt::add(&mut response, call, &key, receipt::of_write(revision));
         }
+        response
     }
 }
 
@@ -190,11 +155,9 @@ fn key_of(uri: &Uri) -> Bytes {
 
 fn read(record: Option<Record>) -> Response {
     let Some(record) = record else {
-        let message = "there is no value under this key";
-        return Failure::new(Code::KeyNotFound, message).into();
+        return no_value();
     };
-    let bytes = HeaderValue::from_static("application/octet-stream");
-    let mut response = ([(http_header::CONTENT_TYPE, bytes)], record.value).into_response();
+    let mut response = record.value.into_response();
     add_tag(&mut response, record.revision);
     for (name, number) in [
         (CREATED, Some(record.created.0)),

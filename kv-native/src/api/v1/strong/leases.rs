@@ -2,20 +2,18 @@
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
+use axum::http::Uri;
 use kv_core::model::error::Code;
 use kv_core::model::id::LeaseId;
 use kv_core::model::request::strong::LeaseAction;
 use kv_core::model::time::Micros;
-use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{header, invalid_body, parse_body, shard};
-use crate::api::http::app::App;
 use crate::api::http::body;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors};
-use crate::api::http::query::NoOptions;
+use crate::api::http::openapi::{ReadErrors, WriteErrors};
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::params;
 use crate::service::{Error, decimal};
@@ -23,31 +21,22 @@ use crate::service::{Error, decimal};
 /// The memory that an id takes in a list, as a string and in the answer.
 const LISTED_BYTES: u64 = 96;
 
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default()
-        .routes(routes!(list, grant))
-        .routes(routes!(inspect, revoke))
-        .routes(routes!(renew))
-}
-
 /// Lists the leases of one shard, or of all.
 #[utoipa::path(
     get, path = "/v1/strong/leases", operation_id = "strong_list_leases", tag = "strong",
     params(params::OnlyShard),
     responses(ReadErrors, (status = 200, body = LeaseList, description = "Their ids")),
 )]
-async fn list(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseList>, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let shards = match Options::of(&uri, &["shard"])?.shard {
-        None => app.service.strong().shards()?,
-        number => vec![shard::numbered(&app, number)?],
+pub(super) async fn list(call: Call) -> Answer<LeaseList> {
+    let shards = match Options::of(&call)?.shard {
+        None => call.service.strong().shards()?,
+        number => vec![shard::numbered(&call, number)?],
     };
     let mut leases = Vec::new();
     for shard in shards {
-        let (ids, _) = app.service.strong().leases(shard).await?;
+        let (ids, _) = call.service.strong().leases(shard).await?;
         let bytes = LISTED_BYTES * ids.len() as u64;
-        app.service.reservation().grow(bytes).await.map_err(Error::from)?;
+        call.service.reservation().grow(bytes).await.map_err(Error::from)?;
         leases.extend(ids.iter().map(|id| id.0.to_string()));
     }
     Ok(Json(LeaseList { leases }))
@@ -59,21 +48,17 @@ async fn list(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseList>,
     request_body(content = NewLease, example = json!({"ttl_ms": 60000})),
     responses(WriteErrors, (status = 200, body = LeaseState, description = "The new lease")),
 )]
-async fn grant(
-    app: App,
-    _: NoOptions,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<LeaseState>, Failure> {
-    header::refuse(&headers, &[])?;
-    let new: NewLease = parse_body(&body::small(&headers, body).await?, r#"{"ttl_ms": 60000}"#)?;
+pub(super) async fn grant(call: Call, body: Body) -> Answer<LeaseState> {
+    header::check(&call)?;
+    let new: NewLease =
+        parse_body(&body::small(&call.headers, body).await?, r#"{"ttl_ms": 60000}"#)?;
     let shard = match (new.shard, new.key) {
-        (number, None) => shard::numbered(&app, number)?,
-        (None, Some(key)) => shard::of_key(&app, &key.0)?,
+        (number, None) => shard::numbered(&call, number)?,
+        (None, Some(key)) => shard::of_key(&call, &key.0)?,
         _ => return Err(invalid_body("a lease may name a shard or a key, but not both")),
     };
-    let id = app.service.strong().new_lease_id(shard)?;
-    carry_out(&app, id, LeaseAction::Grant(Micros::from_millis(new.ttl_ms))).await
+    let id = call.service.strong().new_lease_id(shard)?;
+    carry_out(&call, id, LeaseAction::Grant(Micros::from_millis(new.ttl_ms))).await
 }
 
 /// Reads the remaining lifetime of a lease, and its keys.
@@ -86,10 +71,9 @@ async fn grant(
         (status = 404, description = "There is no such lease; it may have expired"),
     ),
 )]
-async fn inspect(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseState>, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let Options { keys, .. } = Options::of(&uri, &["keys"])?;
-    carry_out(&app, id_in(&uri)?, LeaseAction::Inspect { keys }).await
+pub(super) async fn inspect(call: Call) -> Answer<LeaseState> {
+    let Options { keys, .. } = Options::of(&call)?;
+    carry_out(&call, id_in(&call.uri)?, LeaseAction::Inspect { keys }).await
 }
 
 /// Gives a lease its whole lifetime again.
@@ -102,14 +86,9 @@ async fn inspect(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<LeaseSta
         (status = 404, description = "There is no such lease; it may have expired"),
     ),
 )]
-async fn renew(
-    app: App,
-    _: NoOptions,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Result<Json<LeaseState>, Failure> {
-    header::refuse(&headers, &[])?;
-    carry_out(&app, id_in(&uri)?, LeaseAction::Renew).await
+pub(super) async fn renew(call: Call) -> Answer<LeaseState> {
+    header::check(&call)?;
+    carry_out(&call, id_in(&call.uri)?, LeaseAction::Renew).await
 }
 
 /// Ends a lease, and deletes its keys in one revision.
@@ -122,14 +101,9 @@ async fn renew(
         (status = 404, description = "There is no such lease; it may have expired"),
     ),
 )]
-async fn revoke(
-    app: App,
-    _: NoOptions,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Result<Json<LeaseState>, Failure> {
-    header::refuse(&headers, &[])?;
-    carry_out(&app, id_in(&uri)?, LeaseAction::Revoke).await
+pub(super) async fn revoke(call: Call) -> Answer<LeaseState> {
+    header::check(&call)?;
+    carry_out(&call, id_in(&call.uri)?, LeaseAction::Revoke).await
 }
 
 /// Parses the id of a lease.
@@ -144,11 +118,7 @@ fn id_in(uri: &Uri) -> Result<LeaseId, Failure> {
         .map_err(|message| Failure::new(Code::InvalidRequest, message + "; nothing was changed"))
 }
 
-async fn carry_out(
-    app: &App,
-    id: LeaseId,
-    action: LeaseAction,
-) -> Result<Json<LeaseState>, Failure> {
-    let (lease, revision) = app.service.strong().lease(id, action).await?;
+async fn carry_out(call: &Call, id: LeaseId, action: LeaseAction) -> Answer<LeaseState> {
+    let (lease, revision) = call.service.strong().lease(id, action).await?;
     Ok(Json(LeaseState::new(lease, revision, action == LeaseAction::Inspect { keys: true })))
 }

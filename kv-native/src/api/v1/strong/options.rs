@@ -1,48 +1,41 @@
 //! The query parameters of the `strong` keyspace.
 
-use axum::http::Uri;
 use bytes::Bytes;
 use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::strong::Freshness;
 use kv_core::model::time::Micros;
 
+use super::header;
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::query::Query;
 use crate::service::decimal;
 
-/// The parsed query parameters of a request.
+/// The parsed options of a request. [`crate::api::v1::params`] says what each means.
 #[derive(Debug)]
 pub(super) struct Options {
-    /// How fresh a read must be.
     pub(super) freshness: Freshness,
-    /// How long the request may take.
     pub(super) timeout: Option<Micros>,
-    /// Whether to return a receipt, which says how the request was carried out.
     pub(super) receipt: bool,
-    /// The lifetime of the value.
     pub(super) ttl: Option<Micros>,
-    /// The lease with which the value ends.
     pub(super) lease: Option<LeaseId>,
-    /// The revision to read, instead of the current one.
     pub(super) revision: Option<Revision>,
-    /// The number of a shard.
     pub(super) shard: Option<u32>,
-    /// Whether to list the keys of a lease.
     pub(super) keys: bool,
-    /// The prefix of the keys to return.
     pub(super) prefix: Bytes,
-    /// The key after which a scan continues.
     pub(super) after: Option<Bytes>,
-    /// The key before which a scan ends.
     pub(super) end: Option<Bytes>,
-    /// The most records to return.
     pub(super) limit: u32,
 }
 
 impl Options {
-    /// Parses the options of a request. Refuses options that are not in `known`.
-    pub(super) fn of(uri: &Uri, known: &[&'static str]) -> Result<Self, Failure> {
-        let query = Query::parse(uri, known)?;
+    /// Parses the options of a request, and refuses the headers that it does not support.
+    pub(super) fn of(call: &Call) -> Result<Self, Failure> {
+        header::check(call)?;
+        Self::parse(&call.query)
+    }
+
+    fn parse(query: &Query) -> Result<Self, Failure> {
         let freshness = query.parsed("read", "linearizable or stale", |text| match text {
             "linearizable" => Some(Freshness::Linearizable),
             "stale" => Some(Freshness::Stale),
@@ -50,18 +43,16 @@ impl Options {
         });
         Ok(Self {
             freshness: freshness?.unwrap_or_default(),
-            timeout: query.millis("timeout_ms")?,
+            timeout: query.timeout()?,
             receipt: query.flag("receipt")?.unwrap_or(false),
             ttl: query.millis("ttl_ms")?,
             lease: query.parsed("lease", "the id of a lease", decimal::parse)?.map(LeaseId),
-            revision: query.parsed("revision", "a positive integer", |text| {
-                decimal::parse(text).filter(|number| *number > 0).map(Revision)
-            })?,
+            revision: query.positive("revision")?.map(Revision),
             shard: query.parsed("shard", "the number of a shard", |text| {
                 u32::try_from(decimal::parse(text)?).ok()
             })?,
             keys: query.flag("keys")?.unwrap_or(false),
-            prefix: query.bytes("prefix").unwrap_or_default(),
+            prefix: query.prefix(),
             after: query.scan_position()?,
             end: query.bytes("end"),
             limit: query.limit()?,
@@ -77,7 +68,7 @@ mod tests {
 
     fn options(query: &str) -> Option<Options> {
         let uri = format!("/v1/strong/keys?{query}").parse().unwrap();
-        Options::of(&uri, &ALL).ok()
+        Options::parse(&Query::parse(&uri, &ALL).ok()?).ok()
     }
 
     #[test]
@@ -112,6 +103,6 @@ mod tests {
             assert!(options(query).is_none(), "{query}");
         }
         let uri = "/v1/strong/keys/k?ttl_ms=5".parse().unwrap();
-        assert!(Options::of(&uri, &["read"]).is_err());
+        assert!(Query::parse(&uri, &["read"]).is_err());
     }
 }

@@ -4,7 +4,7 @@ use axum::response::Response;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Freshness;
 
-use crate::api::http::app::App;
+use crate::api::http::call::Call;
 use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 
@@ -36,8 +36,8 @@ pub(super) fn of_write(revision: Revision) -> StrongReceipt {
 }
 
 /// Adds a receipt, with the shard of the key, to an answer.
-pub(super) fn add(response: &mut Response, app: &App, key: &[u8], details: StrongReceipt) {
-    let status = app.service.status();
+pub(super) fn add(response: &mut Response, call: &Call, key: &[u8], details: StrongReceipt) {
+    let status = call.service.status();
     let Some(layout) = &status.layout else { return };
     let Some(shard) = layout.shard_of(key) else { return };
     let replicas: Vec<String> = layout.holders(shard).map(|node| layout.name_of(node)).collect();

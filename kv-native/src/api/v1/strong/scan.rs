@@ -1,23 +1,15 @@
 //! `/v1/strong/keys`: keys of the `strong` keyspace with their values, page by page.
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
-use utoipa_axum::routes;
 
 use super::options::Options;
-use super::{header, shard};
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, Routes};
+use super::shard;
+use crate::api::http::call::{Answer, Call};
+use crate::api::http::openapi::ReadErrors;
 use crate::api::http::query;
 use crate::api::v1::bodies::strong::StrongPage;
 use crate::api::v1::params;
 use crate::service::strong::Scan;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(scan))
-}
 
 /// Lists keys in ascending order with their values, page by page.
 #[utoipa::path(
@@ -30,18 +22,15 @@ pub(super) fn routes() -> Routes {
         (status = 410, description = "`revision` has been compacted"),
     ),
 )]
-async fn scan(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<StrongPage>, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let Options { prefix, after, end, limit, revision, freshness, timeout, .. } = Options::of(
-        &uri,
-        &["prefix", "cursor", "after", "end", "limit", "revision", "read", "timeout_ms"],
-    )?;
+pub(super) async fn scan(call: Call) -> Answer<StrongPage> {
+    let Options { prefix, after, end, limit, revision, freshness, timeout, .. } =
+        Options::of(&call)?;
     let scan = Scan { prefix, after, end, limit, freshness, timeout };
     let page = match revision {
-        None => app.service.strong().scan(scan).await?,
+        None => call.service.strong().scan(scan).await?,
         Some(revision) => {
-            let shard = shard::of_prefix(&app, &scan.prefix)?;
-            app.service.strong().scan_at(scan, shard, revision).await?
+            let shard = shard::of_prefix(&call, &scan.prefix)?;
+            call.service.strong().scan_at(scan, shard, revision).await?
         }
     };
     let records = page.records.into_iter().map(Into::into).collect();

@@ -4,24 +4,18 @@
 //! any node until it has an answer, and reports with `KV-Ack` which answers it has.
 
 use axum::Json;
-use axum::http::{HeaderMap, Uri};
+use axum::http::HeaderMap;
 use kv_core::model::request::strong::{SESSION_TTL, SESSION_WINDOW, Session, SessionSeq};
-use utoipa_axum::routes;
 
 use super::options::Options;
 use super::{bad_request, header};
-use crate::api::http::app::App;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
 use crate::api::http::headers::one;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::api::v1::bodies::strong::SessionOpened;
 use crate::api::v1::params;
 use crate::service::{Error, decimal};
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(open))
-}
 
 /// Opens a session for exactly-once writes. Use one session for many writes.
 #[utoipa::path(
@@ -34,16 +28,15 @@ pub(super) fn routes() -> Routes {
         (status = 504, description = "The request timed out; if a session was opened, it will expire"),
     ),
 )]
-async fn open(app: App, uri: Uri, headers: HeaderMap) -> Result<Json<SessionOpened>, Failure> {
-    header::refuse(&headers, &[])?;
-    let options = Options::of(&uri, &["timeout_ms"])?;
-    let session = app.service.strong().open_session(options.timeout).await?;
+pub(super) async fn open(call: Call) -> Answer<SessionOpened> {
+    let options = Options::of(&call)?;
+    let session = call.service.strong().open_session(options.timeout).await?;
     Ok(Json(SessionOpened { session, window: SESSION_WINDOW, idle_ms: SESSION_TTL.as_millis() }))
 }
 
 /// The session and number of a write, from its headers.
-pub(super) fn of(app: &App, headers: &HeaderMap) -> Result<Option<SessionSeq>, Failure> {
-    parse(headers, |token| app.service.strong().session(token))
+pub(super) fn of(call: &Call) -> Result<Option<SessionSeq>, Failure> {
+    parse(&call.headers, |token| call.service.strong().session(token))
 }
 
 fn parse(

@@ -4,7 +4,6 @@ use std::vec::IntoIter;
 
 use axum::Json;
 use axum::body::Body;
-use axum::http::{HeaderMap, Uri};
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::Code;
 use kv_core::model::id::Revision;
@@ -13,14 +12,13 @@ use kv_core::model::request::strong::{
     Transaction,
 };
 use kv_core::model::time::Micros;
-use utoipa_axum::routes;
 
 use super::options::Options;
-use super::{header, invalid_body, leases, parse_body, session};
-use crate::api::http::app::App;
+use super::{invalid_body, leases, parse_body, session};
 use crate::api::http::body;
+use crate::api::http::call::{Answer, Call};
 use crate::api::http::error::Failure;
-use crate::api::http::openapi::{Routes, WriteErrors};
+use crate::api::http::openapi::WriteErrors;
 use crate::api::v1::batch::value_of;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::transaction::{
@@ -37,11 +35,6 @@ const PARTS_MAX: usize = 5 * STEPS_MAX;
 const PART_BYTES: u64 = 1_024;
 
 const EXAMPLE: &str = r#"{"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}], "else": []}"#;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(transact))
-}
 
 /// Tests keys of one shard, and then carries out one of two lists of steps atomically.
 #[utoipa::path(
@@ -65,22 +58,16 @@ pub(super) fn routes() -> Routes {
         (status = 413, description = "A value is larger than `value_bytes_max`"),
     ),
 )]
-async fn transact(
-    app: App,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Json<StrongOutcome>, Failure> {
-    header::refuse(&headers, &[header::SESSION, header::SEQ, header::ACK])?;
-    let Options { freshness, timeout, .. } = Options::of(&uri, &["read", "timeout_ms"])?;
-    let session = session::of(&app, &headers)?;
-    let transaction = parse(&app, &body::batch(&app, &headers, body).await?).await?;
+pub(super) async fn transact(call: Call, body: Body) -> Answer<StrongOutcome> {
+    let Options { freshness, timeout, .. } = Options::of(&call)?;
+    let session = session::of(&call)?;
+    let transaction = parse(&call, &body::batch(&call, body).await?).await?;
     if freshness == Freshness::Stale && transaction.writes() {
         let message = "a transaction that may write cannot be stale; nothing was changed. Send it without read=stale";
         return Err(Failure::new(Code::InvalidOption, message));
     }
     let branches: Vec<_> = transaction.0.iter().map(branches_of).collect();
-    let outcome = app.service.strong().transact(transaction, session, freshness, timeout).await?;
+    let outcome = call.service.strong().transact(transaction, session, freshness, timeout).await?;
     let whole = results(&branches, &mut outcome.effects.into_iter()).pop().unwrap_or_default();
     Ok(Json(StrongOutcome {
         revision: outcome.revision.0,
@@ -90,7 +77,7 @@ async fn transact(
 }
 
 /// Parses a body. Short steps take far more memory than their text, so that memory is reserved first.
-async fn parse(app: &App, body: &[u8]) -> Result<Transaction, Failure> {
+async fn parse(call: &Call, body: &[u8]) -> Result<Transaction, Failure> {
     let parts = count_parts(body);
     if PARTS_MAX < parts {
         let message = format!(
@@ -98,7 +85,7 @@ async fn parse(app: &App, body: &[u8]) -> Result<Transaction, Failure> {
         );
         return Err(Failure::new(Code::InvalidBatch, message));
     }
-    app.service.reservation().grow(PART_BYTES * parts as u64).await.map_err(Error::from)?;
+    call.service.reservation().grow(PART_BYTES * parts as u64).await.map_err(Error::from)?;
     transaction_of(parse_body(body, EXAMPLE)?).map_err(|message| invalid_body(&message))
 }
 

@@ -1,23 +1,15 @@
 //! `/v1/strong/watch`: live changes in the `strong` keyspace, as server-sent events.
 
-use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
-use utoipa_axum::routes;
 
-use super::header;
-use crate::api::http::app::App;
+use super::options::Options;
+use crate::api::http::call::Call;
 use crate::api::http::error::Failure;
 use crate::api::http::events;
-use crate::api::http::openapi::{ReadErrors, Routes};
-use crate::api::http::query::Query;
+use crate::api::http::openapi::ReadErrors;
 use crate::api::v1::bodies::strong::StrongEvent;
 use crate::api::v1::params;
 use crate::service::strong::Changes;
-
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(watch))
-}
 
 /// Streams changes as they happen.
 ///
@@ -33,13 +25,10 @@ pub(super) fn routes() -> Routes {
         (status = 503, description = "A shard has no leader, or this node has its maximum number of watches"),
     ),
 )]
-async fn watch(app: App, uri: Uri, headers: HeaderMap) -> Result<Response, Failure> {
-    header::refuse(&headers, &header::OF_READS)?;
-    let query = Query::parse(&uri, &["prefix", "after", "timeout_ms"])?;
-    let (prefix, timeout) =
-        (query.bytes("prefix").unwrap_or_default(), query.millis("timeout_ms")?);
-    let after = events::last_id(&headers, &query)?;
-    let watch = app.service.strong().watch(prefix, after.as_deref(), timeout).await?;
+pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
+    let Options { prefix, timeout, .. } = Options::of(&call)?;
+    let after = events::last_id(&call)?;
+    let watch = call.service.strong().watch(prefix, after.as_deref(), timeout).await?;
     Ok(events::respond(watch, event))
 }
 
