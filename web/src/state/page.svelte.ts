@@ -30,7 +30,14 @@ const SAVE_MS = 400;
 const IS_NARROW = new MediaQuery('max-width: 760px');
 
 /** The pages of a teacher, which have no stage. */
-type Desk = 'write' | 'grade';
+type Desk = { kind: 'write' | 'grade' };
+
+/** What the reader is doing. `entry` is the built-in script that is being played, if it is one. */
+type Activity =
+  | Desk
+  | { kind: 'script'; entry: Entry | undefined }
+  | { kind: 'demo'; entry: Entry | undefined; demo: Demo; isChanged: boolean }
+  | { kind: 'game'; entry: Entry | undefined; game: Game };
 
 export class Page {
   readonly mode = parseMode(location.search);
@@ -38,14 +45,14 @@ export class Page {
 
   /** The text of the script that is being played, or edited. */
   script = $state('');
+  private activity = $state.raw<Activity>({ kind: 'script', entry: undefined });
   /** The editor or the grading page. Each visit has a new object. */
-  desk = $state.raw<{ kind: Desk } | null>(null);
-  game = $state.raw<Game | null>(null);
-  /** The built-in script that is being played, if it is one. */
-  entry = $state.raw<Entry | undefined>();
-  demo = $state.raw<Demo | null>(null);
+  readonly desk = $derived('entry' in this.activity ? null : this.activity);
+  readonly entry = $derived('entry' in this.activity ? this.activity.entry : undefined);
+  readonly game = $derived(this.activity.kind === 'game' ? this.activity.game : null);
+  readonly demo = $derived(this.activity.kind === 'demo' ? this.activity.demo : null);
   /** Whether a slider has changed the demo, so that its captions may be false. */
-  isDemoChanged = $state(false);
+  readonly isDemoChanged = $derived(this.activity.kind === 'demo' && this.activity.isChanged);
   /** Why a link was not opened, or not reproduced. */
   notice = $state('');
   /** That a link was reproduced. */
@@ -184,14 +191,16 @@ export class Page {
   slide(slider: string, value: number): void {
     if (this.game) return this.game.make(`set ${slider} ${value}`);
     if (this.isLab) return this.press(`slide ${slider} ${value}`);
-    [this.isDemoChanged, this.origin, this.proof, this.notice] = [true, null, '', ''];
+    if (this.activity.kind === 'demo') this.activity = { ...this.activity, isChanged: true };
+    [this.origin, this.proof, this.notice] = [null, '', ''];
     this.run.isPaused = this.isFree;
     this.run.travel((tape) => tape.pin(slider, value));
   }
 
   /** Continues from the current frame in the Lab. */
   takeOver(): void {
-    [this.demo, this.origin, this.proof, this.run.stopAt, this.run.traffic] = [null, null, '', null, 'data'];
+    this.leaveDemo();
+    [this.origin, this.proof, this.run.stopAt, this.run.traffic] = [null, '', null, 'data'];
     this.run.resume();
     if (this.mode === 'page') history.pushState(null, '', '#lab');
     void this.run.act('take over').then(() => this.save());
@@ -261,18 +270,11 @@ export class Page {
     started.then(loadTexts).catch(() => {});
   }
 
-  private async sitDown({ kind, packed }: { kind: Desk; packed: string }, isWanted: () => boolean): Promise<void> {
+  private async sitDown({ kind, packed }: Desk & { packed: string }, isWanted: () => boolean): Promise<void> {
     const script = await (packed ? unpack(packed) : kind === 'write' ? textOf(entryNamed('timeout', 'lesson')) : '');
     if (!isWanted()) return;
     if (this.game) this.game.isAttacking = false;
-    [this.script, this.desk, this.demo, this.game, this.entry, this.run.isPaused] = [
-      script,
-      { kind },
-      null,
-      null,
-      undefined,
-      true,
-    ];
+    [this.script, this.activity, this.run.isPaused] = [script, { kind }, true];
   }
 
   private async challenge(
@@ -300,10 +302,11 @@ export class Page {
     [this.candidate, this.progress] = [null, null];
     this.turnTo(source, { script }, entry, '');
     if (typeof snapshot !== 'number') this.run.show(snapshot);
-    const game = (this.game = new Game({ ...solution, build }, board, core, source, this.run, {
+    const game = new Game({ ...solution, build }, board, core, source, this.run, {
       changed: (changed) => void this.followGame(changed),
       crashed: (reason) => void this.recover(reason),
-    }));
+    });
+    this.activity = { kind: 'game', entry, game };
     if (solution.build && solution.build !== build)
       this.notice = 'Another release made this link, so its moves may have another effect here.';
     await this.run.attach(source, Promise.resolve());
@@ -360,17 +363,21 @@ export class Page {
   }
 
   private turnTo(source: Simulated, { script, demo, origin }: Opened, entry: Entry | undefined, base: string): void {
-    [this.source, this.script, this.demo, this.base] = [source, script, demo ?? null, base];
+    [this.source, this.script, this.base] = [source, script, base];
     [this.origin, this.guess, this.proof, this.caption] = [demo ? null : (origin ?? null), null, '', ''];
-    [this.entry, this.desk, this.game, this.isDemoChanged] = [entry, null, null, false];
+    this.activity = demo ? { kind: 'demo', entry, demo, isChanged: false } : { kind: 'script', entry };
     [this.run.view, this.run.part, this.run.panel, this.run.traffic] = [null, { node: 0 }, null, 'hidden'];
   }
 
   /** Returns to the beginning of the step, as it is written. */
   private reset(): void {
     const { source, run } = this;
-    this.demo = null;
+    this.leaveDemo();
     if (source) void run.attach(source, source.tape.open(run.scene?.text.step ?? 0));
+  }
+
+  private leaveDemo(): void {
+    if (this.demo) this.activity = { kind: 'script', entry: this.entry };
   }
 
   /** Plays a demo on, or again if it has ended. */
