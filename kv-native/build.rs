@@ -59,11 +59,9 @@ fn compile_services(out: &Path) -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = protox::compile(["dkv/v0/dkv.proto"], ["proto"])?;
     fs::write(out.join("dkv.v0.bin"), files.encode_to_vec())?;
-    tonic_prost_build::configure()
-        .build_client(false)
-        .build_transport(false)
-        .bytes(".")
-        .btree_map(".")
+    tonic_prost_build::Config::new()
+        .bytes(["."])
+        .btree_map(["."])
         .message_attribute(".", JSON)
         .field_attribute("key", BASE64)
         .field_attribute("value", BASE64)

@@ -14,5 +14,6 @@ pub(crate) mod limits;
 pub(crate) mod link;
 pub(crate) mod log;
 pub(crate) mod meter;
+pub(crate) mod mutex;
 pub(crate) mod recorder;
 pub(crate) mod transport;

@@ -116,29 +116,28 @@ impl Service {
         self.clone().on_behalf_of(Caller::Node)
     }
 
-    /// The calls of the `strong` keyspace.
     pub(crate) fn strong(&self) -> strong::Strong<'_> {
         strong::Strong(self)
     }
 
-    /// The calls of the `eventual` keyspace.
     pub(crate) fn eventual(&self) -> eventual::Eventual<'_> {
         eventual::Eventual(self)
     }
 
-    /// The calls of the `causal` keyspace.
     pub(crate) fn causal(&self) -> causal::Causal<'_> {
         causal::Causal(self)
     }
 
-    /// The calls that inspect and change settings and members.
     pub(crate) fn cluster(&self) -> cluster::Cluster<'_> {
         cluster::Cluster(self)
     }
 
-    /// The calls that ask all members about themselves.
     pub(crate) fn monitor(&self) -> monitor::Monitor<'_> {
         monitor::Monitor(self)
+    }
+
+    pub(crate) fn tracer(&self) -> monitor::Tracer<'_> {
+        monitor::Tracer(self)
     }
 
     /// The calls for users, roles and tokens.
@@ -163,12 +162,12 @@ impl Service {
 
     /// Refuses callers who may not see the state of the cluster.
     pub(crate) fn check_view(&self) -> Result<(), RequestError> {
-        self.handle.check_view()
+        self.handle.permissions().check_view()
     }
 
     /// Refuses callers who may not change the cluster.
     pub(crate) fn check_administrator(&self) -> Result<(), RequestError> {
-        self.handle.check_administrator()
+        self.handle.permissions().check_administrator()
     }
 
     /// The addresses that the node listens on and advertises, as `HOST:PORT`.

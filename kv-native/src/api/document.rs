@@ -32,7 +32,7 @@ use super::{compat, v1};
 struct Introduction;
 
 /// A router with all operations and their description.
-pub(super) fn router(app: &App) -> Router<Arc<App>> {
+pub(super) fn router(app: &Arc<App>) -> Router<Arc<App>> {
     let (router, mut document) = Routes::with_openapi(Introduction::openapi())
         .merge(v1::routes(app))
         .merge(compat::items::routes())

@@ -17,3 +17,10 @@ pub(crate) mod openapi;
 pub(crate) mod query;
 pub(crate) mod settings;
 mod trace;
+
+// What most handlers need.
+pub(crate) use app::App;
+pub(crate) use call::{Answer, Call};
+pub(crate) use error::Failure;
+pub(crate) use openapi::{Binary, ReadErrors, WriteErrors};
+pub(crate) use query::{Name, Query};

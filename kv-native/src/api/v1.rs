@@ -28,14 +28,15 @@ use kv_core::model::error::Code;
 use serde::Serialize;
 use utoipa::OpenApi;
 
-use crate::api::http::app::App;
+use crate::api::http::App;
+use crate::api::http::call::Operation;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::names::{PASSWORD_RESET, RECEIPT};
 use crate::api::http::openapi::{Endpoint, Parameters, Routes, complete, endpoints};
 use crate::service::Progress;
 
 /// All operations of the native API.
-pub(crate) fn routes(app: &App) -> Routes {
+pub(crate) fn routes(app: &Arc<App>) -> Routes {
     let all = [
         eventual::all(),
         strong::all(),
@@ -48,9 +49,9 @@ pub(crate) fn routes(app: &App) -> Routes {
         endpoints![auth::list, auth::enable, auth::login, auth::token],
         endpoints![auth::put_user, auth::remove_user, auth::put_role, auth::remove_role],
     ];
-    let with_parameters = |(schemas, description, handler): Endpoint| {
-        let parameters = Arc::new(Parameters::of(description.clone()));
-        (schemas, description, handler.with_state(Arc::new(App { parameters, ..app.clone() })))
+    let with_parameters = |(schemas, description, handler): Endpoint<Operation>| {
+        let (app, parameters) = (Arc::clone(app), Parameters::of(description.clone()));
+        (schemas, description, handler.with_state(Arc::new(Operation { app, parameters })))
     };
     complete::<ErrorBody>(all.into_iter().flatten().map(with_parameters).collect())
         .merge(Routes::with_openapi(EventsAndReceipts::openapi()))

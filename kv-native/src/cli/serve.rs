@@ -28,7 +28,7 @@ use super::{Exit, backup, outdated};
 use crate::api;
 use crate::api::http::app::App;
 use crate::api::http::files::PageFiles;
-use crate::server::clock::Clock;
+use crate::server::clock::SystemClock;
 use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
 use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
@@ -129,7 +129,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let listeners = listen(&config.listen).await?;
     let setup = NodeSetup::of(&config, &listeners)?;
     let (security, audit_log) = load_security(&config.access)?;
-    let clock = Clock::new();
+    let clock = SystemClock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = boot(&config, &setup, limits.budget)?;
     let peers = config.seeds.iter().filter(|seed| !setup.own_addresses.contains(seed));
@@ -162,16 +162,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     };
     let service = start_service(&handle, shared);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
-    let app = App {
-        service,
-        transport,
-        connections,
-        security,
-        audit_log,
-        hosts,
-        shard_format,
-        parameters: Arc::default(),
-    };
+    let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
     let handler = api::handler(app.clone(), page);
     let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
 
@@ -233,7 +224,7 @@ fn open(
     mut boot: Boot,
     data: &Path,
     (backup, peers): (Option<&Path>, &[String]),
-    clock: &Clock,
+    clock: &SystemClock,
 ) -> Result<(Node, FileDisk), Exit> {
     let mut disk = FileDisk::open(data).map_err(|error| unusable_folder(&error))?;
     let restorer = match &boot.founding {

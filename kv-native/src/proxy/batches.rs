@@ -18,11 +18,11 @@ use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
 use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 
 /// For how long failed keys are sent to other servers. It counts from the end of the first attempt, because a
 /// silent server takes longer than this to fail.
-const PATIENCE: Duration = Duration::from_secs(3);
+const FAILOVER_TIME: Duration = Duration::from_secs(3);
 
 /// What a list consists of.
 pub(super) trait Item: Serialize + Send + Sync {
@@ -125,7 +125,7 @@ impl RemotePairs {
         placement: &Placement,
         position: usize,
     ) -> Found {
-        let mut patience = None;
+        let mut deadline = None;
         let mut found = Found::new();
         let mut waiting = Vec::new();
         for item in items {
@@ -139,7 +139,7 @@ impl RemotePairs {
             let batches = batches(std::mem::take(&mut waiting));
             let sent = batches.into_iter().map(|batch| self.send_batch(batch));
             let answers = join_all(sent).await;
-            let patience = *patience.get_or_insert_with(|| Instant::now() + PATIENCE);
+            let deadline = *deadline.get_or_insert_with(|| Instant::now() + FAILOVER_TIME);
             for (batch, mut answer) in answers {
                 for Waiting { item, servers } in batch.items {
                     let outcome = match &mut answer {
@@ -151,7 +151,7 @@ impl RemotePairs {
                             if !servers.is_empty()
                                 && I::may_repeat(&failure)
                                 && failure.code() != Code::Busy
-                                && Instant::now() < patience =>
+                                && Instant::now() < deadline =>
                         {
                             waiting.push(Waiting { item, servers });
                         }

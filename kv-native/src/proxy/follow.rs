@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::Proxy;
 use super::placement::Placement;
 use super::server::Server;
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 use crate::server::limits::Reservation;
 use crate::service::status::Ring;
 

@@ -13,8 +13,7 @@ use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::Answer;
 use crate::api::compat::pairs::{Element, Page, Pair, Position};
-use crate::api::http::error::Failure;
-use crate::api::http::query;
+use crate::api::http::{Failure, query};
 
 /// The most pairs in a page.
 const PAGE: u32 = 1_000;

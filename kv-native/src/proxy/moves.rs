@@ -20,9 +20,8 @@ use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Server};
 use crate::api::compat::pairs::{Element, Found};
-use crate::api::http::error::Failure;
 use crate::api::http::names::TTL;
-use crate::api::http::query;
+use crate::api::http::{Failure, query};
 
 /// How many servers after a key's home are searched for it. If more servers are added at once, some keys are
 /// not found.
@@ -38,20 +37,21 @@ pub(super) struct OldCopy {
     read: Answer,
 }
 
-impl RemotePairs {
+/// The keys away from home, for one request and one placement.
+pub(super) struct Moves<'a> {
+    pub(super) remote: &'a RemotePairs,
+    pub(super) placement: &'a Placement,
+}
+
+impl Moves<'_> {
     /// Looks for the keys that `found` does not contain on the next servers, and moves those that are there.
-    pub(super) async fn find_and_move(
-        &self,
-        keys: &[Element],
-        found: &mut Found,
-        placement: &Placement,
-    ) {
+    pub(super) async fn find_and_move(&self, keys: &[Element], found: &mut Found) {
         let absent = |found: &Found| -> Vec<&Element> {
             keys.iter().filter(|key| !found.contains_key(*key)).collect()
         };
         let missing = absent(found);
         let (mut moves, mut unsure) = (Vec::new(), BTreeMap::new());
-        for (position, others) in self.search(missing, placement).await {
+        for (position, others) in self.search(missing).await {
             for (key, value) in others {
                 if found.contains_key(&key) {
                     continue;
@@ -72,7 +72,7 @@ impl RemotePairs {
             }
         }
         // A read by another client may have moved a key home after this one had looked there.
-        let arrived = self.send(absent(found), placement, 0).await;
+        let arrived = self.remote.send(absent(found), self.placement, 0).await;
         found.extend(arrived);
         // A server that cannot be asked may have a key that no other one has.
         for (key, failure) in unsure {
@@ -80,15 +80,16 @@ impl RemotePairs {
         }
         stream::iter(moves)
             .for_each_concurrent(MOVES_AT_ONCE, |(key, position)| {
-                self.move_home(key.to_key(), placement, position)
+                self.move_home(key.to_key(), position)
             })
             .await;
     }
 
     /// What the next servers have under some keys, each answer with the position of its servers.
-    async fn search(&self, keys: Vec<&Element>, placement: &Placement) -> Vec<(usize, Found)> {
-        let next = 1..placement.positions().min(NEXT_SERVERS + 1);
-        let searches = next.clone().map(|position| self.send(keys.clone(), placement, position));
+    async fn search(&self, keys: Vec<&Element>) -> Vec<(usize, Found)> {
+        let next = 1..self.placement.positions().min(NEXT_SERVERS + 1);
+        let searches =
+            next.clone().map(|position| self.remote.send(keys.clone(), self.placement, position));
         next.zip(join_all(searches).await).collect()
     }
 
@@ -97,20 +98,21 @@ impl RemotePairs {
     pub(super) async fn find_copies(
         &self,
         keys: Vec<&Element>,
-        placement: &Placement,
     ) -> (Vec<OldCopy>, BTreeMap<Element, Failure>) {
         let (mut places, mut copies, mut failed) = (Vec::new(), Vec::new(), BTreeMap::new());
-        for (position, found) in self.search(keys, placement).await {
+        for (position, found) in self.search(keys).await {
             for (key, value) in found {
                 match value {
-                    Ok(_) => places
-                        .extend(placement.servers_of(&key.to_key(), position).pop().zip(Some(key))),
+                    Ok(_) => places.extend(
+                        self.placement.servers_of(&key.to_key(), position).pop().zip(Some(key)),
+                    ),
                     Err(failure) => drop(failed.insert(key, failure)),
                 }
             }
         }
         let read = |(server, key): (Arc<Server>, Element)| async move {
-            let read = self.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
+            let read =
+                self.remote.call(&server, Method::GET, &path_of(&key.to_key()), Bytes::new()).await;
             (key, server, read)
         };
         let mut reads = stream::iter(places).map(read).buffer_unordered(MOVES_AT_ONCE);
@@ -133,7 +135,7 @@ impl RemotePairs {
         let remove = |OldCopy { key, server, read }| async move {
             let path = path_of(&key.to_key());
             if let Err(failure) =
-                self.replace(&read, &server, Method::DELETE, &path, Bytes::new()).await
+                self.remote.replace(&read, &server, Method::DELETE, &path, Bytes::new()).await
             {
                 // The value at home hides the copy, and the next write tries again.
                 debug!("cannot remove an old copy from {}: {}", server.address, failure.message());
@@ -142,8 +144,8 @@ impl RemotePairs {
         stream::iter(copies).for_each_concurrent(MOVES_AT_ONCE, remove).await;
     }
 
-    async fn move_home(&self, key: Bytes, placement: &Placement, position: usize) {
-        let server = |position| placement.servers_of(&key, position).pop();
+    async fn move_home(&self, key: Bytes, position: usize) {
+        let server = |position| self.placement.servers_of(&key, position).pop();
         let (Some(home), Some(other)) = (server(0), server(position)) else { return };
         if let Err(failure) = self.move_key(&key, &other, &home).await {
             // If the home still lacks the key, the next read tries again.
@@ -154,8 +156,8 @@ impl RemotePairs {
     async fn move_key(&self, key: &[u8], from: &Server, home: &Server) -> Result<(), Failure> {
         let path = path_of(key);
         // The home is read first, so that its context covers nothing that is newer than the value that moves.
-        let at_home = self.call(home, Method::GET, &path, Bytes::new()).await?;
-        let old = self.call(from, Method::GET, &path, Bytes::new()).await?;
+        let at_home = self.remote.call(home, Method::GET, &path, Bytes::new()).await?;
+        let old = self.remote.call(from, Method::GET, &path, Bytes::new()).await?;
         // Siblings do not move, and a value at home is newer.
         if old.status != StatusCode::OK || at_home.status != StatusCode::NOT_FOUND {
             return Ok(());
@@ -164,8 +166,8 @@ impl RemotePairs {
         let ttl = ttl.map(|ttl| format!("&ttl_ms={}", ttl.max(1))).unwrap_or_default();
         // If somebody has written the key at home since then, this write would add a sibling, and is refused.
         let unless_written = format!("{path}?siblings_max=1{ttl}");
-        self.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
-        self.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
+        self.remote.replace(&at_home, home, Method::PUT, &unless_written, old.body.clone()).await?;
+        self.remote.replace(&old, from, Method::DELETE, &path, Bytes::new()).await
     }
 }
 

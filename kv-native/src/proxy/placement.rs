@@ -17,7 +17,7 @@ use kv_core::hash;
 use kv_core::model::ring::partition_of;
 
 use super::server::Server;
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 use crate::service::status::{PartitionOwners, Ring};
 
 /// Where the keys are.

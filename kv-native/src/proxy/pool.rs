@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::error::Error;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use axum::body::{Body, HttpBody, to_bytes};
@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::server::limits::{Reservation, Shortage, with_copies};
+use crate::server::mutex::lock;
 
 /// The most bytes of a response without a length. Nodes always send one.
 const UNANNOUNCED_MAX: u64 = 1 << 20;
@@ -55,7 +56,7 @@ impl Pool {
     ) -> Result<Response<Bytes>, NoResponse> {
         let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
         let (connection, response) = loop {
-            let unused = self.unused().pop_back();
+            let unused = lock(&self.0).pop_back();
             let (mut connection, is_new) = match unused {
                 Some((connection, _)) => (connection, false),
                 // Boxed, so that the future of every other request stays small.
@@ -92,13 +93,9 @@ impl Pool {
 
     /// Also closes idle connections. That needs no timer, because the proxy regularly asks each server for its ring.
     fn put_back(&self, connection: SendRequest<Body>) {
-        let (mut unused, now) = (self.unused(), Instant::now());
+        let (mut unused, now) = (lock(&self.0), Instant::now());
         while unused.pop_front_if(|(_, used)| *used + IDLE < now).is_some() {}
         unused.push_back((connection, now));
-    }
-
-    fn unused(&self) -> MutexGuard<'_, Unused> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -10,10 +10,11 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method};
 use bytes::Bytes;
 
+use super::moves::Moves;
 use super::server::{Answer, Server};
 use super::{Proxy, mark};
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 use crate::api::http::names::CONTEXT;
 use crate::server::connections::Peer;
 use crate::server::limits::Reservation;
@@ -83,19 +84,18 @@ impl PairStore for RemotePairs {
 
     async fn put(&self, pairs: Vec<Pair>) -> BTreeMap<Element, Failure> {
         let placement = self.proxy.placement().await;
+        let moves = Moves { remote: self, placement: &placement };
         let (mut copies, mut failed) = (Vec::new(), BTreeMap::new());
         if placement.positions() > 1 {
-            (copies, failed) = Box::pin(
-                self.find_copies(pairs.iter().map(|pair| &pair.key).collect(), &placement),
-            )
-            .await;
+            let keys = pairs.iter().map(|pair| &pair.key).collect();
+            (copies, failed) = Box::pin(moves.find_copies(keys)).await;
         }
         let ready = pairs.iter().filter(|pair| !failed.contains_key(&pair.key)).collect();
         let outcomes = self.send(ready, &placement, 0).await.into_iter();
         failed.extend(outcomes.filter_map(|(key, outcome)| Some((key, outcome.err()?))));
         copies.retain(|copy| !failed.contains_key(&copy.key));
         if !copies.is_empty() {
-            Box::pin(self.remove_copies(copies)).await;
+            Box::pin(moves.remove_copies(copies)).await;
         }
         failed
     }
@@ -104,8 +104,9 @@ impl PairStore for RemotePairs {
         let placement = self.proxy.placement().await;
         let mut found = self.send(keys.iter().collect(), &placement, 0).await;
         if found.len() < keys.len() && placement.positions() > 1 {
+            let moves = Moves { remote: self, placement: &placement };
             // Boxed, so that the future of every other request stays small.
-            Box::pin(self.find_and_move(&keys, &mut found, &placement)).await;
+            Box::pin(moves.find_and_move(&keys, &mut found)).await;
         }
         found
     }

@@ -18,7 +18,7 @@ use super::remote::RemotePairs;
 use crate::api;
 use crate::api::compat::pairs;
 use crate::api::compat::pairs::Wanted;
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 use crate::api::http::guard::Guarded;
 use crate::api::http::names::PROXY;
 use crate::server::connections::{Handler, Peer};
@@ -30,22 +30,16 @@ use axum::http::header::CONTENT_TYPE;
 
 /// Answers the requests to a proxy.
 pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
+    let read = |wanted| {
+        move |from: RemotePairs, body: Body| async move { pairs::read(&from, wanted, body).await }
+    };
     let router = Router::new()
         .route("/set", put(async |to: RemotePairs, body: Body| pairs::set(&to, body).await))
         .route(
             "/fetch",
-            get(async |from: RemotePairs| pairs::list(from).await).post(
-                async |from: RemotePairs, body: Body| {
-                    pairs::read(&from, Wanted::Values, body).await
-                },
-            ),
+            get(async |from: RemotePairs| pairs::list(from).await).post(read(Wanted::Values)),
         )
-        .route(
-            "/query",
-            post(async |from: RemotePairs, body: Body| {
-                pairs::read(&from, Wanted::Presence, body).await
-            }),
-        )
+        .route("/query", post(read(Wanted::Presence)))
         .route("/locate", get(locate))
         .route("/health", get(health))
         .route("/metrics", get(metrics))

@@ -6,11 +6,11 @@ use kv_core::model::time::{Mono, Now, Wall};
 
 /// Reads the clocks of the machine. The monotonic clock starts at zero when this value is created.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Clock {
+pub(crate) struct SystemClock {
     origin: Instant,
 }
 
-impl Clock {
+impl SystemClock {
     /// Starts the monotonic clock at zero.
     pub(crate) fn new() -> Self {
         Self { origin: Instant::now() }

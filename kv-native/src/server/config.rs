@@ -420,10 +420,7 @@ impl Address {
     /// The address at which programs on this machine reach a node that listens here.
     #[must_use]
     pub fn reachable(&self) -> Self {
-        let host = match self.host.as_str() {
-            "0.0.0.0" | "[::]" => "127.0.0.1".to_owned(),
-            host => host.to_owned(),
-        };
+        let host = if self.is_any() { "127.0.0.1".to_owned() } else { self.host.clone() };
         Self { host, port: self.port }
     }
 

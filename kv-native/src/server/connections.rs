@@ -32,8 +32,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use utoipa::ToSchema;
 
-use super::limits::{Cause, Client, Limits, lock};
+use super::limits::{Cause, Client, Limits};
 use super::secure::Channel;
+use crate::server::mutex::lock;
 use answer::Sending;
 
 /// How often the deadlines are checked.
@@ -68,8 +69,8 @@ pub(crate) struct Connections {
 
 #[derive(Debug, Default)]
 struct Table {
-    new: Group,
-    served: Group,
+    new: ConnectionSet,
+    served: ConnectionSet,
     last_number: u64,
     /// How many connections wait for a place.
     waiting: u64,
@@ -77,7 +78,7 @@ struct Table {
 
 /// Connections by address, and then in the order in which they were opened.
 #[derive(Debug, Default)]
-struct Group {
+struct ConnectionSet {
     by_address: BTreeMap<Client, BTreeMap<u64, Arc<Activity>>>,
     len: u64,
 }
@@ -174,7 +175,7 @@ impl Connections {
 
     /// Like [`Self::open`], but first waits for a free place, unless another address has more new connections. Places
     /// go to those whose request has arrived.
-    async fn open_patiently(
+    async fn open_when_free(
         self: &Arc<Self>,
         address: Client,
         arrival: impl Future,
@@ -292,7 +293,7 @@ impl Table {
     }
 }
 
-impl Group {
+impl ConnectionSet {
     fn insert(&mut self, address: &Client, number: u64, activity: Arc<Activity>) {
         self.by_address.entry(address.clone()).or_default().insert(number, activity);
         self.len += 1;
@@ -453,12 +454,12 @@ mod tests {
     async fn a_burst_of_connections_waits_instead_of_closing_its_own() {
         let all = connections(8);
         let mut burst: Vec<_> = (0..8).map(|_| open(&all, 1)).collect();
-        let mut next = Box::pin(all.open_patiently(burst[0].address.clone(), async {}));
+        let mut next = Box::pin(all.open_when_free(burst[0].address.clone(), async {}));
         assert!((&mut next).now_or_never().is_none());
         burst.pop();
         let _next = next.await.unwrap();
         assert_eq!(closed(&burst), [0; 0]);
-        let other = all.open_patiently(Client::at([10, 0, 0, 2].into()), async {}).now_or_never();
+        let other = all.open_when_free(Client::at([10, 0, 0, 2].into()), async {}).now_or_never();
         assert!(other.is_some() && closed(&burst) == [0], "another address does not wait");
     }
 

@@ -55,7 +55,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::clock::Clock;
+use super::clock::SystemClock;
 use super::disk::FileDisk;
 use super::limits::Limits;
 use super::link::CloseReason;
@@ -93,12 +93,34 @@ pub(crate) enum Ending {
     NameTaken(String),
 }
 
+/// How far the driver has come towards its end.
+enum Phase {
+    Serving,
+    /// The node still serves, while the other members take over. The sender reports when they have.
+    HandingOver(oneshot::Sender<()>),
+    /// New requests are refused, and open ones are answered until this deadline.
+    Draining(Instant),
+    /// The record of the clean stop may become durable until this deadline.
+    Recording(Instant),
+    /// The node must not serve, and ends at once.
+    Refused(Ending),
+}
+
+impl Phase {
+    fn deadline(&self) -> Option<Instant> {
+        match self {
+            Self::Draining(deadline) | Self::Recording(deadline) => Some(*deadline),
+            Self::Serving | Self::HandingOver(_) | Self::Refused(_) => None,
+        }
+    }
+}
+
 /// The node, and everything that connects it to the outside.
 pub(crate) struct Driver {
     own: NodeId,
     node: Node,
     disk: FileDisk,
-    clock: Clock,
+    clock: SystemClock,
     /// When the last input was passed to the node.
     handled_at: Mono,
     /// When the first input since the last [flush](Self::flush) was.
@@ -121,13 +143,7 @@ pub(crate) struct Driver {
     current_until: Arc<CurrentUntil>,
     /// Whether the node's users were current after the last input.
     had_current_users: bool,
-    /// Who waits for the node to hand over its work.
-    handed_over: Option<oneshot::Sender<()>>,
-    stop_at: Option<Instant>,
-    /// Why the node must not serve; `None` if it may.
-    refused: Option<Ending>,
-    /// Whether the clean stop has been recorded in the log.
-    stop_recorded: bool,
+    phase: Phase,
 }
 
 /// Starts the driver of an opened node on the caller's runtime. The receiver gets the reason why it ended,
@@ -135,7 +151,7 @@ pub(crate) struct Driver {
 pub(crate) fn start(
     node: Node,
     disk: FileDisk,
-    clock: Clock,
+    clock: SystemClock,
     limits: &Arc<Limits>,
     recorder: Recorder,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
@@ -165,10 +181,7 @@ pub(crate) fn start(
         status_stale: false,
         current_until: Arc::clone(&handle.shared.current_until),
         had_current_users: false,
-        handed_over: None,
-        stop_at: None,
-        refused: None,
-        stop_recorded: false,
+        phase: Phase::Serving,
     };
     let (report_end, ended) = oneshot::channel();
     tokio::spawn(async move {
@@ -184,16 +197,13 @@ impl Driver {
         loop {
             self.flush();
             self.publish();
-            if let Some(waiting) = self.handed_over.take_if(|_| self.node.has_handed_over()) {
-                let _ = waiting.send(());
-            }
             if let Some(ending) = self.ending() {
                 return ending;
             }
             self.wait().await;
             tokio::task::yield_now().await;
             self.take_turns();
-            if self.node.next_deadline().is_some_and(|deadline| deadline <= self.clock.now().mono) {
+            if self.node.next_deadline().is_some_and(|deadline| deadline <= self.clock.mono()) {
                 self.handle(Input::Timer);
                 self.review_links();
             }
@@ -204,7 +214,7 @@ impl Driver {
     async fn wait(&mut self) {
         let deadline =
             self.node.next_deadline().map(|deadline| self.clock.instant(deadline).into());
-        let until = [deadline, self.stop_at].into_iter().flatten().min();
+        let until = [deadline, self.phase.deadline()].into_iter().flatten().min();
         let timer = async {
             match until {
                 Some(until) => tokio::time::sleep_until(until).await,
@@ -258,7 +268,7 @@ impl Driver {
 
     /// Whether the requests of clients are taken from their queue.
     fn serves(&self) -> bool {
-        self.first_dials.have_ended() && self.refused.is_none()
+        self.first_dials.have_ended() && !matches!(self.phase, Phase::Refused(_))
     }
 
     fn control(&mut self, control: Control) {
@@ -266,7 +276,7 @@ impl Driver {
             Control::Input(input) => {
                 if let Some(since) = self.syncing.take_if(|_| matches!(input, Input::Synced { .. }))
                 {
-                    self.meter.sync((self.clock.now().mono - since).0);
+                    self.meter.sync((self.clock.mono() - since).0);
                 }
                 self.handle(input);
             }
@@ -283,17 +293,17 @@ impl Driver {
             }
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::NameTaken if self.node.layout().is_none() => {
-                self.refused = Some(Ending::NameTaken(self.node.hello().name));
+                self.phase = Phase::Refused(Ending::NameTaken(self.node.hello().name));
             }
             // The peer may have an old layout, so a node that was admitted keeps dialling.
             Control::NameTaken => {}
-            Control::Namesake(peer) => self.node.note_namesake(self.clock.now().mono, &peer),
+            Control::Namesake(peer) => self.node.note_namesake(self.clock.mono(), &peer),
             Control::Unreached => self.node.note_unreached(),
             Control::View(to) => {
-                let _ = to.send(self.node.view(self.clock.now().mono));
+                let _ = to.send(self.node.view(self.clock.mono()));
             }
             Control::Report(to) => {
-                let report = self.node.report(self.clock.now().mono);
+                let report = self.node.report(self.clock.mono());
                 let _ = to.send(report.zip(self.node.layout().cloned()));
             }
             Control::Inquiry(peer, frame) => {
@@ -301,15 +311,17 @@ impl Driver {
                 self.change_links(|links| links.send_inquiry(peer, frame));
             }
             Control::Tap(tap) => self.taps.push(*tap),
+            Control::HandOver(_) | Control::Stop
+                if !matches!(self.phase, Phase::Serving | Phase::HandingOver(_)) => {}
             Control::HandOver(waiting) => {
-                self.handed_over = Some(waiting);
+                self.phase = Phase::HandingOver(waiting);
                 self.handle(Input::Stopping);
             }
             Control::Stop => {
                 self.first_dials.end();
-                self.stop_at = Some(Instant::now() + STOP_WAIT);
+                self.phase = Phase::Draining(Instant::now() + STOP_WAIT);
             }
-            Control::Refuse(ending) => self.refused = Some(ending),
+            Control::Refuse(ending) => self.phase = Phase::Refused(ending),
         }
     }
 
@@ -376,7 +388,7 @@ impl Driver {
     }
 
     fn admit(&mut self, new: Connection) -> (Verdict, Vec<Input>) {
-        let reason = match self.node.check_claim(self.clock.now().mono, &new.peer, new.at_address) {
+        let reason = match self.node.check_claim(self.clock.mono(), &new.peer, new.at_address) {
             Ok(()) => return self.links.admit(new, self.own),
             Err(BadClaim::Unproven) => CloseReason::Unreached,
             Err(BadClaim::Disproven) => CloseReason::NameTaken,
@@ -409,7 +421,7 @@ impl Driver {
         if client.answer.is_closed() {
             return;
         }
-        if self.stop_at.is_some() {
+        if self.phase.deadline().is_some() {
             let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
@@ -500,14 +512,13 @@ impl Driver {
         self.status_stale |=
             self.status.borrow().first_shard != PublishedState::first_shard_of(&self.node);
         if std::mem::take(&mut self.status_stale) {
-            let now = self.clock.now().mono;
+            let now = self.clock.mono();
             self.status.send_replace(Arc::new(PublishedState::of(&self.node, &self.links, now)));
         }
         self.current_until.set(self.node.users_current_until());
     }
 
-    /// Whether and why the driver ends now. A clean stop first answers open requests, then records where
-    /// the log ends.
+    /// Advances the phase, and returns why the driver ends if it does so now.
     fn ending(&mut self) -> Option<Ending> {
         if let Some((cause, reason)) = self.node.halt_cause().zip(self.node.halted()) {
             return Some(match cause {
@@ -518,18 +529,22 @@ impl Driver {
                 ),
             });
         }
-        if self.refused.is_some() {
-            return self.refused.take();
+        match std::mem::replace(&mut self.phase, Phase::Serving) {
+            Phase::Refused(ending) => return Some(ending),
+            Phase::HandingOver(waiting) if self.node.has_handed_over() => _ = waiting.send(()),
+            unchanged => self.phase = unchanged,
         }
         if self.node.is_namesake() {
             return Some(Ending::NameTaken(self.node.hello().name));
         }
-        let stop_at = self.stop_at?;
-        if self.clients.is_empty() && !std::mem::replace(&mut self.stop_recorded, true) {
+        let stop_at = self.phase.deadline()?;
+        if matches!(self.phase, Phase::Draining(_)) && self.clients.is_empty() {
+            self.phase = Phase::Recording(stop_at);
             self.node.prepare_stop(self.clock.now(), &mut self.disk);
             self.deliver();
         }
-        let is_recorded = self.stop_recorded && self.node.has_recorded_stop();
+        let is_recorded =
+            matches!(self.phase, Phase::Recording(_)) && self.node.has_recorded_stop();
         (is_recorded || stop_at <= Instant::now()).then_some(Ending::Stopped)
     }
 }

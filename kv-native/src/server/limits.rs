@@ -20,7 +20,7 @@ mod refusals;
 mod reservation;
 mod window;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use budget::{Budget, Program};
@@ -98,9 +98,4 @@ impl Limits {
     pub(crate) fn reserved_bytes(&self) -> u64 {
         self.memory.used()
     }
-}
-
-/// Locks a mutex, even a poisoned one. What it protects must change in steps that cannot panic.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

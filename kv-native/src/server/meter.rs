@@ -1,11 +1,14 @@
 //! What a server measures: how long requests and syncs take, and how requests end.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
+use kv_core::model::Keyspace;
 use kv_core::model::error::{Code, RequestError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use super::mutex::lock;
 
 /// The upper bounds of the buckets of a histogram, in microseconds.
 pub(crate) const BOUNDS_US: [u64; 16] = [
@@ -29,6 +32,13 @@ pub(crate) const BOUNDS_US: [u64; 16] = [
 
 pub(crate) const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 pub(crate) const OPERATIONS: [&str; 3] = ["read", "write", "scan"];
+
+/// What a request does, in the order of [`OPERATIONS`].
+pub(crate) enum Operation {
+    Read,
+    Write,
+    Scan,
+}
 
 /// A request is `rejected` if it is itself at fault, and has `failed` if the cluster could not serve it.
 pub(crate) const OUTCOMES: [&str; 4] = ["ok", "rejected", "failed", "unknown"];
@@ -76,14 +86,19 @@ pub(crate) struct NotableRequest {
 }
 
 impl Meter {
-    /// Counts a request. The first two numbers are positions in [`KEYSPACES`] and [`OPERATIONS`].
     pub(crate) fn request(
         &self,
-        keyspace: usize,
-        operation: usize,
+        keyspace: Keyspace,
+        operation: Operation,
         took: Duration,
         error: Option<&RequestError>,
     ) {
+        let keyspace = match keyspace {
+            Keyspace::Eventual => 0,
+            Keyspace::Causal => 1,
+            Keyspace::Strong => 2,
+        };
+        let operation = operation as usize;
         let outcome = match error {
             None => 0,
             Some(
@@ -93,7 +108,7 @@ impl Meter {
             Some(RequestError::Unknown(_)) => 3,
         };
         let (duration_us, error, mut state) =
-            (took.as_micros() as u64, error.map(RequestError::code), self.state());
+            (took.as_micros() as u64, error.map(RequestError::code), lock(&self.0));
         state.totals.requests[keyspace][operation].add(duration_us);
         state.totals.outcomes[keyspace][outcome] += 1;
         let notable = |count| {
@@ -108,19 +123,15 @@ impl Meter {
     }
 
     pub(crate) fn sync(&self, duration_us: u64) {
-        self.state().totals.syncs.add(duration_us);
+        lock(&self.0).totals.syncs.add(duration_us);
     }
 
     pub(crate) fn totals(&self) -> Totals {
-        self.state().totals.clone()
+        lock(&self.0).totals.clone()
     }
 
     pub(crate) fn take_notable(&self) -> Vec<NotableRequest> {
-        std::mem::take(&mut self.state().notable)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::take(&mut lock(&self.0).notable)
     }
 }
 

@@ -8,7 +8,7 @@ mod files;
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{io, thread};
 
@@ -18,6 +18,7 @@ use utoipa::ToSchema;
 
 use self::files::Files;
 use super::meter::NotableRequest;
+use crate::server::mutex::lock;
 
 /// The time between two records.
 pub(crate) const INTERVAL_MS: u64 = 5_000;
@@ -198,8 +199,4 @@ fn space_at(folder: &Path) -> (u64, u64) {
         let usable = it.f_blocks.saturating_sub(it.f_bfree).saturating_add(it.f_bavail);
         (it.f_bavail.saturating_mul(it.f_frsize), usable.saturating_mul(it.f_frsize))
     })
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

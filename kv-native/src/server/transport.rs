@@ -19,13 +19,14 @@ mod handshake;
 mod parts;
 
 pub(crate) use dial::{DialError, LINKED_WITHIN, keep_dialling};
+use handshake::Greeter;
 use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -39,6 +40,7 @@ use tokio_tungstenite::tungstenite;
 use tracing::{debug, warn};
 
 use super::driver::{Arrival, Connection, ConnectionId, Control, Ending, Handle, Verdict};
+use super::mutex::lock;
 use super::secure::{Key, Security};
 use crate::server::link::{CloseReason, FRAME_MESSAGES_MAX, Gathered, Pings, Process, weight_of};
 
@@ -54,9 +56,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub(crate) struct Transport {
     handle: Handle,
-    process: Process,
+    greeter: Arc<Greeter>,
     next_connection: Arc<AtomicU64>,
-    handshakes: Arc<crossing::Handshakes>,
     /// The bytes of messages, from all peers together, that may wait for the node, and how many that are in all.
     room: (Arc<Semaphore>, u32),
     counters: Arc<Counters>,
@@ -74,7 +75,6 @@ pub(crate) struct Counters {
     pub(crate) links: AtomicU64,
     /// Connections that were closed because the peer violated the protocol.
     pub(crate) protocol_errors: AtomicU64,
-    /// Dials that failed.
     pub(crate) dials_failed: AtomicU64,
 }
 
@@ -132,12 +132,11 @@ impl Transport {
         let room =
             u32::try_from(handle.limits().budget.incoming().min(256 << 20)).unwrap_or(u32::MAX);
         Self {
+            greeter: Arc::new(Greeter::new(handle.clone(), process)),
             handle,
-            process,
             next_connection: Arc::new(AtomicU64::new(1)),
             room: (Arc::new(Semaphore::new(room as usize)), room),
             counters: Arc::default(),
-            handshakes: Arc::default(),
             security,
             relay,
             peer_keys: Arc::default(),
@@ -146,11 +145,7 @@ impl Transport {
 
     /// The peers on links with TLS, each with its name and the key that it has authenticated with.
     pub(crate) fn authenticated_peers(&self) -> Vec<(String, Key)> {
-        self.peer_keys().values().cloned().collect()
-    }
-
-    fn peer_keys(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, (String, Key)>> {
-        self.peer_keys.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.peer_keys).values().cloned().collect()
     }
 
     /// What the transport has counted so far.
@@ -230,7 +225,7 @@ impl Transport {
     ) {
         let Running { id, peer, trust, lanes, mut closed } = running;
         if let Some(key) = trust.key() {
-            self.peer_keys().insert(id, (peer.name.clone(), key.clone()));
+            lock(&self.peer_keys).insert(id, (peer.name.clone(), key.clone()));
         }
         let pings = Arc::clone(&lanes.pings);
         let stream = stream.inspect(move |frame| {
@@ -250,7 +245,7 @@ impl Transport {
             }
             () = self.security.retired(trust.key()) => ConnectionError::SecretRetired,
         };
-        self.peer_keys().remove(&id);
+        lock(&self.peer_keys).remove(&id);
         if is_unused || closed.try_recv().is_ok() {
             // If the reason does not arrive, the peer takes the link down and dials again.
             let _ = timeout(SILENCE_MAX, sink.send(Out::Close(CloseReason::Unused))).await;
@@ -272,7 +267,7 @@ impl Transport {
         let mut joiner = Joiner::default();
         loop {
             let frame = match next_binary(&mut stream).await.and_then(|frame| joiner.add(frame)) {
-                Ok(Some(frame)) if self.handle.take_inquiry(peer, &frame) => continue,
+                Ok(Some(frame)) if self.handle.inquiries().take(peer, &frame) => continue,
                 Ok(Some(frame)) => frame,
                 Ok(None) => continue,
                 Err(error) => return error,
@@ -307,20 +302,16 @@ impl Transport {
             }
             ConnectionError::Refused(reason) => {
                 warn!(who, "connection closed: {error}");
-                if *reason == CloseReason::NameTaken && *trust != Trust::None {
-                    self.handle.control(Control::NameTaken);
-                }
-                if *reason == CloseReason::Unreached && *trust != Trust::None {
-                    self.handle.control(Control::Unreached);
-                }
-                let ending = match reason {
-                    CloseReason::Outdated => Some(Ending::Outdated(format!(
+                let control = match reason {
+                    CloseReason::NameTaken => Some(Control::NameTaken),
+                    CloseReason::Unreached => Some(Control::Unreached),
+                    CloseReason::Outdated => Some(Control::Refuse(Ending::Outdated(format!(
                         "its data folder is outdated: {who} has seen a later start of it"
-                    ))),
-                    _ => reason.reason_to_stop().map(Ending::Refused),
+                    )))),
+                    _ => reason.reason_to_stop().map(Ending::Refused).map(Control::Refuse),
                 };
-                if let Some(ending) = ending.filter(|_| *trust != Trust::None) {
-                    self.handle.control(Control::Refuse(ending));
+                if let Some(control) = control.filter(|_| *trust != Trust::None) {
+                    self.handle.control(control);
                 }
             }
             ConnectionError::SecretRetired => warn!(who, "connection closed: {error}"),

@@ -69,7 +69,7 @@ impl Causal<'_> {
             access: Access::Delete,
             context: context.clone(),
         };
-        self.0.handle.check(&Request::Causal { request, timeout: None })?;
+        self.0.handle.permissions().check(&Request::Causal { request, timeout: None })?;
         let node = self.0.as_node();
         let found = node.causal().access_waiting(key.clone(), Access::Get, context, wait).await?;
         if found.value().is_none() {

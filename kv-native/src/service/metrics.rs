@@ -12,7 +12,7 @@ use kv_core::model::status::{
 };
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
-    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, EncodeMetric, text,
+    DescriptorEncoder, EncodeGaugeValue, EncodeLabelValue, EncodeMetric, MetricEncoder, text,
 };
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
@@ -20,6 +20,7 @@ use prometheus_client::registry::Registry;
 
 use super::status::{ServerStatus, Status};
 use crate::server::connections::ConnectionUsage;
+pub(crate) use measured::NodeMetrics;
 
 /// The media type of what [`encode`] returns.
 pub(crate) const MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -55,29 +56,20 @@ fn node(node: &NodeStatus, out: &mut Families<'_>) -> fmt::Result {
     let members = node.cluster.as_ref().map_or(0, |cluster| cluster.members);
     let linked = node.peers.iter().filter(|peer| peer.linked).count();
     let alive = node.peers.iter().filter(|peer| peer.alive).count();
-    out.gauges(
-        "kv_build_info",
-        "The release that the node runs.",
-        "version",
-        [(&node.node.version, 1)],
-    )?;
+    let help = "The release that the node runs.";
+    out.gauges("kv_build_info", help, "version", [(&node.node.version, 1)])?;
+    let help = "The cluster version.";
     out.gauge(
         "kv_cluster_version",
-        "The cluster version.",
+        help,
         node.cluster.as_ref().map_or(0, |it| u64::from(it.version)),
     )?;
-    out.gauge(
-        "kv_ready",
-        "1 while the node is ready for clients.",
-        u64::from(node.not_ready.is_none()),
-    )?;
+    let help = "1 while the node is ready for clients.";
+    out.gauge("kv_ready", help, u64::from(node.not_ready.is_none()))?;
     let help = "How far the clock is ahead of those of the other members; 0 unless it is wrong.";
     out.gauge("kv_clock_error_seconds", help, node.clock_error_ms.unwrap_or(0) as f64 / 1_000.0)?;
-    out.gauge(
-        "kv_causal_lag",
-        "Causal writes that this node lacks.",
-        node.causal.as_ref().map_or(0, |it| it.lag),
-    )?;
+    let help = "Causal writes that this node lacks.";
+    out.gauge("kv_causal_lag", help, node.causal.as_ref().map_or(0, |it| it.lag))?;
     out.gauge("kv_members", "Members of the cluster.", members)?;
     out.gauge("kv_peers_linked", "Other members with a link.", linked)?;
     out.gauge("kv_peers_alive", "Other members that are not suspected.", alive)?;
@@ -217,12 +209,21 @@ fn storage_work(store: &StorageStatus, out: &mut Families<'_>) -> fmt::Result {
 struct Families<'a>(DescriptorEncoder<'a>);
 
 impl Families<'_> {
+    fn family<'s>(
+        &'s mut self,
+        name: &'s str,
+        help: &str,
+        kind: MetricType,
+    ) -> Result<MetricEncoder<'s>, fmt::Error> {
+        self.0.encode_descriptor(name, help, None, kind)
+    }
+
     fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue) -> fmt::Result {
-        self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value)
+        self.family(name, help, MetricType::Gauge)?.encode_gauge(&value)
     }
 
     fn counter(&mut self, name: &str, help: &str, count: u64) -> fmt::Result {
-        let sample = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
+        let sample = self.family(name, help, MetricType::Counter)?;
         ConstCounter::new(count).encode(sample)
     }
 
@@ -233,7 +234,7 @@ impl Families<'_> {
         label: &str,
         samples: impl IntoIterator<Item = (impl EncodeLabelValue, u64)>,
     ) -> fmt::Result {
-        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        let mut family = self.family(name, help, MetricType::Gauge)?;
         for (which, value) in samples {
             family.encode_family(&[(label, which)])?.encode_gauge(&value)?;
         }
@@ -247,7 +248,7 @@ impl Families<'_> {
         label: &str,
         samples: impl IntoIterator<Item = (impl EncodeLabelValue, u64)>,
     ) -> fmt::Result {
-        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
+        let mut family = self.family(name, help, MetricType::Counter)?;
         for (which, count) in samples {
             ConstCounter::new(count).encode(family.encode_family(&[(label, which)])?)?;
         }

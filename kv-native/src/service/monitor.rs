@@ -12,7 +12,6 @@ mod recording;
 mod report;
 mod trace;
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -23,20 +22,21 @@ use kv_core::model::id::NodeId;
 use kv_core::model::ring::layout::Layout;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::recording::Recording;
 pub(crate) use self::report::ClusterReport;
-pub(crate) use self::trace::Trace;
+use self::trace::Taps;
+pub(crate) use self::trace::{Trace, Tracer};
 use super::{Error, Service};
 use crate::server::disk::OutdatedFiles;
-use crate::server::driver::{Inquiry, Target, Timings};
+use crate::server::driver::{Inquiry, Target};
 use crate::server::meter::Totals;
 use crate::server::recorder::{INTERVAL_MS, Record, Recorder};
 
 /// The longest time for which a member works on a question, or keeps a tap.
-const PATIENCE: Duration = Duration::from_secs(30);
+const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The calls of the monitor.
 #[derive(Clone, Copy)]
@@ -52,8 +52,7 @@ pub(crate) struct MonitorState {
     baselines: Mutex<[(Instant, Totals); 2]>,
     /// The latest report with the start of its round. It is locked during a round, so that all viewers share it.
     round: Mutex<Option<(Instant, Arc<ClusterReport>)>>,
-    /// The taps that other members have asked for.
-    taps: Mutex<BTreeMap<(NodeId, u64), watch::Receiver<Timings>>>,
+    taps: Taps,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -65,7 +64,7 @@ enum Question {
     Records { after_ms: u64, bytes_max: usize },
     /// Time the next such request that I forward to you.
     Tap { id: u64, target: Target },
-    /// Answered with the [`Timings`] of that tap, which ends it.
+    /// Answered with the timings of that tap, which ends it.
     Timings { id: u64 },
     /// Ask this member for me, because I cannot reach it.
     Relay { to: String, question: Box<Self> },
@@ -74,14 +73,8 @@ enum Question {
 impl MonitorState {
     pub(crate) fn new(recorder: Recorder, data: PathBuf) -> Self {
         let baselines = Mutex::new([(); 2].map(|()| (Instant::now(), Totals::default())));
-        Self {
-            recorder,
-            data,
-            started: SystemTime::now(),
-            baselines,
-            round: Mutex::default(),
-            taps: Mutex::default(),
-        }
+        let (round, taps) = Default::default();
+        Self { recorder, data, started: SystemTime::now(), baselines, round, taps }
     }
 }
 
@@ -89,14 +82,16 @@ impl<'a> Monitor<'a> {
     /// Records the node, and answers the other members. It never ends.
     pub(crate) async fn run(self) {
         let answering = async {
-            let mut inquiries = self.0.handle.inquiries();
+            let mut inquiries = self.0.handle.inquiries().questions();
             while let Some(inquiry) = inquiries.recv().await {
                 let service = self.0.clone();
                 tokio::spawn(async move {
                     // An empty answer says that there is none.
-                    let answer =
-                        timeout(PATIENCE, service.monitor().answer(&inquiry)).await.ok().flatten();
-                    service.handle.answer(&inquiry, &answer.unwrap_or_default());
+                    let answer = timeout(QUESTION_TIMEOUT, service.monitor().answer(&inquiry))
+                        .await
+                        .ok()
+                        .flatten();
+                    service.handle.inquiries().answer(&inquiry, &answer.unwrap_or_default());
                 });
             }
         };
@@ -110,10 +105,10 @@ impl<'a> Monitor<'a> {
                 Ok(self.state().recorder.lines_after(after_ms, bytes_max))
             }
             Question::Tap { id, target } => {
-                serde_json::to_vec(&self.keep_tap((inquiry.from, id), target).await)
+                serde_json::to_vec(&self.0.tracer().keep_tap((inquiry.from, id), target).await)
             }
             Question::Timings { id } => {
-                serde_json::to_vec(&self.end_tap((inquiry.from, id)).await?)
+                serde_json::to_vec(&self.0.tracer().end_tap((inquiry.from, id)).await?)
             }
             Question::Relay { to, question } => return self.ask_for_bytes(&to, *question).await,
         };
@@ -189,7 +184,11 @@ impl<'a> Monitor<'a> {
     }
 
     async fn ask_for_bytes(self, member: &str, question: Question) -> Option<Bytes> {
-        self.0.handle.inquire(NodeId::of_name(member), &serde_json::to_vec(&question).ok()?).await
+        self.0
+            .handle
+            .inquiries()
+            .ask(NodeId::of_name(member), &serde_json::to_vec(&question).ok()?)
+            .await
     }
 
     fn state(self) -> &'a MonitorState {

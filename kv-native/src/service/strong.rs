@@ -84,13 +84,7 @@ impl Strong<'_> {
         timeout: Option<Micros>,
     ) -> Result<Written, Error> {
         self.0.check_value_bytes(operations.iter().map(value_bytes).sum())?;
-        match self.request(StrongRequest::Write { operations, session }, timeout).await? {
-            StrongReply::Written { revision, replaced } => Ok(Written { revision, replaced }),
-            StrongReply::Unmet { operation, found } => {
-                Err(Error::ConditionNotMet { operation, found })
-            }
-            other => Err(Error::unexpected(&other)),
-        }
+        Written::of(self.request(StrongRequest::Write { operations, session }, timeout).await?)
     }
 
     /// Carries out a transaction, at most once if it has a session. `freshness` matters only if it cannot write.
@@ -104,11 +98,9 @@ impl Strong<'_> {
         let scope = transaction
             .leases()
             .next()
-            .map_or(Scope::ALL, |_| self.0.handle.scope(|grant| grant.write));
-        match self
-            .request(StrongRequest::Transact { transaction, scope, session, freshness }, timeout)
-            .await?
-        {
+            .map_or(Scope::ALL, |_| self.0.handle.permissions().scope(|grant| grant.write));
+        let request = StrongRequest::Transact { transaction, scope, session, freshness };
+        match self.request(request, timeout).await? {
             StrongReply::Outcome(outcome) => Ok(outcome),
             other => Err(Error::unexpected(&other)),
         }
@@ -180,6 +172,18 @@ impl Strong<'_> {
         let status = self.0.status();
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
         Ok((0..).map(ShardId).take(layout.shards.len()).collect())
+    }
+}
+
+impl Written {
+    fn of(reply: StrongReply) -> Result<Self, Error> {
+        match reply {
+            StrongReply::Written { revision, replaced } => Ok(Self { revision, replaced }),
+            StrongReply::Unmet { operation, found } => {
+                Err(Error::ConditionNotMet { operation, found })
+            }
+            other => Err(Error::unexpected(&other)),
+        }
     }
 }
 

@@ -68,9 +68,9 @@ impl Users<'_> {
         name: &str,
         lifetime: Lifetime,
     ) -> Result<String, Error> {
-        self.0.handle.check_authenticated_administrator()?;
+        self.0.handle.permissions().check_authenticated_administrator()?;
         self.confirm().await?;
-        self.0.handle.check_authenticated_administrator()?;
+        self.0.handle.permissions().check_authenticated_administrator()?;
         Ok(sign(name, self.auth().users.get(name).ok_or(Error::UnknownUser)?, lifetime))
     }
 

@@ -20,12 +20,7 @@ const EXCEPTIONS: &[(&str, &str, usize, &str)] = &[
     ("kv-core", "Group", 10, "its roles own the state, and each file adds one topic of Raft"),
     ("kv-core", "Leader", 5, "replication, reads and changes all work on the progress of peers"),
     ("kv-core", "Store", 9, "reads, scans and jobs all need the same memtables and tables"),
-    ("kv-native", "Handle", 5, "a handle of the driver; each file adds one kind of call"),
-    ("kv-native", "Monitor", 4, "it only borrows the service"),
-    ("kv-native", "RemotePairs", 4, "the context of one request, which no method changes"),
-    ("kv-native", "Service", 4, "a handle of shared parts, which own the state"),
-    ("kv-native", "Strong", 8, "it only borrows the service"),
-    ("kv-native", "Transport", 4, "a handle of shared parts, which own the state"),
+    ("kv-native", "Strong", 8, "it has no state; each file adds one kind of call to the service"),
 ];
 
 /// The files that define a type of some name, and those with methods of such a type.

@@ -71,7 +71,7 @@ const NATIVE: [(&str, &[Level]); 4] = [
     (
         "crate::server",
         &[
-            Ordered(&["echo"]),
+            Independent(&["echo", "mutex"]),
             Independent(&["auth", "clock", "disk", "limits", "log", "meter"]),
             Ordered(&["recorder"]),
             Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),

@@ -5,10 +5,9 @@ pub(crate) mod error;
 mod shards;
 mod store;
 
-use crate::api::http::openapi::{Routes, complete, endpoints};
+use crate::api::http::openapi::{Routes, complete};
 
 /// All operations of this dialect.
 pub(crate) fn routes() -> Routes {
-    let keys = endpoints![store::get, store::put, store::delete];
-    complete::<error::StoreError>([keys, shards::all()].concat())
+    complete::<error::StoreError>([store::all(), shards::all()].concat())
 }

@@ -17,15 +17,8 @@ mod service;
 pub(crate) use grpc::{services as grpc_services, unknown_method};
 pub(crate) use rest::routes;
 
-/// The messages and services, generated from their definition.
-#[allow(
-    missing_docs,
-    unreachable_pub,
-    unused_qualifications,
-    clippy::allow_attributes_without_reason,
-    clippy::use_self,
-    reason = "it is generated"
-)]
+/// The messages, generated from their definition.
+#[allow(unreachable_pub, unused_qualifications, reason = "it is generated")]
 mod proto {
     tonic::include_proto!("dkv.v0");
 

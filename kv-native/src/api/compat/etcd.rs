@@ -21,8 +21,8 @@ use axum::Router;
 use axum::routing::get;
 
 pub(crate) use self::error::Caller;
-use self::transport::Methods;
-use crate::api::http::app::App;
+use self::transport::{Handlers, frequent, streams, unary, unsupported};
+use crate::api::http::App;
 
 /// The messages, generated from their definition.
 #[allow(
@@ -40,74 +40,85 @@ mod proto {
     pub(super) const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("etcdserverpb");
 }
 
+const JSON_PREFIXES: [&str; 2] = ["v3", "v3beta"];
+
+/// The JSON paths that also exist below `kv/`.
+const ALSO_BELOW_KV: [&str; 3] = ["lease/revoke", "lease/timetolive", "lease/leases"];
+
 /// The routes of all calls.
 pub(crate) fn routes() -> Router<Arc<App>> {
-    Methods::default()
-        .unary("etcdserverpb.KV/Range", &["kv/range"], keys::range)
-        .unary("etcdserverpb.KV/Put", &["kv/put"], keys::put)
-        .unary("etcdserverpb.KV/DeleteRange", &["kv/deleterange"], keys::delete)
-        .unary("etcdserverpb.KV/Txn", &["kv/txn"], keys::txn)
-        .unary("etcdserverpb.KV/Compact", &["kv/compaction"], keys::compact)
-        .streams("etcdserverpb.Watch/Watch", &["watch"], watch::serve)
-        .unary("etcdserverpb.Lease/LeaseGrant", &["lease/grant"], leases::grant)
-        .unary(
-            "etcdserverpb.Lease/LeaseRevoke",
-            &["lease/revoke", "kv/lease/revoke"],
-            leases::revoke,
-        )
-        .streams("etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], leases::keep_alive)
-        .unary(
-            "etcdserverpb.Lease/LeaseTimeToLive",
-            &["lease/timetolive", "kv/lease/timetolive"],
-            leases::time_to_live,
-        )
-        .unary("etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"], leases::list)
-        .unary("v3lockpb.Lock/Lock", &["lock/lock"], locks::lock)
-        .unary("v3lockpb.Lock/Unlock", &["lock/unlock"], locks::unlock)
-        .unary("v3electionpb.Election/Campaign", &["election/campaign"], locks::campaign)
-        .unary("v3electionpb.Election/Proclaim", &["election/proclaim"], locks::proclaim)
-        .unary("v3electionpb.Election/Leader", &["election/leader"], locks::leader)
-        .streams("v3electionpb.Election/Observe", &["election/observe"], locks::observe)
-        .unary("v3electionpb.Election/Resign", &["election/resign"], locks::resign)
-        .unary("etcdserverpb.Cluster/MemberList", &["cluster/member/list"], cluster::members)
-        .unary("etcdserverpb.Maintenance/Status", &["maintenance/status"], cluster::status)
-        .unary("etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], cluster::alarm)
-        .unary("etcdserverpb.Maintenance/Hash", &["maintenance/hash"], cluster::hash)
-        .unary("etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"], cluster::hash)
-        .unary(
+    let mut router = Router::new().route("/version", get(cluster::version));
+    for (method, path, Handlers { grpc, json }) in calls() {
+        router = router.route(&format!("/{method}"), grpc);
+        for prefix in JSON_PREFIXES {
+            router = router.route(&format!("/{prefix}/{path}"), json.clone());
+            if ALSO_BELOW_KV.contains(&path) {
+                router = router.route(&format!("/{prefix}/kv/{path}"), json.clone());
+            }
+        }
+    }
+    router
+}
+
+/// Each call with its gRPC method, and its path below the [`JSON_PREFIXES`].
+fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
+    vec![
+        ("etcdserverpb.KV/Range", "kv/range", frequent(keys::range)),
+        ("etcdserverpb.KV/Put", "kv/put", frequent(keys::put)),
+        ("etcdserverpb.KV/DeleteRange", "kv/deleterange", frequent(keys::delete)),
+        ("etcdserverpb.KV/Txn", "kv/txn", frequent(keys::txn)),
+        ("etcdserverpb.KV/Compact", "kv/compaction", unary(keys::compact)),
+        ("etcdserverpb.Watch/Watch", "watch", streams(watch::serve)),
+        ("etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(leases::grant)),
+        ("etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(leases::revoke)),
+        ("etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streams(leases::keep_alive)),
+        ("etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(leases::time_to_live)),
+        ("etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(leases::list)),
+        ("v3lockpb.Lock/Lock", "lock/lock", unary(locks::lock)),
+        ("v3lockpb.Lock/Unlock", "lock/unlock", unary(locks::unlock)),
+        ("v3electionpb.Election/Campaign", "election/campaign", unary(locks::campaign)),
+        ("v3electionpb.Election/Proclaim", "election/proclaim", unary(locks::proclaim)),
+        ("v3electionpb.Election/Leader", "election/leader", unary(locks::leader)),
+        ("v3electionpb.Election/Observe", "election/observe", streams(locks::observe)),
+        ("v3electionpb.Election/Resign", "election/resign", unary(locks::resign)),
+        ("etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::members)),
+        ("etcdserverpb.Maintenance/Status", "maintenance/status", unary(cluster::status)),
+        ("etcdserverpb.Maintenance/Alarm", "maintenance/alarm", unary(cluster::alarm)),
+        ("etcdserverpb.Maintenance/Hash", "maintenance/hash", unary(cluster::hash)),
+        ("etcdserverpb.Maintenance/HashKV", "maintenance/hashkv", unary(cluster::hash)),
+        (
             "etcdserverpb.Maintenance/Defragment",
-            &["maintenance/defragment"],
-            cluster::defragment,
-        )
-        .unary(
+            "maintenance/defragment",
+            unary(cluster::defragment),
+        ),
+        (
             "etcdserverpb.Maintenance/MoveLeader",
-            &["maintenance/transfer-leadership"],
-            cluster::move_leader,
-        )
-        .unary("etcdserverpb.Auth/Authenticate", &["auth/authenticate"], cluster::authenticate)
-        .unary("etcdserverpb.Auth/AuthStatus", &["auth/status"], cluster::auth_status)
-        .unsupported(
+            "maintenance/transfer-leadership",
+            unary(cluster::move_leader),
+        ),
+        ("etcdserverpb.Auth/Authenticate", "auth/authenticate", unary(cluster::authenticate)),
+        ("etcdserverpb.Auth/AuthStatus", "auth/status", unary(cluster::auth_status)),
+        (
             "etcdserverpb.Auth/{*method}",
             "auth/{*method}",
-            "kv manages users and roles itself; use kv auth",
-        )
-        .unsupported(
+            unsupported("kv manages users and roles itself; use kv auth"),
+        ),
+        (
             "etcdserverpb.Cluster/{*method}",
             "cluster/{*method}",
-            "kv manages its members itself; use kv members",
-        )
-        .unsupported(
+            unsupported("kv manages its members itself; use kv members"),
+        ),
+        (
             "etcdserverpb.Maintenance/Snapshot",
             "maintenance/snapshot",
-            "kv has no database file of etcd; use kv backup",
-        )
-        .finish()
-        .route("/version", get(cluster::version))
+            unsupported("kv has no database file of etcd; use kv backup"),
+        ),
+    ]
 }
 
 /// Whether paths with this first segment belong to this API.
 pub(crate) fn has_path(first: &str) -> bool {
-    transport::JSON_PREFIXES.contains(&first)
+    JSON_PREFIXES.contains(&first)
         || ["etcdserverpb.", "v3lockpb.", "v3electionpb."]
             .iter()
             .any(|package| first.starts_with(package))

@@ -19,11 +19,10 @@ use kv_core::model::request::eventual::{Basis, QuorumOptions};
 use serde::Serialize;
 
 use self::error::ItemsError;
-use crate::api::http::app::App;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::names::SIBLINGS;
 use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete, endpoints};
-use crate::api::http::{body, query};
+use crate::api::http::{App, body, query};
 use bodies::{Item, NewItem, StoredItem};
 
 /// The operations of this module.

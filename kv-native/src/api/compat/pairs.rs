@@ -29,8 +29,7 @@ use incoming::{Incoming, Refusal};
 pub(crate) use keyspace::routes;
 pub(crate) use listing::{Page, Position, list};
 
-use crate::api::http::error::Failure;
-use crate::api::http::query::Query;
+use crate::api::http::{Failure, Query};
 use crate::server::limits::{Reservation, with_copies};
 
 /// Why the first of the failed keys failed.

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::openapi::Parameters;
 use crate::server::config::ShardFormat;
 use crate::server::connections::Connections;
 use crate::server::log::AuditLog;
@@ -27,6 +26,4 @@ pub(crate) struct App {
     pub(crate) hosts: Arc<Vec<String>>,
     /// How the causal API writes lists.
     pub(crate) shard_format: ShardFormat,
-    /// What the operation accepts. Each one of `/v1` has its own copy of this state.
-    pub(crate) parameters: Arc<Parameters>,
 }

@@ -6,9 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use kv_core::model::error::Code;
 
-use super::app::App;
-use super::call::Call;
-use super::error::Failure;
+use super::{App, Call, Failure};
 use crate::server::connections;
 use crate::service::Error;
 

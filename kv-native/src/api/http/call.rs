@@ -8,12 +8,16 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Uri};
 
-use super::app::App;
 use super::caller::service_for;
-use super::error::Failure;
 use super::openapi::Parameters;
-use super::query::Query;
+use super::{App, Failure, Query};
 use crate::service::Service;
+
+/// The state of one handler.
+pub(crate) struct Operation {
+    pub(crate) app: Arc<App>,
+    pub(crate) parameters: Parameters,
+}
 
 /// A request without its body.
 pub(crate) struct Call {
@@ -24,23 +28,31 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     /// They are moved here, so a later extractor finds none.
     pub(crate) headers: HeaderMap,
-    pub(crate) parameters: Arc<Parameters>,
+    pub(crate) operation: Arc<Operation>,
 }
 
 /// A response that is only a JSON body.
 pub(crate) type Answer<T> = Result<Json<T>, Failure>;
 
-impl FromRequestParts<Arc<App>> for Call {
+impl FromRequestParts<Arc<Operation>> for Call {
     type Rejection = Failure;
 
-    async fn from_request_parts(parts: &mut Parts, app: &Arc<App>) -> Result<Self, Failure> {
+    async fn from_request_parts(parts: &mut Parts, of: &Arc<Operation>) -> Result<Self, Failure> {
         Ok(Self {
-            service: service_for(app, parts),
+            service: service_for(&of.app, parts),
             method: parts.method.clone(),
             uri: parts.uri.clone(),
-            query: Query::parse(&parts.uri, &app.parameters.options)?,
+            query: Query::parse(&parts.uri, &of.parameters.options)?,
             headers: std::mem::take(&mut parts.headers),
-            parameters: Arc::clone(&app.parameters),
+            operation: Arc::clone(of),
         })
+    }
+}
+
+impl FromRequestParts<Arc<Operation>> for App {
+    type Rejection = Failure;
+
+    async fn from_request_parts(parts: &mut Parts, of: &Arc<Operation>) -> Result<Self, Failure> {
+        Ok(Self { service: service_for(&of.app, parts), ..Self::clone(&of.app) })
     }
 }

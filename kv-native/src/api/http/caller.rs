@@ -23,9 +23,8 @@ use futures_util::future::Either;
 use kv_core::model::auth::Auth;
 use kv_core::model::error::{Code, RequestError, Unavailable};
 
-use super::app::App;
-use super::error::Failure;
 use super::names::{PROXY, REMOTE};
+use super::{App, Failure};
 use crate::server::auth::{Identity, user_of};
 use crate::server::connections::Peer;
 use crate::server::driver::Caller;

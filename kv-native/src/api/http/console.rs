@@ -11,7 +11,7 @@ use axum::response::{Redirect, Response};
 use axum::routing::get;
 use kv_core::model::error::Code;
 
-use super::error::Failure;
+use super::Failure;
 use super::files::PageFiles;
 
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; \

@@ -101,7 +101,6 @@ impl Failure {
         self.0.code
     }
 
-    /// The status of the response.
     pub(crate) fn status(&self) -> StatusCode {
         self.1
     }

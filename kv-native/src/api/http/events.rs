@@ -11,9 +11,7 @@ use futures_util::stream;
 use kv_core::model::error::Code;
 use serde::Serialize;
 
-use super::call::Call;
-use super::error::Failure;
-use super::headers;
+use super::{Call, Failure, headers};
 use crate::server::connections::Farewell;
 use crate::service::watch::{Event, Watch};
 

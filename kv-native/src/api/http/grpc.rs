@@ -1,10 +1,17 @@
 //! What the dialects that use gRPC share.
 
+use axum::body::Body;
+use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::Response;
+use futures_util::TryFutureExt;
 use kv_core::model::error::Code as KvCode;
-use tonic::Code;
+use tonic::codec::Codec;
+use tonic::server::Grpc;
+use tonic::{Code, Status};
+use tower::service_fn;
 
-use super::error::Failure;
+use super::Failure;
 
 /// Whether a request is a gRPC call.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
@@ -16,6 +23,19 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 pub(crate) fn check_content_type(headers: &HeaderMap) -> Result<(), Failure> {
     let message = "this path is a gRPC method, which needs the Content-Type application/grpc; nothing was changed";
     if is_grpc(headers) { Ok(()) } else { Err(Failure::new(KvCode::UnsupportedEncoding, message)) }
+}
+
+/// Serves a call with one request of at most `limit` bytes, and one response.
+pub(crate) async fn unary<C: Codec, F: Future<Output = Result<C::Encode, Status>>>(
+    codec: C,
+    request: Request,
+    limit: usize,
+    call: impl Fn(C::Decode) -> F,
+) -> Response {
+    let call = service_fn(move |it: tonic::Request<C::Decode>| {
+        call(it.into_inner()).map_ok(tonic::Response::new)
+    });
+    Grpc::new(codec).max_decoding_message_size(limit).unary(call, request).await.map(Body::new)
 }
 
 /// The HTTP status for a gRPC code, as gRPC gateways translate it.

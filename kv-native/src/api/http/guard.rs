@@ -21,11 +21,9 @@ use axum::http::{HeaderMap, HeaderValue, Method, Version};
 use axum::response::Response;
 use kv_core::model::error::Code;
 
-use super::app::App;
-use super::caller;
-use super::error::Failure;
 use super::grpc::is_grpc;
 use super::names::PASSWORD_RESET;
+use super::{App, Failure, caller};
 use crate::server::connections::Peer;
 use crate::server::echo;
 use crate::server::limits::Claim;
@@ -92,9 +90,7 @@ impl Guarded for App {
     /// They do if this node has one, or if the cluster has users, because a link without proof would bypass
     /// their rights.
     fn needs_secret(&self) -> bool {
-        let status = self.service.status();
-        let has_users = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
-        has_users || self.security.key_ring().is_some()
+        self.service.status().requires_tokens() || self.security.key_ring().is_some()
     }
 
     fn identify(&self, peer: &Peer, request: &mut Request) -> Claim {

@@ -19,7 +19,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use kv_core::model::error::Code;
 
-use super::error::Failure;
+use super::Failure;
 
 /// Serves a request according to its standard headers.
 pub(crate) async fn serve<F: Future<Output = Response>>(

@@ -16,14 +16,14 @@ use utoipa::openapi::{
 use utoipa::{IntoResponses, PartialSchema, ToSchema};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
-use super::app::App;
+use super::App;
 use super::caller::is_open;
 
 /// Handlers together with their descriptions.
 pub(crate) type Routes = OpenApiRouter<Arc<App>>;
 
 /// The schemas, the description and the handler of one operation.
-pub(crate) type Endpoint = UtoipaMethodRouter<Arc<App>>;
+pub(crate) type Endpoint<State = App> = UtoipaMethodRouter<Arc<State>>;
 
 /// The [`Endpoint`]s of some handlers.
 macro_rules! endpoints {

@@ -13,7 +13,7 @@ use kv_core::model::request::strong::PAGE_MAX;
 use kv_core::model::time::Micros;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
-use super::error::Failure;
+use super::Failure;
 use crate::service::decimal;
 
 /// The characters that need no percent-encoding in a key.

@@ -13,8 +13,7 @@ use utoipa::openapi::schema::AdditionalProperties;
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::api::http::body;
-use crate::api::http::error::Failure;
+use super::{Failure, body};
 use crate::service::{Progress, Service};
 
 /// Changes the settings that a body names.

@@ -6,10 +6,9 @@ use axum::response::Response;
 use kv_core::model::Keyspace;
 use kv_core::model::error::Code;
 
-use super::app::App;
-use super::error::Failure;
 use super::names::TRACE;
 use super::query::rest_of_path;
+use super::{App, Failure};
 
 const PATHS: [(&str, Keyspace); 3] = [
     ("/v1/eventual/keys/", Keyspace::Eventual),
@@ -32,7 +31,7 @@ pub(super) async fn serve<F: Future<Output = Response>>(
     let service =
         app.service.clone().on_behalf_of(request.extensions().get().cloned().unwrap_or_default());
     let (key, writes) = (rest_of_path(request.uri(), prefix).into(), !request.method().is_safe());
-    match service.monitor().trace((keyspace, key), writes, async { next(request).await }).await {
+    match service.tracer().trace((keyspace, key), writes, async { next(request).await }).await {
         Ok((mut response, trace)) => {
             if let Ok(Ok(json)) = serde_json::to_string(&trace).map(HeaderValue::try_from) {
                 response.headers_mut().insert(TRACE, json);

@@ -14,12 +14,7 @@ use super::bodies::auth::{
     AuthChanged, Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange,
     UserChanged, UserSummary, UsersAndRoles,
 };
-use crate::api::http::app::App;
-use crate::api::http::body;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
-use crate::api::http::query::Name;
+use crate::api::http::{Answer, App, Call, Failure, Name, WriteErrors, body};
 use crate::server::auth::{Lifetime, Password};
 use crate::server::connections::Peer;
 use crate::server::secure::Channel;

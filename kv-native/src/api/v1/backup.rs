@@ -3,10 +3,8 @@
 use axum::http::HeaderValue;
 use axum::response::{IntoResponse, Response};
 
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
 use crate::api::http::names::{GAP, NEXT};
-use crate::api::http::openapi::{Binary, ReadErrors};
+use crate::api::http::{Binary, Call, Failure, ReadErrors};
 use crate::service::backup::{cursor_of, position_of};
 
 /// Returns one page of a backup. `kv backup` turns the pages into a folder that can be restored.

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use super::invalid_body;
-use crate::api::http::error::Failure;
-use crate::api::http::query;
+use crate::api::http::{Failure, query};
 
 /// Parses the operations in a body, and converts each of them. An error names the operation.
 pub(crate) fn parse<B: DeserializeOwned, T, W>(

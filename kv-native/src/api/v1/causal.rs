@@ -15,11 +15,8 @@ use kv_core::model::request::causal::{Access, CausalScan, Cursor};
 use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
 use super::eventual::refuse_headers;
 use super::{attach_receipt, no_value, params};
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
-use crate::api::http::openapi::{Binary, ReadErrors, WriteErrors};
-use crate::api::http::{body, query};
+use crate::api::http::{Answer, Binary, Call, Failure, ReadErrors, WriteErrors, body, query};
 use crate::service::causal::dot_text;
 
 /// Reads a value that is at least as new as the context.

@@ -8,8 +8,7 @@ use axum::http::header::AGE;
 use axum::response::IntoResponse;
 use kv_core::model::settings::Setting;
 
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
+use crate::api::http::{Answer, Call, Failure};
 use crate::service::monitor::{ClusterReport, Recording};
 
 /// Asks all members, and says what is wrong and which members are safe to stop. It needs no quorum.

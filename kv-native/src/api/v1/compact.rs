@@ -3,9 +3,7 @@
 use axum::Json;
 
 use super::bodies::cluster::Compacted;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Answer, Call, Failure, WriteErrors};
 
 /// Frees the disk space of deleted and replaced data on this node, and responds when that is done.
 #[utoipa::path(

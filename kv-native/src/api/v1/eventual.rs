@@ -23,11 +23,10 @@ use options::Options;
 
 use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
 use super::{attach_receipt, no_value, params};
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
+use crate::api::http::call::Operation;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, Endpoint, ReadErrors, WriteErrors, endpoints};
-use crate::api::http::{body, query};
+use crate::api::http::{Call, Failure, body, query};
 use crate::server::driver::PublishedState;
 use crate::service::eventual::{Read, Written};
 
@@ -35,7 +34,7 @@ use crate::service::eventual::{Read, Written};
 const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
 /// The operations of this keyspace.
-pub(super) fn all() -> Vec<Endpoint> {
+pub(super) fn all() -> Vec<Endpoint<Operation>> {
     endpoints![get, put, delete, scan::scan, batch::batch, watch::watch]
 }
 

@@ -7,11 +7,7 @@ use kv_core::model::ring::layout::Layout;
 
 use super::bodies::cluster::{MemberAdded, NewMember, Removal};
 use super::{invalid_body, status_of};
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
-use crate::api::http::query::Name;
-use crate::api::http::{body, json};
+use crate::api::http::{Answer, Call, Failure, Name, WriteErrors, body, json};
 use crate::service::Progress;
 use crate::service::status::MemberList;
 

@@ -5,9 +5,8 @@ use axum::response::{IntoResponse, Response};
 use kv_core::model::error::Code;
 
 use super::status;
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
-use crate::service::metrics::{MEDIA_TYPE, encode};
+use crate::api::http::{App, Failure};
+use crate::service::metrics::{MEDIA_TYPE, NodeMetrics, encode};
 
 /// Reports metrics for Prometheus.
 #[utoipa::path(
@@ -17,7 +16,7 @@ use crate::service::metrics::{MEDIA_TYPE, encode};
 )]
 pub(super) async fn metrics(app: App, headers: HeaderMap) -> Result<Response, Failure> {
     let status = status::current(&app).await?;
-    let text = encode(app.service.metrics(status)).map_err(|_| {
+    let text = encode(NodeMetrics::of(&app.service, status)).map_err(|_| {
         let message = "the metrics could not be encoded; /v1/status has the same numbers";
         Failure::new(Code::Internal, message)
     })?;

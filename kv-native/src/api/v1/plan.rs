@@ -6,10 +6,7 @@ use kv_core::model::ring::{Placement, WEIGHT_MAX};
 
 use super::bodies::cluster::{Plan, PlannedMember};
 use super::members;
-use crate::api::http::app::App;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::query::Query;
+use crate::api::http::{Answer, App, Call, Failure, Query};
 use crate::service::cluster::MemberChange;
 use crate::service::status::zone_warning;
 

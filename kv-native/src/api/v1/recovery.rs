@@ -11,10 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::bodies::cluster::{LostShard, LostShards, TrustedReplica};
 use super::invalid_body;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, WriteErrors};
-use crate::api::http::{body, json};
+use crate::api::http::{Answer, Call, Failure, ReadErrors, WriteErrors, body, json};
 
 /// Lists the shards that have lost their majority, with what a recovery would lose.
 #[utoipa::path(

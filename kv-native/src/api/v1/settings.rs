@@ -7,10 +7,8 @@ use kv_core::model::settings::{Kind, TABLE};
 
 use super::bodies::settings::{SettingRow, SettingValue, SettingValues, SettingsTable};
 use super::status_of;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
 use crate::api::http::settings::change;
+use crate::api::http::{Answer, Call, Failure, WriteErrors};
 
 /// Lists the settings with their ranges and meanings.
 #[utoipa::path(

@@ -6,10 +6,8 @@ use kv_core::model::error::Code;
 use kv_core::model::id::{GroupId, ShardId};
 
 use super::bodies::cluster::Healthy;
-use crate::api::http::app::App;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
 use crate::api::http::names::{LAYOUT, METADATA_LEADER};
+use crate::api::http::{Answer, App, Call, Failure};
 use crate::service::status::{Ring, ServerStatus, ShardList, Status};
 
 /// Reports the state of this node.

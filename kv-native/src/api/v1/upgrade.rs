@@ -3,8 +3,7 @@
 use axum::Json;
 
 use super::bodies::cluster::Finalized;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Answer, Call, WriteErrors};
 
 /// Raises the cluster version to the newest one that the members support. Their earlier release cannot return
 /// afterwards.

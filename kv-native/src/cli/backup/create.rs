@@ -21,7 +21,7 @@ use crate::cli::client::args::AtArgs;
 use crate::cli::client::{Client, Request};
 use crate::cli::serve::allow_many_files;
 use crate::cli::{Exit, Kind, confirm};
-use crate::server::clock::Clock;
+use crate::server::clock::SystemClock;
 use crate::server::disk::{FileDisk, FolderError, make_folder, sync_folder};
 
 /// How often one shard may start over before the backup is given up.
@@ -55,7 +55,7 @@ pub(in crate::cli) fn create_from(data: &Path, folder: &Path) -> Result<(), Exit
         other => Exit::misuse(other.to_string()),
     })?;
     let unusable = |error| Exit::failed(format!("{} cannot be saved: {error}", data.display()));
-    let mut stopped = StoppedNode::open(StoreOptions::SERVER, Clock::new().now().wall, &disk)
+    let mut stopped = StoppedNode::open(StoreOptions::SERVER, SystemClock::new().now().wall, &disk)
         .map_err(unusable)?;
     let Contents { node, gaps, caveats } = stopped.contents().clone();
     create_with(folder, Origin { stale: true, node: Some(node), gaps, caveats }, move |pages| {

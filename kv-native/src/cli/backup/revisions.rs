@@ -12,7 +12,7 @@ use super::styled;
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision, StrongPage, StrongRecord};
 use crate::cli::client::{CONNECTIONS_MAX, Client, Request};
 use crate::cli::{Exit, Kind};
-use crate::server::clock::Clock;
+use crate::server::clock::SystemClock;
 
 const KEYS: &str = "/v1/strong/keys";
 
@@ -20,7 +20,7 @@ const KEYS: &str = "/v1/strong/keys";
 pub(super) fn skip(client: &Client, shards: u32, last: Revision) -> Result<(), Exit> {
     // A user who may not list the keys is refused before anything changes.
     client.call_with_retries(&Request::get(KEYS).option("limit", Some(1)))?;
-    let least = last.after_loss(Clock::new().now().wall).0;
+    let least = last.after_loss(SystemClock::new().now().wall).0;
     (0..shards).try_for_each(|shard| advance(client, shard, least))?;
     // From here on, every write gets a later revision. So the scan need not be a snapshot.
     touch_up_to(client, least).map_err(|exit| {

@@ -36,7 +36,6 @@ impl Lifetime {
         }
     }
 
-    /// The lifetime in seconds.
     pub(crate) fn seconds(self) -> u64 {
         self.0.as_secs()
     }
@@ -45,7 +44,6 @@ impl Lifetime {
 /// The user of a valid token or certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
-    /// The name of the user.
     pub(crate) name: Arc<str>,
     /// Whether the client needs the token even while the cluster requires none.
     pub(crate) is_required: bool,

@@ -14,7 +14,8 @@ use bytes::{Buf, Bytes};
 use http_body::{Frame, SizeHint};
 
 use super::{ActiveRequest, Connection, READ_WAIT};
-use crate::server::limits::{Cause, Permit, Reservation, lock};
+use crate::server::limits::{Cause, Permit, Reservation};
+use crate::server::mutex::lock;
 
 /// How many bytes the HTTP library gets at a time.
 const SLICE_BYTES: usize = 32 << 10;

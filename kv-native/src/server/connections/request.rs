@@ -54,7 +54,7 @@ pub(super) struct RequestBody {
     /// A reservation under way, with the frame that waits for it.
     reserving: Option<(Growth, Option<Frame<Bytes>>)>,
     /// How much longer the client may pause.
-    patience: Duration,
+    pause_left: Duration,
     deadline: Option<Pin<Box<Sleep>>>,
 }
 
@@ -71,14 +71,8 @@ struct Messages {
 
 /// Why this process stopped reading the body of a request; `None` if the peer or the network failed.
 pub(crate) fn status_of(error: &axum::Error) -> Option<&Status> {
-    let mut source = error.source();
-    while let Some(error) = source {
-        if let Some(status) = error.downcast_ref() {
-            return Some(status);
-        }
-        source = error.source();
-    }
-    None
+    std::iter::successors(error.source(), |&error| error.source())
+        .find_map(|error| error.downcast_ref())
 }
 
 impl RequestBody {
@@ -111,7 +105,7 @@ impl RequestBody {
             room: 0,
             allowed: if claim.is_known { u64::MAX } else { OUTSIDER_BYTES_MAX },
             reserving: None,
-            patience: SEND_WAIT.min(connection.all.limits.idle),
+            pause_left: SEND_WAIT.min(connection.all.limits.idle),
             deadline: None,
         }
     }
@@ -140,11 +134,11 @@ impl RequestBody {
     fn receive(&mut self, data: &[u8]) -> Result<(), Status> {
         let (bytes, most) = (data.len() as u64, SEND_WAIT.min(self.connection.all.limits.idle));
         if let Some(deadline) = self.deadline.take() {
-            self.patience = deadline.deadline().saturating_duration_since(Instant::now());
+            self.pause_left = deadline.deadline().saturating_duration_since(Instant::now());
         }
-        if self.patience < most {
-            self.patience =
-                most.min(self.patience + Duration::from_micros(bytes * 1_000_000 / RATE_MIN));
+        if self.pause_left < most {
+            self.pause_left =
+                most.min(self.pause_left + Duration::from_micros(bytes * 1_000_000 / RATE_MIN));
         }
         let needed = bytes + self.grpc.as_mut().map_or(0, |messages| messages.read(data));
         if self.room < needed {
@@ -160,8 +154,10 @@ impl RequestBody {
     }
 
     fn poll_deadline(&mut self, context: &mut Context<'_>) -> Poll<Status> {
-        let patience = self.patience;
-        ready!(self.deadline.get_or_insert_with(|| Box::pin(sleep(patience))).poll_unpin(context));
+        let pause_left = self.pause_left;
+        ready!(
+            self.deadline.get_or_insert_with(|| Box::pin(sleep(pause_left))).poll_unpin(context)
+        );
         self.is_coming = false;
         self.connection.all.limits.refusals.count(Cause::SlowUpload, self.reservation.client());
         Poll::Ready(Status::deadline_exceeded(format!(

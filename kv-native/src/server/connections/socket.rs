@@ -1,6 +1,5 @@
 //! The sockets of accepted connections.
 
-use std::future::Future;
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -20,11 +19,9 @@ use crate::server::secure::{Reach, Security, Wire};
 /// The other end of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
-    /// The address it connects from.
     pub(crate) address: SocketAddr,
     /// How far away that address is.
     pub(crate) reach: Reach,
-    /// The connection it uses.
     pub(crate) connection: Arc<Connection>,
 }
 
@@ -47,7 +44,7 @@ impl Socket {
         security: &Arc<Security>,
     ) -> Option<(Self, Peer)> {
         let connection =
-            connections.open_patiently(Client::at(address.ip()), stream.readable()).await?;
+            connections.open_when_free(Client::at(address.ip()), stream.readable()).await?;
         tune(&stream);
         // A client that dials an address of its own machine connects from that same address.
         let is_own = stream.local_addr().is_ok_and(|own| own.ip() == address.ip());

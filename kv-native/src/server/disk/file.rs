@@ -14,13 +14,14 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Condvar, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{io, mem, thread};
 
 use kv_core::storage::disk::DiskError;
 
 use super::folder::{disk_error, is_exhausted};
+use crate::server::mutex::lock;
 
 /// The buffer is written to the file when it holds this many bytes.
 const BUFFER_BYTES: usize = 64 * 1_024;
@@ -296,12 +297,6 @@ impl Writing {
             self.end = self.end.max(offset + bytes);
         }
     }
-}
-
-/// Locks a mutex, even a poisoned one. What it protects changes in steps that cannot panic, so it is
-/// consistent.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Repeats a read or write while memory is short, but at most [`RETRIES`] times. A sync is never retried,

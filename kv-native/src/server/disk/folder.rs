@@ -20,7 +20,8 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
 
 use super::OutdatedFiles;
-use super::file::{OpenFile, lock, wait_for_device};
+use super::file::{OpenFile, wait_for_device};
+use crate::server::mutex::lock;
 
 const LOCK_FILE: &str = "lock";
 /// How file systems refuse an operation that they lack. The first two differ on macOS, but not on Linux.

@@ -9,6 +9,7 @@ use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::admin::Certainty;
 use kv_core::model::request::causal::{Access, CausalRequest};
@@ -22,13 +23,17 @@ use tokio::time::{Instant, sleep};
 use super::Handle;
 use super::handle::micros;
 use super::users::CheckedBy;
-use crate::server::limits::{Cause, Shortage, Window, with_copies};
+use crate::server::limits::{Cause, Reservation, Shortage, Window, with_copies};
+use crate::server::meter::Operation;
 
 /// The least room of a read, in bytes.
 const ROOM_MIN: u32 = 4 << 10;
 
 /// A read that is refused with a guessed room of this many bytes tries again with the least.
 const LARGE_GUESS: u32 = 64 << 10;
+
+/// Beyond this many bytes, room grows only as far as the node has asked.
+const GROWN_MAX: u32 = 1_536 << 10;
 
 /// What a scan counts in its window at least, in bytes. It may read much more than it returns.
 const SCAN_BYTES: u64 = 250 << 10;
@@ -42,16 +47,31 @@ const WATCH_TIMEOUTS: u32 = 5;
 /// The first and the longest pause before a request is offered again to a node that is busy.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(50));
 
-/// The windows of a node: for each keyspace and for backups, one for each [`Kind`]. So an outage of one does not fill
+/// The gates of a node: one for each [`Kind`] in each keyspace, and one for backups. So an outage of one does not fill
 /// the others.
 #[derive(Default)]
-pub(super) struct Admission([[Lane; 4]; 4]);
+pub(super) struct Admission {
+    keyspaces: [[Gate; 4]; 3],
+    backups: Gate,
+}
 
 #[derive(Default)]
-struct Lane {
+struct Gate {
     window: Window,
-    /// The room that the last read has needed.
-    room: AtomicU32,
+    guess: Guess,
+}
+
+/// The room that the next reply probably needs: an eighth more than the last one.
+#[derive(Default)]
+struct Guess(AtomicU32);
+
+/// What decides how a request for keys is admitted.
+#[derive(Clone, Copy)]
+struct Ticket {
+    /// `None` for a backup, which reads all of them.
+    keyspace: Option<Keyspace>,
+    kind: Kind,
+    timeout: Option<Micros>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,13 +83,45 @@ enum Kind {
     Scan,
 }
 
+impl Admission {
+    fn gate(&self, Ticket { keyspace, kind, .. }: Ticket) -> &Gate {
+        keyspace.map_or(&self.backups, |it| &self.keyspaces[it as usize][kind as usize])
+    }
+}
+
+impl Guess {
+    /// Reserves the guessed room, if it is more than the least and is free now.
+    fn try_reserve(&self, reservation: &Reservation) -> Option<u32> {
+        let room = self.0.load(Relaxed);
+        (room > ROOM_MIN && reservation.try_grow(with_copies(room.into())).is_ok()).then_some(room)
+    }
+
+    fn learn(&self, reply: &Reply) {
+        self.0.store(u32::try_from(reply.bytes() / 8 * 9).unwrap_or_default(), Relaxed);
+    }
+}
+
+/// The room for the next attempt to read a page or some changes, which may have grown by then.
+fn grown(room: u32, factor: u32, needed: u32) -> u32 {
+    needed.max(room.saturating_mul(factor).min(GROWN_MAX))
+}
+
 impl Handle {
     /// Sends a request. It is repeated only while the node is busy, needs more room for the reply, or doubts its users.
     pub(crate) async fn request_once(&self, request: &Request) -> Result<Reply, RequestError> {
+        let ticket = classify(request);
         loop {
             let checked_by = self.checked(request)?;
-            let result = self.admit(request, &checked_by).await;
-            if result.is_ok() && matches!(classify(request), Some((_, Kind::Read | Kind::Scan, _)))
+            let checked = (request, &checked_by);
+            let result = match ticket {
+                None => self.ask(&self.shared.clients, checked, Room::ANY).await,
+                Some(ticket @ Ticket { kind: Kind::Write, .. }) => {
+                    let result = self.ask_in_window(ticket, checked, Room(0)).await;
+                    result.inspect_err(|error| self.count_overload(error))
+                }
+                Some(ticket) => self.ask_until_it_fits(ticket, checked).await,
+            };
+            if result.is_ok() && ticket.is_some_and(|it| matches!(it.kind, Kind::Read | Kind::Scan))
             {
                 self.check_again(request, &checked_by).await?;
             }
@@ -79,52 +131,31 @@ impl Handle {
         }
     }
 
-    async fn admit(
+    async fn ask_until_it_fits(
         &self,
-        request: &Request,
-        checked_by: &CheckedBy,
+        ticket: Ticket,
+        (request, checked_by): (&Request, &CheckedBy),
     ) -> Result<Reply, RequestError> {
-        let Some((keyspace, kind, timeout)) = classify(request) else {
-            return self.ask(&self.shared.clients, (request, checked_by), Room::ANY).await;
+        let (guess, kind) = (&self.shared.admission.gate(ticket).guess, ticket.kind);
+        let mut room = match guess.try_reserve(&self.reservation) {
+            Some(room) => room,
+            None => self.reserve(ROOM_MIN).await?,
         };
-        let lane = &self.shared.admission.0[keyspace][kind as usize];
-        if kind == Kind::Write {
-            let result = self
-                .ask_in_window((&lane.window, kind), (request, checked_by), Room(0), timeout)
-                .await;
-            return result.inspect_err(|error| self.count_overload(error));
-        }
-        let guess = lane.room.load(Relaxed);
-        let is_reserved =
-            guess > ROOM_MIN && self.reservation.try_grow(with_copies(guess.into())).is_ok();
-        let mut room = if is_reserved { guess } else { self.reserve(ROOM_MIN).await? };
         let mut may_be_small = kind == Kind::Read && room >= LARGE_GUESS;
         let mut request = Cow::Borrowed(request);
         loop {
             let start = Instant::now();
-            let result = self
-                .ask_in_window((&lane.window, kind), (&request, checked_by), Room(room), timeout)
-                .await;
-            match self.settle(room, &result) {
-                // A page may have grown by the next attempt.
-                Some(needed) if kind == Kind::Scan => {
-                    room = needed.max(room.saturating_mul(4).min(3 << 19))
-                }
-                Some(needed) => room = needed,
+            let result = self.ask_in_window(ticket, (&request, checked_by), Room(room)).await;
+            room = match self.settle(room, &result) {
+                Some(needed) if kind == Kind::Scan => grown(room, 4, needed),
+                Some(needed) => needed,
                 // It must not be refused for the size of somebody else's value.
-                None if may_be_small && matches!(result, Err(RequestError::Busy)) => {
-                    room = ROOM_MIN
-                }
+                None if may_be_small && matches!(result, Err(RequestError::Busy)) => ROOM_MIN,
                 None => {
-                    if let Ok(reply) = &result {
-                        lane.room.store(
-                            u32::try_from(reply.bytes() / 8 * 9).unwrap_or_default(),
-                            Relaxed,
-                        );
-                    }
+                    let result = result.inspect(|reply| guess.learn(reply));
                     return result.inspect_err(|error| self.count_overload(error));
                 }
-            }
+            };
             may_be_small = false;
             request.to_mut().deduct(micros(start.elapsed()), micros(self.default_time_limit()));
             self.reserve(room).await?;
@@ -138,11 +169,11 @@ impl Handle {
         start: Instant,
         result: &Result<Reply, RequestError>,
     ) {
-        if let Some((keyspace @ ..3, kind, _)) = classify(request) {
+        if let Some(Ticket { keyspace: Some(keyspace), kind, .. }) = classify(request) {
             let operation = match kind {
-                Kind::Read => 0,
-                Kind::Write | Kind::Transaction => 1,
-                Kind::Scan => 2,
+                Kind::Read => Operation::Read,
+                Kind::Write | Kind::Transaction => Operation::Write,
+                Kind::Scan => Operation::Scan,
             };
             self.meter().request(keyspace, operation, start.elapsed(), result.as_ref().err());
         }
@@ -164,12 +195,12 @@ impl Handle {
             }
             let result = self.ask(&self.shared.watches, (request, &checked_by), Room(room)).await;
             match self.settle(room, &result) {
-                Some(needed) => room = needed.max(room.saturating_mul(2).min(3 << 19)),
+                Some(needed) => room = grown(room, 2, needed),
                 None if self.was_returned(&result).await? => {}
                 None => {
                     // The wait may have been long, and the caller's rights may have ended.
                     self.await_users(Certainty::Current).await?;
-                    return self.check(request).and(result);
+                    return self.permissions().check(request).and(result);
                 }
             }
         }
@@ -214,18 +245,18 @@ impl Handle {
 
     async fn ask_in_window(
         &self,
-        (window, kind): (&Window, Kind),
+        ticket @ Ticket { kind, timeout, .. }: Ticket,
         (request, checked_by): (&Request, &CheckedBy),
         room: Room,
-        timeout: Option<Micros>,
     ) -> Result<Reply, RequestError> {
+        let window = &self.shared.admission.gate(ticket).window;
         let (usual, client) = (self.default_time_limit(), self.reservation.client());
         let timeout = timeout.map_or(usual, |timeout| Duration::from_micros(timeout.0));
-        let (patience, start) = (timeout.min(usual) / 2, Instant::now());
+        let (wait, start) = (timeout.min(usual) / 2, Instant::now());
         // The least room says nothing about the size of the reply.
         let bytes = request.bytes() + u64::from(room.0.saturating_sub(ROOM_MIN));
         let bytes = if kind == Kind::Scan { bytes.max(SCAN_BYTES) } else { bytes };
-        let (place, mut pause) = (window.enter(client, bytes, patience).await, PAUSES.0);
+        let (place, mut pause) = (window.enter(client, bytes, wait).await, PAUSES.0);
         let mut result = Err(RequestError::Busy);
         while place.is_some() {
             let mut answer =
@@ -239,7 +270,7 @@ impl Handle {
                 drop(place);
                 return answer.await;
             };
-            if !matches!(result, Err(RequestError::Busy)) || patience < start.elapsed() + pause {
+            if !matches!(result, Err(RequestError::Busy)) || wait < start.elapsed() + pause {
                 break;
             }
             Box::pin(sleep(pause)).await;
@@ -252,39 +283,44 @@ impl Handle {
     }
 }
 
-/// The keyspace, the kind and the timeout of a request for keys. `None` for all others, which never wait.
-fn classify(request: &Request) -> Option<(usize, Kind, Option<Micros>)> {
-    Some(match request {
+/// `None` unless the request is for keys. All others never wait.
+fn classify(request: &Request) -> Option<Ticket> {
+    let [eventual, causal, strong] =
+        [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong].map(Some);
+    let (keyspace, kind, timeout) = match request {
         Request::Eventual(request) => match request {
-            EventualRequest::Get { options, .. } => (0, Kind::Read, options.timeout),
+            EventualRequest::Get { options, .. } => (eventual, Kind::Read, options.timeout),
             EventualRequest::Put { options, .. }
             | EventualRequest::Delete { options, .. }
-            | EventualRequest::Batch { options, .. } => (0, Kind::Write, options.timeout),
-            EventualRequest::Scan(scan) => (0, Kind::Scan, scan.timeout),
+            | EventualRequest::Batch { options, .. } => (eventual, Kind::Write, options.timeout),
+            EventualRequest::Scan(scan) => (eventual, Kind::Scan, scan.timeout),
             EventualRequest::Watch(_) => return None,
         },
         Request::Causal { request, timeout } => match request {
-            CausalRequest::Key { access: Access::Get, .. } => (1, Kind::Read, *timeout),
-            CausalRequest::Key { .. } => (1, Kind::Write, *timeout),
-            CausalRequest::Scan(_) => (1, Kind::Scan, *timeout),
-            CausalRequest::Pin { .. } => (1, Kind::Read, *timeout),
+            CausalRequest::Key { access: Access::Get, .. } => (causal, Kind::Read, *timeout),
+            CausalRequest::Key { .. } => (causal, Kind::Write, *timeout),
+            CausalRequest::Scan(_) => (causal, Kind::Scan, *timeout),
+            CausalRequest::Pin { .. } => (causal, Kind::Read, *timeout),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return None,
         },
         Request::Strong { request, timeout } => match request {
             StrongRequest::Watch { .. }
             | StrongRequest::Leader { .. }
             | StrongRequest::MoveLeader { .. } => return None,
-            StrongRequest::Transact { .. } if request.writes() => (2, Kind::Transaction, *timeout),
-            _ if request.writes() => (2, Kind::Write, *timeout),
-            StrongRequest::Range { range, .. } if range.keys.only_key().is_none() => {
-                (2, Kind::Scan, *timeout)
+            StrongRequest::Transact { .. } if request.writes() => {
+                (strong, Kind::Transaction, *timeout)
             }
-            StrongRequest::Scan { .. } => (2, Kind::Scan, *timeout),
-            _ => (2, Kind::Read, *timeout),
+            _ if request.writes() => (strong, Kind::Write, *timeout),
+            StrongRequest::Range { range, .. } if range.keys.only_key().is_none() => {
+                (strong, Kind::Scan, *timeout)
+            }
+            StrongRequest::Scan { .. } => (strong, Kind::Scan, *timeout),
+            _ => (strong, Kind::Read, *timeout),
         },
-        Request::Export(_) => (3, Kind::Scan, Some(pins::PATIENCE)),
+        Request::Export(_) => (None, Kind::Scan, Some(pins::PATIENCE)),
         Request::Admin(_) => return None,
-    })
+    };
+    Some(Ticket { keyspace, kind, timeout })
 }
 
 #[cfg(test)]
@@ -297,7 +333,7 @@ mod tests {
     use tokio::sync::watch;
 
     use super::*;
-    use crate::server::clock::Clock;
+    use crate::server::clock::SystemClock;
     use crate::server::driver::handle::PublishedState;
     use crate::server::driver::links::tests::connection;
     use crate::server::limits::{Budget, Limits, Program};
@@ -315,11 +351,12 @@ mod tests {
             first_shard: None,
         }));
         let limits = Limits::new(Budget { mib: 256, program: Program::Node }, 8, 0, Duration::MAX);
-        let (handle, mut queues) = Handle::new(state, &limits, Clock::new());
-        let lane = &handle.shared.admission.0[0][Kind::Read as usize];
+        let (handle, mut queues) = Handle::new(state, &limits, SystemClock::new());
+        let gate =
+            &handle.shared.admission.keyspaces[Keyspace::Eventual as usize][Kind::Read as usize];
         let (client, large, mut places) = (handle.reservation.client(), 4 << 20, Vec::new());
-        lane.room.store(large, Relaxed);
-        while let Some(place) = lane.window.enter(client, large.into(), Duration::ZERO).await {
+        gate.guess.0.store(large, Relaxed);
+        while let Some(place) = gate.window.enter(client, large.into(), Duration::ZERO).await {
             places.push(place);
         }
 

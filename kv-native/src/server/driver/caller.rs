@@ -1,5 +1,7 @@
 //! The caller of a request, and what it may do.
 
+use std::sync::Arc;
+
 use kv_core::model::Keyspace;
 use kv_core::model::auth::{AuthChange, Grant, Rights};
 use kv_core::model::error::{Denied, RequestError};
@@ -7,9 +9,10 @@ use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::request::strong::{Scope, StrongRequest};
+use tokio::sync::watch::Receiver;
 use tracing::info;
 
-use super::Handle;
+use super::PublishedState;
 use crate::server::auth::Identity;
 
 /// On whose behalf a request is made.
@@ -24,26 +27,32 @@ pub(crate) enum Caller {
     Node,
 }
 
-impl Handle {
+impl Caller {
+    /// Logs a user's request to change the cluster.
+    pub(super) fn log_change(&self, request: &Request) {
+        if let (Self::User(user), Some(change)) = (self, describe_change(request)) {
+            info!("requested by {}: {change}", user.name);
+        }
+    }
+}
+
+/// What a caller may do, by the users that the node has last published.
+pub(crate) struct Permissions<'a> {
+    pub(super) caller: &'a Caller,
+    pub(super) status: &'a Receiver<Arc<PublishedState>>,
+}
+
+impl<'a> Permissions<'a> {
     /// Refuses a request that the caller has no right to make. Before `kv auth enable`, everyone may do
     /// everything.
     pub(crate) fn check(&self, request: &Request) -> Result<(), RequestError> {
         self.check_rights(|rights| request.is_allowed_by(rights))
     }
 
-    /// Logs a user's request to change the cluster.
-    pub(super) fn log_change(&self, request: &Request) {
-        if let (Caller::User(user), Some(change)) = (&self.caller, describe_change(request)) {
-            info!("requested by {}: {change}", user.name);
-        }
-    }
-
     /// The user who makes the request; `None` while the cluster needs no tokens.
-    pub(crate) fn user(&self) -> Option<&Identity> {
-        let status = self.shared.status.borrow();
-        let enabled = status.layout.as_ref().is_some_and(|layout| layout.auth.enabled);
-        match &self.caller {
-            Caller::User(user) if enabled => Some(user),
+    pub(crate) fn user(&self) -> Option<&'a Identity> {
+        match self.caller {
+            Caller::User(user) if self.status.borrow().requires_tokens() => Some(user),
             _ => None,
         }
     }
@@ -51,9 +60,9 @@ impl Handle {
     /// Refuses callers whose token is not that of an administrator, even while the cluster needs no tokens:
     /// a token made now stays valid later.
     pub(crate) fn check_authenticated_administrator(&self) -> Result<(), RequestError> {
-        let status = self.shared.status.borrow();
+        let status = self.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth);
-        match (&self.caller, auth) {
+        match (self.caller, auth) {
             (Caller::User(user), Some(auth))
                 if user.is_valid(auth) && auth.rights_of(&user.name).administers() =>
             {
@@ -75,9 +84,9 @@ impl Handle {
 
     /// The keys of `strong` that the caller may use with some of their grants.
     pub(crate) fn scope(&self, counts: impl Fn(&Grant) -> bool) -> Scope {
-        let status = self.shared.status.borrow();
+        let status = self.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth).filter(|auth| auth.enabled);
-        let rights = match (auth, &self.caller) {
+        let rights = match (auth, self.caller) {
             (None, _) | (_, Caller::Node) => Rights::All,
             (Some(auth), Caller::User(user)) => auth.rights_of(&user.name),
             (Some(_), Caller::Anonymous) => Rights::none(),
@@ -86,9 +95,9 @@ impl Handle {
     }
 
     fn check_rights(&self, suffice: impl Fn(&Rights<'_>) -> bool) -> Result<(), RequestError> {
-        let status = self.shared.status.borrow();
+        let status = self.status.borrow();
         let auth = status.layout.as_ref().map(|layout| &layout.auth);
-        let (name, rights) = match (auth, &self.caller) {
+        let (name, rights) = match (auth, self.caller) {
             (None, _) | (_, Caller::Node) => return Ok(()),
             (Some(auth), Caller::User(user))
                 if (auth.enabled || user.is_required) && !user.is_valid(auth) =>

@@ -20,12 +20,12 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 use super::admission::Admission;
-use super::caller::Caller;
+use super::caller::{Caller, Permissions};
 use super::inquiries::Inquiries;
 use super::links::Links;
 use super::queues::{Arrival, ClientRequest, Control, Queues};
 use super::users::{CheckedBy, CurrentUntil};
-use crate::server::clock::Clock;
+use crate::server::clock::SystemClock;
 use crate::server::limits::{Limits, Reservation};
 use crate::server::meter::Meter;
 
@@ -58,7 +58,7 @@ pub(super) struct Shared {
     pub(super) status: watch::Receiver<Arc<PublishedState>>,
     pub(super) current_until: Arc<CurrentUntil>,
     pub(super) admission: Admission,
-    pub(super) inquiries: Inquiries,
+    inquiries: Inquiries,
     meter: Arc<Meter>,
 }
 
@@ -109,6 +109,10 @@ impl PublishedState {
         self.layout.as_ref().is_some_and(|layout| layout.is_member(node, incarnation))
     }
 
+    pub(crate) fn requires_tokens(&self) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.auth.enabled)
+    }
+
     /// The name of a node if it is known, else its id.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         if node == self.hello.node {
@@ -126,7 +130,7 @@ impl Handle {
     pub(super) fn new(
         status: watch::Receiver<Arc<PublishedState>>,
         limits: &Arc<Limits>,
-        clock: Clock,
+        clock: SystemClock,
     ) -> (Self, Queues) {
         let (control, control_out) = mpsc::unbounded_channel();
         let (urgent, urgent_out) = mpsc::channel(QUEUE);
@@ -135,7 +139,7 @@ impl Handle {
         // A watch must never wait for a place. While its client does not read, it would keep that place from others.
         let (watches, watches_out) = mpsc::channel(Semaphore::MAX_PERMITS);
         let (next_request, admission) = (AtomicU64::new(1), Admission::default());
-        let inquiries = Inquiries::starting_at(status.borrow().hello.boot.0 << 40);
+        let inquiries = Inquiries::new(control.clone(), status.clone());
         let shared = Shared {
             control,
             urgent,
@@ -179,6 +183,14 @@ impl Handle {
         self.reservation.limits()
     }
 
+    pub(crate) fn permissions(&self) -> Permissions<'_> {
+        Permissions { caller: &self.caller, status: &self.shared.status }
+    }
+
+    pub(crate) fn inquiries(&self) -> &Inquiries {
+        &self.shared.inquiries
+    }
+
     pub(crate) fn meter(&self) -> &Arc<Meter> {
         &self.shared.meter
     }
@@ -192,7 +204,7 @@ impl Handle {
     /// Sends a request that is answered once. Dropping the future cancels it. A request that could not be
     /// carried out and changed nothing is retried until its time limit, because links come back.
     pub(crate) async fn request(&self, mut request: Request) -> Result<Reply, RequestError> {
-        self.log_change(&request);
+        self.caller.log_change(&request);
         let start = Instant::now();
         let mut result = self.request_once(&request).await;
         let is_transient = |result: &Result<_, _>| matches!(result, Err(RequestError::Unavailable(cause)) if !matches!(cause, Unavailable::NoRoom { .. }));
@@ -239,7 +251,7 @@ impl Handle {
 
     /// Logs a change of the cluster, and sends it without trying again.
     pub(crate) async fn request_logged(&self, request: Request) -> Result<Reply, RequestError> {
-        self.log_change(&request);
+        self.caller.log_change(&request);
         self.request_once(&request).await
     }
 
@@ -252,23 +264,24 @@ impl Handle {
     ) -> Result<Reply, RequestError> {
         let id = RequestId(self.shared.next_request.fetch_add(1, Ordering::Relaxed));
         let (sender, answer) = oneshot::channel();
-        let place = queue.reserve().await.map_err(|_| stopped())?;
+        let place = queue.reserve().await.map_err(|_| Unavailable::Stopped)?;
         let (request, checked_by) = (request.clone(), checked_by.clone());
         place.send(ClientRequest { id, request, checked_by, room, answer: sender });
         let mut waiting = Waiting { handle: self, id, answer, done: false };
         let answer = (&mut waiting.answer).await;
         waiting.done = true;
-        answer.unwrap_or_else(|_| Err(stopped_meanwhile()))
+        // The node has received the request, so its outcome is unknown if the node stops.
+        answer.map_err(|_| Unknown::Stopped)?
     }
 
     /// The current state of the node.
     pub(crate) async fn view(&self) -> Result<NodeView, RequestError> {
-        self.check_view()?;
+        self.permissions().check_view()?;
         let (to, view) = oneshot::channel();
-        self.shared.control.send(Control::View(to)).map_err(|_| stopped())?;
-        let view = view.await.map_err(|_| stopped())?;
+        self.shared.control.send(Control::View(to)).map_err(|_| Unavailable::Stopped)?;
+        let view = view.await.map_err(|_| Unavailable::Stopped)?;
         // The node may have joined a cluster with users meanwhile.
-        self.check_view()?;
+        self.permissions().check_view()?;
         Ok(view)
     }
 
@@ -276,7 +289,7 @@ impl Handle {
     pub(crate) async fn report(&self) -> Result<(MemberReport, Layout), RequestError> {
         let (to, report) = oneshot::channel();
         self.control(Control::Report(to));
-        Ok(report.await.map_err(|_| stopped())?.ok_or(Unavailable::NotMember)?)
+        Ok(report.await.map_err(|_| Unavailable::Stopped)?.ok_or(Unavailable::NotMember)?)
     }
 
     /// Lets the other members take over before a stop. The node serves its clients meanwhile.
@@ -316,16 +329,6 @@ pub(super) fn micros(duration: Duration) -> Micros {
 
 fn duration(micros: Micros) -> Duration {
     Duration::from_micros(micros.0)
-}
-
-/// The error if the node stopped before it received the request.
-fn stopped() -> RequestError {
-    Unavailable::Stopped.into()
-}
-
-/// The error if the node stopped after it received the request, so that the outcome is unknown.
-fn stopped_meanwhile() -> RequestError {
-    Unknown::Stopped.into()
 }
 
 /// An open request that is answered once. Dropping it before the answer cancels it.

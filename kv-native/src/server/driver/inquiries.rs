@@ -8,15 +8,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use kv_core::model::release::ClusterVersion;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{Control, Handle};
+use super::{Control, PublishedState};
+use crate::server::mutex::lock;
 
 const QUESTION: u8 = 0x7E;
 const ANSWER: u8 = 0x7F;
@@ -25,14 +26,13 @@ const ANSWER: u8 = 0x7F;
 const QUEUE: usize = 256;
 
 /// The inquiries of one node.
-#[derive(Default)]
-pub(super) struct Inquiries {
+pub(crate) struct Inquiries {
+    control: mpsc::UnboundedSender<Control>,
+    status: watch::Receiver<Arc<PublishedState>>,
     last_id: AtomicU64,
-    open: Mutex<Open>,
+    open: Mutex<BTreeMap<(NodeId, u64), oneshot::Sender<Bytes>>>,
     questions: OnceLock<mpsc::Sender<Inquiry>>,
 }
-
-type Open = BTreeMap<(NodeId, u64), oneshot::Sender<Bytes>>;
 
 /// A question of another member.
 pub(crate) struct Inquiry {
@@ -41,70 +41,61 @@ pub(crate) struct Inquiry {
     id: u64,
 }
 
-impl Handle {
+impl Inquiries {
+    pub(super) fn new(
+        control: mpsc::UnboundedSender<Control>,
+        status: watch::Receiver<Arc<PublishedState>>,
+    ) -> Self {
+        // Ids must differ from those of an earlier process, whose answers may still arrive.
+        let last_id = AtomicU64::new(status.borrow().hello.boot.0 << 40);
+        Self { control, status, last_id, open: Mutex::default(), questions: OnceLock::new() }
+    }
+
     /// Asks another member. `None` if it has no link, or its release has no inquiries. The caller sets the time limit.
-    pub(crate) async fn inquire(&self, member: NodeId, question: &[u8]) -> Option<Bytes> {
-        self.status()
-            .linked
-            .get(&member)
-            .filter(|peer| ClusterVersion::RECOVERY <= peer.release.newest)?;
-        let (inquiries, (sender, answer)) = (&self.shared.inquiries, oneshot::channel());
-        let id = inquiries.last_id.fetch_add(1, Ordering::Relaxed);
-        inquiries.open().retain(|_, waiting| !waiting.is_closed());
-        inquiries.open().insert((member, id), sender);
-        self.send_inquiry(member, QUESTION, id, question);
+    pub(crate) async fn ask(&self, member: NodeId, question: &[u8]) -> Option<Bytes> {
+        if self.status.borrow().linked.get(&member)?.release.newest < ClusterVersion::RECOVERY {
+            return None;
+        }
+        let (sender, answer) = oneshot::channel();
+        let id = self.last_id.fetch_add(1, Ordering::Relaxed);
+        lock(&self.open).retain(|_, waiting| !waiting.is_closed());
+        lock(&self.open).insert((member, id), sender);
+        self.send(member, QUESTION, id, question);
         answer.await.ok()
     }
 
     /// The questions of other members. Only the first caller gets any.
-    pub(crate) fn inquiries(&self) -> mpsc::Receiver<Inquiry> {
+    pub(crate) fn questions(&self) -> mpsc::Receiver<Inquiry> {
         let (sender, questions) = mpsc::channel(QUEUE);
-        let _ = self.shared.inquiries.questions.set(sender);
+        let _ = self.questions.set(sender);
         questions
     }
 
     pub(crate) fn answer(&self, inquiry: &Inquiry, answer: &[u8]) {
-        self.send_inquiry(inquiry.from, ANSWER, inquiry.id, answer);
+        self.send(inquiry.from, ANSWER, inquiry.id, answer);
     }
 
     /// Takes a frame if it is an inquiry, and returns whether it is. Those of nodes that are no members are dropped.
-    pub(crate) fn take_inquiry(&self, peer: &Hello, frame: &Bytes) -> bool {
+    pub(crate) fn take(&self, peer: &Hello, frame: &Bytes) -> bool {
         let Some((&[kind @ (QUESTION | ANSWER), ref id @ ..], content)) =
             frame.split_first_chunk::<9>()
         else {
             return false;
         };
-        let (inquiries, id, content) =
-            (&self.shared.inquiries, u64::from_le_bytes(*id), frame.slice_ref(content));
-        let is_member = self
-            .status()
-            .layout
-            .as_ref()
-            .is_some_and(|it| it.is_member(peer.node, peer.incarnation));
+        let (id, content) = (u64::from_le_bytes(*id), frame.slice_ref(content));
+        let is_member =
+            self.status.borrow().layout.iter().any(|it| it.is_member(peer.node, peer.incarnation));
         if kind == ANSWER {
-            let waiting = inquiries.open().remove(&(peer.node, id)).filter(|_| is_member);
+            let waiting = lock(&self.open).remove(&(peer.node, id)).filter(|_| is_member);
             drop(waiting.map(|waiting| waiting.send(content)));
-        } else if let Some(questions) = inquiries.questions.get().filter(|_| is_member) {
+        } else if let Some(questions) = self.questions.get().filter(|_| is_member) {
             let _ = questions.try_send(Inquiry { from: peer.node, content, id });
         }
         true
     }
 
-    fn send_inquiry(&self, to: NodeId, kind: u8, id: u64, content: &[u8]) {
-        self.control(Control::Inquiry(
-            to,
-            [&[kind][..], &id.to_le_bytes(), content].concat().into(),
-        ));
-    }
-}
-
-impl Inquiries {
-    /// Ids must differ from those of an earlier process, whose answers may still arrive.
-    pub(super) fn starting_at(id: u64) -> Self {
-        Self { last_id: id.into(), ..Self::default() }
-    }
-
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn send(&self, to: NodeId, kind: u8, id: u64, content: &[u8]) {
+        let frame = [&[kind][..], &id.to_le_bytes(), content].concat();
+        let _ = self.control.send(Control::Inquiry(to, frame.into()));
     }
 }

@@ -41,19 +41,15 @@ pub(crate) type ConnectionId = u64;
 
 /// A connection over which the peer has sent its hello, as the driver sees it.
 pub(crate) struct Connection {
-    /// The id of this connection.
     pub(crate) id: ConnectionId,
-    /// The hello of the peer.
     pub(crate) peer: Hello,
     /// Whether the peer was a member when it sent its hello.
     pub(crate) is_member: bool,
     /// The node that has answered at the address which the peer states, if that was dialled.
     pub(crate) at_address: Option<Replica>,
-    /// The process of the peer.
     pub(crate) process: Process,
     /// The pings that show whether that process still runs.
     pub(crate) pings: Arc<Pings>,
-    /// Whether the peer dialled.
     pub(crate) dialled_by_peer: bool,
     /// The lane for frames that must not wait behind large ones.
     pub(crate) urgent: mpsc::UnboundedSender<Queued>,

@@ -61,9 +61,7 @@ pub(crate) enum Arrival {
     },
     /// The messages of one frame from a linked node.
     Messages {
-        /// The connection they came over.
         connection: ConnectionId,
-        /// The messages with their sender and receiver.
         #[expect(clippy::vec_box, reason = "the node takes each in a box")]
         envelopes: Vec<Box<Envelope>>,
         /// Their share of the bytes that may wait, released once they are handled.
@@ -73,7 +71,6 @@ pub(crate) enum Arrival {
 
 /// A request on its way to the node.
 pub(super) struct ClientRequest {
-    /// The request's id.
     pub(super) id: RequestId,
     /// The caller's rights have been checked for it.
     pub(super) request: Request,
@@ -81,7 +78,6 @@ pub(super) struct ClientRequest {
     pub(super) checked_by: CheckedBy,
     /// How large the reply may be.
     pub(super) room: Room,
-    /// Where the answer goes.
     pub(super) answer: AnswerSender,
 }
 

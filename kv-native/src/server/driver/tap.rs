@@ -92,22 +92,10 @@ impl Timings {
 }
 
 impl Tap {
-    pub(crate) fn new(
-        target: Target,
-        sender: Option<NodeId>,
-    ) -> (Box<Self>, watch::Receiver<Timings>) {
+    pub(crate) fn new(target: Target, sender: Option<NodeId>) -> (Self, watch::Receiver<Timings>) {
         let (timings, reader) = watch::channel(Timings::default());
-        (
-            Box::new(Self {
-                target,
-                sender,
-                began: None,
-                expected: Vec::new(),
-                unsynced: None,
-                timings,
-            }),
-            reader,
-        )
+        let expected = Vec::new();
+        (Self { target, sender, began: None, expected, unsynced: None, timings }, reader)
     }
 
     pub(super) fn is_read(&self) -> bool {

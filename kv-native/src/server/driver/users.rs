@@ -15,16 +15,16 @@ use kv_core::model::time::Mono;
 use kv_core::node::Node;
 
 use super::{Caller, Handle};
-use crate::server::clock::Clock;
+use crate::server::clock::SystemClock;
 
 /// Until when the published users are current. It is a time, because a paused driver cannot say that it was paused.
 pub(super) struct CurrentUntil {
-    clock: Clock,
+    clock: SystemClock,
     micros: AtomicU64,
 }
 
 impl CurrentUntil {
-    pub(super) fn new(clock: Clock) -> Self {
+    pub(super) fn new(clock: SystemClock) -> Self {
         Self { clock, micros: AtomicU64::new(0) }
     }
 
@@ -49,7 +49,7 @@ pub(super) enum CheckedBy {
 
 impl CheckedBy {
     /// Whether the check still holds for a node.
-    pub(super) fn holds(&self, node: &Node, clock: &Clock) -> bool {
+    pub(super) fn holds(&self, node: &Node, clock: &SystemClock) -> bool {
         let Self::Users(users) = self else { return true };
         node.users_current_until().is_some_and(|until| clock.mono() <= until)
             && node.layout().map(|layout| &layout.auth) == users.as_ref()
@@ -75,7 +75,7 @@ impl Handle {
     /// Checks the caller's rights for a request, by the published users.
     pub(super) fn checked(&self, request: &Request) -> Result<CheckedBy, RequestError> {
         let checked_by = self.published_users();
-        self.check(request).map(|()| checked_by)
+        self.permissions().check(request).map(|()| checked_by)
     }
 
     /// Whether the node has returned a request, which must then be checked and sent again. If so, waits until the
@@ -100,7 +100,7 @@ impl Handle {
         self.await_users(Certainty::Current).await?;
         let is_same =
             self.shared.status.borrow().layout.as_ref().map(|it| &it.auth) == before.as_ref();
-        if is_same { Ok(()) } else { self.check(request) }
+        if is_same { Ok(()) } else { self.permissions().check(request) }
     }
 
     fn published_users(&self) -> CheckedBy {

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::{Client, Permit, Pool, lock};
+use super::{Client, Permit, Pool};
+use crate::server::mutex::lock;
 
 /// How many logins of a client may fail in a row.
 const FAILURES_MAX: u32 = 10;
 
 /// How long a login may wait for its turn.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TURN_WAIT: Duration = Duration::from_secs(8);
 
 /// The most clients whose failures are remembered.
 const CLIENTS_MAX: usize = 10_000;
@@ -35,7 +36,7 @@ impl Logins {
 
     /// Waits for a client's turn; `None` if too many logins wait.
     pub(crate) async fn turn(&self, client: &Client) -> Option<Permit> {
-        self.turn.take(client, 1, 0, PATIENCE).await
+        self.turn.take(client, 1, 0, TURN_WAIT).await
     }
 
     /// Whether a client may try a password now. The attempt counts as failed until [`Self::succeeded`] is called, so

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::lock;
+use crate::server::mutex::lock;
 
 /// A waiting request passes those of its client that are this many times as large. A client may be a proxy, and the
 /// large requests of one of its users must not shut out the others.
@@ -105,24 +105,24 @@ impl Pool {
         is_taken.then(|| self.permit(client, amount))
     }
 
-    /// Like [`Self::try_take`], but waits up to `patience`. Gives up at once if an earlier request of the client has
+    /// Like [`Self::try_take`], but waits up to `wait`. Gives up at once if an earlier request of the client has
     /// waited for a quarter of that.
     pub(crate) async fn take(
         self: &Arc<Self>,
         client: &Client,
         amount: u64,
         own: u64,
-        patience: Duration,
+        wait: Duration,
     ) -> Option<Permit> {
         let granted = {
             let mut state = lock(&self.0);
             if state.take(client, amount, own, usize::MAX) {
                 return Some(self.permit(client, amount));
             }
-            state.enqueue(client, amount, own, patience / 4)?
+            state.enqueue(client, amount, own, wait / 4)?
         };
         // Boxed, so that the future of every other request stays small.
-        let permit = Box::pin(timeout(patience, granted)).await.ok().and_then(Result::ok);
+        let permit = Box::pin(timeout(wait, granted)).await.ok().and_then(Result::ok);
         if permit.is_none() {
             // The next request in the queue may be smaller.
             self.change(|_| {});
@@ -382,8 +382,8 @@ mod tests {
         let permit = pool.try_take(&a, 1, 0);
         let mut first = Box::pin(pool.take(&a, 1, 0, LONG));
         assert!((&mut first).now_or_never().is_none());
-        let patience = Duration::from_nanos(4);
-        assert!(matches!(pool.take(&a, 1, 0, patience).now_or_never(), Some(None)));
+        let wait = Duration::from_nanos(4);
+        assert!(matches!(pool.take(&a, 1, 0, wait).now_or_never(), Some(None)));
         let mut other = Box::pin(pool.take(&b, 1, 0, LONG));
         assert!((&mut other).now_or_never().is_none());
         drop((first, permit));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::{Client, lock};
+use super::Client;
+use crate::server::mutex::lock;
 
 /// The shortest time between two log lines about the same cause.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

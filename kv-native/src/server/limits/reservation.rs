@@ -11,10 +11,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::{Cause, Claim, Class, Client, Limits, Permit, Standing, lock};
+use super::{Cause, Claim, Class, Client, Limits, Permit, Standing};
+use crate::server::mutex::lock;
 
 /// How long a request waits for memory.
-const PATIENCE: Duration = Duration::from_secs(1);
+const MEMORY_WAIT: Duration = Duration::from_secs(1);
 
 /// The bytes that come with a slot.
 const INCLUDED: u64 = with_copies(8 << 10);
@@ -120,7 +121,7 @@ impl Reservation {
 
     /// Reserves the memory of a watch of the same client.
     pub(crate) async fn for_watch(&self, bytes: u64) -> Option<Standing> {
-        let permit = self.0.limits.memory.take(self.client(), bytes, 0, PATIENCE).await;
+        let permit = self.0.limits.memory.take(self.client(), bytes, 0, MEMORY_WAIT).await;
         if permit.is_none() {
             self.count_refusal();
         }
@@ -166,7 +167,7 @@ impl Reservation {
         let grown = match self.use_included(bytes) {
             Ok(None) => return Ok(()),
             Ok(Some(own)) => {
-                self.add(self.0.limits.memory.take(self.client(), bytes, own, PATIENCE).await)
+                self.add(self.0.limits.memory.take(self.client(), bytes, own, MEMORY_WAIT).await)
             }
             Err(shortage) => Err(shortage),
         };

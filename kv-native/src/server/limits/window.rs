@@ -7,7 +7,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::{Client, Permit, Pool, Rate, lock};
+use super::{Client, Permit, Pool, Rate};
+use crate::server::mutex::lock;
 
 /// What a request counts besides its values, in bytes.
 const REQUEST_BYTES: u64 = 2 << 10;
@@ -30,15 +31,15 @@ impl Default for Window {
 }
 
 impl Window {
-    /// Waits up to `patience` for a place. `bytes` is the size of the request's values.
+    /// Waits up to `wait` for a place. `bytes` is the size of the request's values.
     pub(crate) async fn enter(
         &self,
         client: &Client,
         bytes: u64,
-        patience: Duration,
+        wait: Duration,
     ) -> Option<Permit> {
         // The smallest window holds one value of any size, and small requests beside it.
-        self.pool.take(client, (REQUEST_BYTES + bytes).min(LEAST_BYTES / 4 * 3), 0, patience).await
+        self.pool.take(client, (REQUEST_BYTES + bytes).min(LEAST_BYTES / 4 * 3), 0, wait).await
     }
 
     /// Ends a request. `timeout` is the setting.

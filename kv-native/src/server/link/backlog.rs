@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use crate::server::limits::{Rate, lock};
+use crate::server::limits::Rate;
+use crate::server::mutex::lock;
 
 /// What a waiting message takes besides its bytes, here and in the core.
 const MESSAGE_BYTES: u64 = 256;

@@ -35,6 +35,7 @@ use rustls::{
 };
 
 use super::{Loaded, provider};
+use crate::server::auth::new_key;
 
 /// The protocol name (ALPN) of links between nodes.
 pub(crate) const LINK_PROTOCOL: &[u8] = b"kv-link";
@@ -206,18 +207,10 @@ fn parse_secrets(text: &str) -> Result<Vec<&str>, String> {
     }
 }
 
-/// Creates a random secret.
-fn new_secret() -> Result<String, String> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| format!("cannot get random bytes from the OS: {error}"))?;
-    Ok(URL_SAFE_NO_PAD.encode(bytes) + "\n")
-}
-
 /// Creates a secret: to print, or in a file that only its owner can read, unless that file exists. Returns
 /// what to print, and whether the file was created.
 pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
-    let secret = new_secret()?;
+    let secret = URL_SAFE_NO_PAD.encode(new_key()?.0) + "\n";
     let Some(path) = path else { return Ok((secret, false)) };
     let failed =
         |error: io::Error| format!("cannot write the secret file {}: {error}", path.display());

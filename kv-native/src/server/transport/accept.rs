@@ -34,7 +34,7 @@ impl Transport {
         let mut sink = sink
             .sink_map_err(|error| error.to_string())
             .with(|out| ready(Ok::<_, String>(message(out))));
-        match self.greet_back(&who, &mut sink, &mut stream).await {
+        match self.greeter.greet_back(&who, &mut sink, &mut stream).await {
             Err(error) => self.report(&who, &trust, &error),
             Ok(((peer, process), turn)) => {
                 // While the link exists, its connection counts as in use.

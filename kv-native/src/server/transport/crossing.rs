@@ -5,10 +5,12 @@
 //! first, both nodes refuse the other one as a duplicate. If it comes second, it is given up before its hello.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use kv_core::model::id::NodeId;
 use tokio::sync::OwnedMutexGuard;
+
+use crate::server::mutex::lock;
 
 /// The handshakes in progress, by peer.
 #[derive(Default)]
@@ -24,7 +26,7 @@ impl Handshakes {
             return None;
         }
         let lock = {
-            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut all = lock(&self.0);
             all.retain(|_, lock| lock.strong_count() > 0);
             let lock = all.get(&peer).and_then(Weak::upgrade).unwrap_or_default();
             all.insert(peer, Arc::downgrade(&lock));

@@ -17,8 +17,7 @@ use kv_core::model::id::{NodeId, Replica};
 use kv_core::model::message::Hello;
 use kv_core::model::time::Micros;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::{self, JoinSet};
 use tokio::time::{Instant, timeout};
@@ -97,15 +96,11 @@ impl Transport {
         address: &str,
         expected: Option<NodeId>,
     ) -> Result<Hello, DialError> {
-        let (socket, key) = match timeout(DIAL_WAIT, self.connect(address)).await {
-            Ok(connected) => connected?,
-            Err(_) => {
-                let message = format!("{address} did not answer within {DIAL_WAIT:?}");
-                return Err(DialError::Unreachable(message));
-            }
-        };
+        let late =
+            |_| DialError::Unreachable(format!("{address} did not answer within {DIAL_WAIT:?}"));
+        let (socket, key) = timeout(DIAL_WAIT, self.connect(address)).await.map_err(late)??;
         let own = self.handle.status().hello.node;
-        let turn = self.handshakes.turn(own, expected.unwrap_or(own)).await;
+        let turn = self.greeter.turn(expected.unwrap_or(own)).await;
         let status = self.handle.status();
         if let Some(member) = expected.filter(|it| turn.is_some() && !status.waking.contains(it))
             && let Some(hello) = status.linked.get(&member)
@@ -120,13 +115,10 @@ impl Transport {
         let mut sink = sink
             .sink_map_err(|error| error.to_string())
             .with(|out| ready(Ok::<_, String>(message(out))));
-        let (peer, process) = match self.greet(address, &mut sink, &mut stream).await {
+        let (peer, process) = match self.greeter.greet(address, &mut sink, &mut stream).await {
             Ok(greeted) => greeted,
             Err(ConnectionError::Myself) => return Err(DialError::Myself),
-            Err(error @ ConnectionError::Lost(_)) => {
-                let message = format!("{address} closed the connection: {error}");
-                return Err(DialError::Unreachable(message));
-            }
+            Err(error @ ConnectionError::Lost(_)) => return Err(closed(address, &error)),
             Err(error) => {
                 self.report(address, &trust, &error);
                 return Err(DialError::Refused(format!("{address}: {error}")));
@@ -142,9 +134,7 @@ impl Transport {
         }
         Ok(peer)
     }
-}
 
-impl Transport {
     /// The node that answers at an address, if any. This makes no link, so it disturbs none.
     pub(super) async fn who_is_at(&self, address: &str) -> Option<Replica> {
         let asking = async {
@@ -163,9 +153,7 @@ impl Transport {
         &self,
         address: &str,
     ) -> Result<(WebSocketStream<Box<dyn Wire>>, Option<Key>), DialError> {
-        let has_users =
-            self.handle.status().layout.as_ref().is_some_and(|layout| layout.auth.enabled);
-        if has_users && self.security.key_ring().is_none() {
+        if self.handle.status().requires_tokens() && self.security.key_ring().is_none() {
             return Err(DialError::Refused(
                 "this cluster has users, so its nodes need the cluster secret; start this node with --secret-file".into(),
             ));
@@ -200,12 +188,7 @@ impl Transport {
         let url = format!("ws://{address}{LINK}");
         match client_async_with_config(url, stream, Some(config)).await {
             Ok((socket, _)) => Ok((socket, key)),
-            Err(tungstenite::Error::Io(error)) if tls_error(&error).is_some() => {
-                Err(authentication_error(address, &error))
-            }
-            Err(tungstenite::Error::Io(error)) => {
-                Err(DialError::Unreachable(format!("{address} closed the connection: {error}")))
-            }
+            Err(tungstenite::Error::Io(error)) => Err(authentication_error(address, &error)),
             Err(tungstenite::Error::Http(answer)) if answer.status() == StatusCode::FORBIDDEN => {
                 Err(DialError::Refused(format!(
                     "{address} refuses links without the cluster secret; start both nodes with the same --secret-file"
@@ -223,6 +206,10 @@ trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
 
+fn closed(address: &str, error: &dyn fmt::Display) -> DialError {
+    DialError::Unreachable(format!("{address} closed the connection: {error}"))
+}
+
 /// Explains why authentication with the cluster secret failed. The TLS error depends on what is wrong with
 /// the peer.
 fn authentication_error(address: &str, error: &io::Error) -> DialError {
@@ -233,9 +220,7 @@ fn authentication_error(address: &str, error: &io::Error) -> DialError {
         Some(rustls::Error::InvalidMessage(_)) => {
             "answers without TLS; if it is a kv node, start it with the same --secret-file"
         }
-        _ => {
-            return DialError::Unreachable(format!("{address} closed the connection: {error}"));
-        }
+        _ => return closed(address, error),
     };
     DialError::Refused(format!("{address} {reason}"))
 }

@@ -8,14 +8,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream};
 use kv_core::codec;
+use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::crossing::Turn;
-use super::{ConnectionError, Frame, Out, Transport, next_binary, unreadable};
+use super::crossing::{Handshakes, Turn};
+use super::{ConnectionError, Frame, Out, next_binary, unreadable};
 use crate::server::config::{Address, check_name};
-use crate::server::driver::Control;
+use crate::server::driver::{Control, Handle};
 use crate::server::link::{CloseReason, Process};
 
 /// How long the peer may take to send its hello.
@@ -24,7 +25,23 @@ const HELLO_WAIT: Duration = Duration::from_secs(5);
 /// Sent instead of a hello, to get that of the peer without a link. Release 0.2.0 answers too, but logs a warning.
 pub(super) const WHO: &[u8] = b"who?";
 
-impl Transport {
+/// Exchanges hellos for one process.
+pub(super) struct Greeter {
+    handle: Handle,
+    process: Process,
+    handshakes: Handshakes,
+}
+
+impl Greeter {
+    pub(super) fn new(handle: Handle, process: Process) -> Self {
+        Self { handle, process, handshakes: Handshakes::default() }
+    }
+
+    /// Waits for this node's [turn](Handshakes::turn) with a peer.
+    pub(super) async fn turn(&self, peer: NodeId) -> Option<Turn> {
+        self.handshakes.turn(self.handle.status().hello.node, peer).await
+    }
+
     /// Sends this node's hello, and receives that of the peer with its process. `who` names the peer in log
     /// lines.
     pub(super) async fn greet(
@@ -44,9 +61,9 @@ impl Transport {
         sink: &mut (impl Sink<Out, Error = String> + Unpin),
         stream: &mut (impl Stream<Item = Result<Frame, ConnectionError>> + Unpin),
     ) -> Result<((Hello, Process), Option<Turn>), ConnectionError> {
-        let (own, received) = (self.handle.status().hello.node, receive(stream).await);
+        let received = receive(stream).await;
         let turn = match &received {
-            Ok((peer, _)) => self.handshakes.turn(own, peer.node).await,
+            Ok((peer, _)) => self.turn(peer.node).await,
             // The peer gets a hello all the same, so that an earlier release can log what is wrong.
             Err(_) => None,
         };

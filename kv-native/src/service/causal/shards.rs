@@ -80,13 +80,8 @@ impl Causal<'_> {
             _ => return Ok(()),
         };
         let request = Request::Causal { request: CausalRequest::Change(change), timeout: None };
-        self.0
-            .as_node()
-            .handle
-            .request(request)
-            .await
-            .map(drop)
-            .map_err(|_| Unavailable::NoShards.into())
+        self.0.as_node().handle.request(request).await.map_err(|_| Unavailable::NoShards)?;
+        Ok(())
     }
 
     async fn administer(self, request: CausalRequest, wait: Micros) -> Result<Progress, Error> {

@@ -85,15 +85,10 @@ impl Eventual<'_> {
         prefix: Bytes,
         after: Option<&str>,
     ) -> Result<EventualWatch, Error> {
-        let cluster = self
-            .0
-            .status()
-            .layout
-            .as_ref()
-            .map(|layout| layout.cluster.to_string())
-            .unwrap_or_default();
+        let layout = &self.0.status().layout;
+        let cluster = layout.as_ref().map(|it| it.cluster.to_string()).unwrap_or_default();
         let given = after.map(|text| cursor_in(text, &cluster));
-        let members = self.0.status().layout.as_ref().map_or(0, |layout| layout.members.len());
+        let members = layout.as_ref().map_or(0, |layout| layout.members.len());
         let bytes = WATCH_BYTES * members as u64 + REMEMBERED_MAX as u64 * REMEMBERED_BYTES;
         let memory = self.0.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)?;
         let mut watch = EventualWatch {

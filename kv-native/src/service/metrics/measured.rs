@@ -26,15 +26,15 @@ pub(crate) struct NodeMetrics {
     has_outdated_files: bool,
 }
 
-impl Service {
+impl NodeMetrics {
     /// Adds the measurements of the server to a status.
-    pub(crate) fn metrics(&self, status: Status) -> NodeMetrics {
-        let monitor = &self.shared.monitor;
-        NodeMetrics {
+    pub(crate) fn of(service: &Service, status: Status) -> Self {
+        let monitor = &service.shared.monitor;
+        Self {
             status,
-            totals: self.handle.meter().totals(),
+            totals: service.handle.meter().totals(),
             space: monitor.recorder.space(),
-            certificate_expires: self.shared.security.certificate_expires(),
+            certificate_expires: service.shared.security.certificate_expires(),
             has_outdated_files: OutdatedFiles::latest(&monitor.data).is_some(),
             started_s: monitor.started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
         }
@@ -47,29 +47,16 @@ impl Collector for NodeMetrics {
         super::status(&self.status, out)?;
         requests(&self.totals, out)?;
         let help = "Time from the request for a sync of the log to its end.";
-        histogram(
-            &self.totals.syncs,
-            out.0.encode_descriptor(
-                "kv_sync_duration_seconds",
-                help,
-                None,
-                MetricType::Histogram,
-            )?,
-        )?;
+        let family = out.family("kv_sync_duration_seconds", help, MetricType::Histogram)?;
+        histogram(&self.totals.syncs, family)?;
         out.gauge("kv_disk_free_bytes", "Free space for the data folder.", self.space.0)?;
-        out.gauge(
-            "kv_disk_size_bytes",
-            "Size of the file system with the data folder.",
-            self.space.1,
-        )?;
+        let help = "Size of the file system with the data folder.";
+        out.gauge("kv_disk_size_bytes", help, self.space.1)?;
         let help = "1 while the data folder has outdated files that the node has set aside.";
         out.gauge("kv_storage_outdated", help, u64::from(self.has_outdated_files))?;
         let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
-        out.gauge(
-            "kv_certificate_expiry_timestamp_seconds",
-            "When the certificate for clients expires.",
-            expires,
-        )?;
+        let help = "When the certificate for clients expires.";
+        out.gauge("kv_certificate_expiry_timestamp_seconds", help, expires)?;
         out.gauge("process_start_time_seconds", "When the process started.", self.started_s)?;
         process(out)
     }
@@ -77,12 +64,7 @@ impl Collector for NodeMetrics {
 
 fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
     let help = "Time of requests for keys, including waits and retries inside the node.";
-    let mut family = out.0.encode_descriptor(
-        "kv_request_duration_seconds",
-        help,
-        None,
-        MetricType::Histogram,
-    )?;
+    let mut family = out.family("kv_request_duration_seconds", help, MetricType::Histogram)?;
     for (keyspace, histograms) in KEYSPACES.into_iter().zip(&totals.requests) {
         for (operation, durations) in OPERATIONS.into_iter().zip(histograms) {
             histogram(
@@ -91,12 +73,8 @@ fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
             )?;
         }
     }
-    let mut family = out.0.encode_descriptor(
-        "kv_requests",
-        "Requests for keys by outcome.",
-        None,
-        MetricType::Counter,
-    )?;
+    let mut family =
+        out.family("kv_requests", "Requests for keys by outcome.", MetricType::Counter)?;
     for (keyspace, counts) in KEYSPACES.into_iter().zip(totals.outcomes) {
         for (outcome, count) in OUTCOMES.into_iter().zip(counts) {
             ConstCounter::new(count)
@@ -125,25 +103,12 @@ fn process(out: &mut Families<'_>) -> fmt::Result {
     // The times in user and kernel mode, in hundredths of a second.
     let stat = read("stat");
     let seconds = (number(&stat, ")", 11) + number(&stat, ")", 12)) as f64 / 100.0;
-    ConstCounter::new(seconds).encode(out.0.encode_descriptor(
-        "process_cpu_seconds",
-        "Processor time.",
-        None,
-        MetricType::Counter,
-    )?)?;
-    out.gauge(
-        "process_resident_memory_bytes",
-        "Resident memory.",
-        number(&read("status"), "VmRSS:", 0) << 10,
-    )?;
-    out.gauge(
-        "process_open_fds",
-        "Open files and sockets.",
-        fs::read_dir("/proc/self/fd").map_or(0, Iterator::count),
-    )?;
-    out.gauge(
-        "process_max_fds",
-        "The limit of open files and sockets.",
-        getrlimit(Resource::Nofile).current.unwrap_or(1 << 32),
-    )
+    let family = out.family("process_cpu_seconds", "Processor time.", MetricType::Counter)?;
+    ConstCounter::new(seconds).encode(family)?;
+    let help = "Resident memory.";
+    out.gauge("process_resident_memory_bytes", help, number(&read("status"), "VmRSS:", 0) << 10)?;
+    let help = "Open files and sockets.";
+    out.gauge("process_open_fds", help, fs::read_dir("/proc/self/fd").map_or(0, Iterator::count))?;
+    let help = "The limit of open files and sockets.";
+    out.gauge("process_max_fds", help, getrlimit(Resource::Nofile).current.unwrap_or(1 << 32))
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout_at;
 use utoipa::ToSchema;
 
-use super::{Monitor, PATIENCE, Question, now_ms};
+use super::{Monitor, QUESTION_TIMEOUT, Question, now_ms};
 use crate::service::Error;
 
 /// How long a round waits for answers, and for how long viewers share it.
@@ -58,7 +58,7 @@ impl Monitor<'_> {
         self.0.check_view()?;
         let (at_ms, seen_by) = (now_ms(own.clock_error_ms), own.name.clone());
         let topology = Topology::of(&layout, &self.0.status().settings);
-        let reports = self.collect(own, &topology, wait.min(PATIENCE)).await;
+        let reports = self.collect(own, &topology, wait.min(QUESTION_TIMEOUT)).await;
         Ok(ClusterReport {
             at_ms,
             seen_by,

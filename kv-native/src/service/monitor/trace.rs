@@ -1,5 +1,6 @@
 //! The way of one request, hop by hop. This node and the replicas of the key each [tap](Tap) their own part.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -8,13 +9,13 @@ use kv_core::model::error::Unavailable;
 use kv_core::model::id::NodeId;
 use kv_core::model::{Keyspace, causality};
 use serde::Serialize;
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
 use utoipa::ToSchema;
 
-use super::{Monitor, PATIENCE, Question};
+use super::{QUESTION_TIMEOUT, Question};
 use crate::server::driver::{Control, HopKind, Tap, Target, Timings};
-use crate::service::Error;
+use crate::service::{Error, Service};
 
 /// How long a trace waits for a replica: before the request, and for late answers after it.
 const WAIT: Duration = Duration::from_millis(500);
@@ -49,7 +50,15 @@ struct Hop {
     refusal: Option<String>,
 }
 
-impl Monitor<'_> {
+/// The calls that trace requests.
+#[derive(Clone, Copy)]
+pub(crate) struct Tracer<'a>(pub(in crate::service) &'a Service);
+
+/// The taps that other members have asked for.
+#[derive(Default)]
+pub(super) struct Taps(Mutex<BTreeMap<(NodeId, u64), watch::Receiver<Timings>>>);
+
+impl Tracer<'_> {
     /// Runs a call that reads or writes one key, and times its hops. If this fails, the call has not run.
     pub(crate) async fn trace<T>(
         self,
@@ -71,8 +80,9 @@ impl Monitor<'_> {
             replicas.into_iter().map(|replica| layout.name_of(replica)).collect();
         let target = Target { keyspace, key, writes, group: shard.map(|shard| shard.group()) };
         let id = getrandom::u64().map_err(|error| Error::System(error.to_string()))?;
+        let monitor = self.0.monitor();
         let tap = Question::Tap { id, target: target.clone() };
-        join_all(replicas.iter().map(|name| timeout(WAIT, self.ask::<bool>(name, tap.clone()))))
+        join_all(replicas.iter().map(|name| timeout(WAIT, monitor.ask::<bool>(name, tap.clone()))))
             .await;
 
         let (own, start) = (self.tap(target, None), Instant::now());
@@ -81,7 +91,7 @@ impl Monitor<'_> {
 
         let others = replicas
             .iter()
-            .map(|name| timeout(2 * WAIT, self.ask::<Timings>(name, Question::Timings { id })));
+            .map(|name| timeout(2 * WAIT, monitor.ask::<Timings>(name, Question::Timings { id })));
         let (own, others) = tokio::join!(complete(own), join_all(others));
         let mut hops = self.hops(node, own, 0);
         for (name, timings) in replicas.iter().zip(others) {
@@ -100,26 +110,26 @@ impl Monitor<'_> {
 
     /// Starts a tap for another member. Returns whether there was room for it.
     pub(super) async fn keep_tap(self, id: (NodeId, u64), target: Target) -> bool {
-        let (mut taps, service) = (self.state().taps.lock().await, self.0.clone());
+        let (mut taps, service) = (self.0.shared.monitor.taps.0.lock().await, self.0.clone());
         if TAPS_MAX <= taps.len() {
             return false;
         }
         taps.insert(id, self.tap(target, Some(id.0)));
         tokio::spawn(async move {
-            sleep(PATIENCE).await;
-            service.monitor().end_tap(id).await
+            sleep(QUESTION_TIMEOUT).await;
+            service.tracer().end_tap(id).await
         });
         true
     }
 
     pub(super) async fn end_tap(self, id: (NodeId, u64)) -> Option<Timings> {
-        let timings = self.state().taps.lock().await.remove(&id)?;
+        let timings = self.0.shared.monitor.taps.0.lock().await.remove(&id)?;
         Some(complete(timings).await)
     }
 
     fn tap(self, target: Target, sender: Option<NodeId>) -> watch::Receiver<Timings> {
         let (tap, timings) = Tap::new(target, sender);
-        self.0.handle.control(Control::Tap(tap));
+        self.0.handle.control(Control::Tap(Box::new(tap)));
         timings
     }
 

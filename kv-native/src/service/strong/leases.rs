@@ -27,7 +27,11 @@ impl Strong<'_> {
         action: LeaseAction,
     ) -> Result<(Lease, Revision), Error> {
         let only_reads = matches!(action, LeaseAction::Inspect { .. });
-        let scope = self.0.handle.scope(|grant| if only_reads { grant.read } else { grant.write });
+        let scope = self
+            .0
+            .handle
+            .permissions()
+            .scope(|grant| if only_reads { grant.read } else { grant.write });
         match self.request(StrongRequest::Lease { id, action, scope }, None).await? {
             StrongReply::Lease { lease, revision } => Ok((lease, revision)),
             other => Err(Error::unexpected(&other)),
@@ -49,13 +53,7 @@ impl Strong<'_> {
             }
         }
         let outcome = self.transact(transaction, session, Freshness::Linearizable, timeout).await?;
-        match outcome.of_batch(&operations) {
-            StrongReply::Written { revision, replaced } => Ok(Written { revision, replaced }),
-            StrongReply::Unmet { operation, found } => {
-                Err(Error::ConditionNotMet { operation, found })
-            }
-            other => Err(Error::unexpected(&other)),
-        }
+        Written::of(outcome.of_batch(&operations))
     }
 
     /// All leases of a shard in ascending order, and its revision.

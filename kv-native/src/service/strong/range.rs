@@ -13,7 +13,8 @@ use kv_core::model::request::strong::{
 use kv_core::model::time::Micros;
 
 use super::Strong;
-use crate::server::limits::{lock, with_copies};
+use crate::server::limits::with_copies;
+use crate::server::mutex::lock;
 use crate::service::Error;
 
 /// How many paged reads may be under way before one has to count again.

@@ -24,7 +24,7 @@ impl Strong<'_> {
         let names: Vec<Index> =
             stream::iter(self.shards()?).map(open).buffered(SHARDS_AT_ONCE).try_collect().await?;
         let text = revisions::text(names.iter().map(|name| name.0));
-        Ok(match self.0.handle.user() {
+        Ok(match self.0.handle.permissions().user() {
             Some(user) => user.seal(&text),
             None => text,
         })
@@ -32,7 +32,7 @@ impl Strong<'_> {
 
     /// The session of a token that [`Self::open_session`] returned to the same caller.
     pub(crate) fn session(self, token: &str) -> Result<Session, Error> {
-        parse(token, self.0.handle.user()).ok_or(Error::InvalidSession)
+        parse(token, self.0.handle.permissions().user()).ok_or(Error::InvalidSession)
     }
 }
 

@@ -19,10 +19,8 @@ use super::bodies::{
     SocketAddress, View,
 };
 use super::store::{WAIT, bad_request};
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
 use crate::api::http::openapi::{Endpoint, endpoints};
-use crate::api::http::{body, json};
+use crate::api::http::{App, Failure, body, json};
 use crate::server::config::Address;
 use crate::service::Progress;
 use crate::service::causal::Shards;

@@ -14,11 +14,9 @@ use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
 
 use super::bodies::{Dependencies, KeyResult, NewValue};
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
 use crate::api::http::json::{Fields, StoredValue};
-use crate::api::http::openapi::WriteErrors;
-use crate::api::http::{body, query};
+use crate::api::http::openapi::{Endpoint, WriteErrors, endpoints};
+use crate::api::http::{App, Failure, body, query};
 use crate::service::causal::CONTEXT_BYTES_MAX;
 
 /// The most characters in a key.
@@ -28,6 +26,10 @@ const KEY_CHARACTERS_MAX: usize = 50;
 pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
 
 const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
+
+pub(super) fn all() -> Vec<Endpoint> {
+    endpoints![get, put, delete]
+}
 
 /// Reads the JSON value of a key.
 #[utoipa::path(
@@ -41,12 +43,7 @@ const NOT_A_STRING: &str = "the causal context is not a string; nothing was chan
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
     ),
 )]
-pub(super) async fn get(
-    app: App,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
+async fn get(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
     let found =
         app.service.causal().access_waiting(key_of(&uri), Access::Get, context, WAIT).await?;
@@ -68,12 +65,7 @@ pub(super) async fn get(
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
     ),
 )]
-pub(super) async fn put(
-    app: App,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
+async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let (key, body) = (key_of(&uri), read_body(&app, &headers, body).await?);
     let Ok(NewValue { value, causal_metadata }) = fields_of(&body)?.to() else {
         // Invalid metadata is reported first.
@@ -107,12 +99,7 @@ pub(super) async fn put(
         (status = 503, description = "The shard is down, or dependencies did not arrive within 20 seconds"),
     ),
 )]
-pub(super) async fn delete(
-    app: App,
-    uri: Uri,
-    headers: HeaderMap,
-    body: Body,
-) -> Result<Response, Failure> {
+async fn delete(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
     let reply = app.service.causal().delete_existing(key_of(&uri), context, WAIT).await?;
     let result = success(&app, &reply.ok_or_else(absent)?, "Deleted successfully");

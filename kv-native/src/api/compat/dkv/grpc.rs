@@ -9,38 +9,30 @@ use axum::extract::Request;
 use axum::http::Uri;
 use axum::response::Response;
 use axum::routing::post;
+use prost::Message;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
-use tonic::{Code, Status, async_trait};
+use tonic::{Code, Status};
 use tonic_health::pb::health_server::HealthServer;
+use tonic_prost::ProstCodec;
 use tonic_reflection::server::{Builder, Error};
 
-use super::proto::cluster_service_server::{ClusterService, ClusterServiceServer};
-use super::proto::kv_store_server::{KvStore, KvStoreServer};
-use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{health, proto, service};
-use crate::api::http::app::App;
-use crate::api::http::body;
-use crate::api::http::grpc::check_content_type;
+use crate::api::http::grpc::{self, check_content_type};
+use crate::api::http::{App, Failure, body};
 use crate::server::echo;
 
 /// The limit for messages that hold no value, in bytes.
 const SMALL: usize = 1 << 10;
 
-/// Implements the services of `dkv`.
-#[derive(Clone)]
-pub(super) struct Served(App);
-
 /// The services whose health a client may ask for.
-pub(super) const NAMES: [&str; 2] =
-    [KvStoreServer::<Served>::NAME, ClusterServiceServer::<Served>::NAME];
+pub(super) const NAMES: [&str; 2] = ["dkv.v0.KVStore", "dkv.v0.ClusterService"];
 
 /// The routes of all services.
 pub(crate) fn services() -> Router<Arc<App>> {
-    let router = Router::new()
-        .route(&path::<KvStoreServer<Served>>(), post(store))
-        .route(&path::<ClusterServiceServer<Served>>(), post(cluster))
-        .route(&path::<HealthServer<health::Served>>(), post(check));
+    let health = Router::new().route(&path(HealthServer::<health::Served>::NAME), post(check));
+    let router =
+        NAMES.iter().fold(health, |router, name| router.route(&path(name), post(dispatch)));
     let reflected = reflection();
     reflected.map(|reflection| router.clone().merge(reflection)).unwrap_or_else(|error| {
         tracing::error!("internal error: the gRPC reflection service is not available: {error}");
@@ -58,19 +50,32 @@ pub(crate) fn unknown_method(uri: &Uri) -> Response {
 }
 
 /// The route of all methods of a service.
-fn path<S: NamedService>() -> String {
-    format!("/{}/{{*method}}", S::NAME)
+fn path(service: &str) -> String {
+    format!("/{service}/{{*method}}")
 }
 
-async fn store(app: App, request: Request) -> Response {
+async fn dispatch(app: App, request: Request) -> Result<Response, Failure> {
+    check_content_type(request.headers())?;
     // The limit is the largest value allowed at the moment, with room for a key.
     let limit = app.service.value_bytes_max().saturating_add(body::WRAPPING);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    call(KvStoreServer::new(Served(app)).max_decoding_message_size(limit), request).await
+    Ok(match request.uri().path() {
+        "/dkv.v0.KVStore/Put" => unary(request, limit, |it| service::put(&app, it)).await,
+        "/dkv.v0.KVStore/Get" => unary(request, limit, |it| service::get(&app, it)).await,
+        "/dkv.v0.ClusterService/Status" => {
+            unary(request, SMALL, |it| service::status(&app, it)).await
+        }
+        _ => Status::unimplemented("").into_http(),
+    })
 }
 
-async fn cluster(app: App, request: Request) -> Response {
-    call(ClusterServiceServer::new(Served(app)).max_decoding_message_size(SMALL), request).await
+async fn unary<In, Out, F>(request: Request, limit: usize, call: impl Fn(In) -> F) -> Response
+where
+    In: Message + Default + 'static,
+    Out: Message + 'static,
+    F: Future<Output = Result<Out, Status>>,
+{
+    grpc::unary(ProstCodec::<Out, In>::default(), request, limit, call).await
 }
 
 async fn check(app: App, request: Request) -> Response {
@@ -85,10 +90,8 @@ where
     if let Err(failure) = check_content_type(request.headers()) {
         return failure.into();
     }
-    match service.call(request).await {
-        Ok(response) => response.map(Body::new),
-        Err(never) => match never {},
-    }
+    let Ok(response) = service.call(request).await;
+    response.map(Body::new)
 }
 
 /// The reflection service in both versions that tools ask for.
@@ -113,34 +116,8 @@ where
         + 'static,
     S::Future: Send + 'static,
 {
-    Router::new().route(&path::<S>(), post(move |request: Request| call(service.clone(), request)))
-}
-
-#[async_trait]
-impl KvStore for Served {
-    async fn put(
-        &self,
-        request: tonic::Request<PutRequest>,
-    ) -> Result<tonic::Response<PutReply>, Status> {
-        service::put(&self.0, request.into_inner()).await.map(tonic::Response::new)
-    }
-
-    async fn get(
-        &self,
-        request: tonic::Request<GetRequest>,
-    ) -> Result<tonic::Response<GetReply>, Status> {
-        service::get(&self.0, request.into_inner()).await.map(tonic::Response::new)
-    }
-}
-
-#[async_trait]
-impl ClusterService for Served {
-    async fn status(
-        &self,
-        request: tonic::Request<StatusRequest>,
-    ) -> Result<tonic::Response<StatusReply>, Status> {
-        service::status(&self.0, request.into_inner()).await.map(tonic::Response::new)
-    }
+    Router::new()
+        .route(&path(S::NAME), post(move |request: Request| call(service.clone(), request)))
 }
 
 #[cfg(test)]

@@ -11,9 +11,8 @@ use tonic::Status;
 use super::error::{DkvError, unread};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
-use crate::api::http::app::App;
 use crate::api::http::openapi::{Routes, complete, endpoints};
-use crate::api::http::{body, query};
+use crate::api::http::{App, body, query};
 
 const PUT: &str = "/v0/kv";
 const GET: &str = "/v0/kv/key/{*key}";

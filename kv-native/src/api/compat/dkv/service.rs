@@ -9,7 +9,7 @@ use super::error::failure;
 use super::proto::{
     Cluster, GetReply, GetRequest, Node, PutReply, PutRequest, StatusReply, StatusRequest,
 };
-use crate::api::http::app::App;
+use crate::api::http::App;
 
 /// The shard whose replicas are reported as the cluster.
 const FIRST: ShardId = ShardId(0);

@@ -2,15 +2,14 @@
 
 use std::marker::PhantomData;
 
-use bytes::Buf;
+use bytes::{Buf, BufMut, Bytes};
 use kv_core::model::request::strong::STEPS_MAX;
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
-use prost::{Name, decode_length_delimiter};
+use prost::{Message, Name, decode_length_delimiter};
 use prost_reflect::{DeserializeOptions, DynamicMessage};
 use serde_json::value::RawValue;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
-use tonic_prost::{ProstCodec, ProstEncoder};
 
 use super::error;
 use super::proto::TxnRequest;
@@ -29,18 +28,57 @@ const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 const NESTED: u32 = 4;
 
+/// What a gRPC call sends or receives.
+pub(super) trait Payload: Default + Send + 'static {
+    fn read(bytes: Bytes) -> Result<Self, Status>;
+    fn write(self, buffer: &mut EncodeBuf<'_>);
+}
+
+/// A message of any type, as protobuf. Code that takes this is compiled only once.
+#[derive(Default)]
+pub(super) struct Encoded(pub(super) Bytes);
+
+impl Encoded {
+    pub(super) fn of(message: &impl Message) -> Self {
+        Self(message.encode_to_vec().into())
+    }
+}
+
+impl Payload for Encoded {
+    fn read(bytes: Bytes) -> Result<Self, Status> {
+        Ok(Self(bytes))
+    }
+
+    fn write(self, buffer: &mut EncodeBuf<'_>) {
+        buffer.put(self.0);
+    }
+}
+
+impl<T: Proto> Payload for T {
+    fn read(bytes: Bytes) -> Result<Self, Status> {
+        if T::NAME == TxnRequest::NAME && has_too_many_steps(&bytes) {
+            return Err(error::TOO_MANY_OPERATIONS.into());
+        }
+        T::decode(bytes).map_err(|error| refusal(Code::Internal, error.to_string()))
+    }
+
+    fn write(self, buffer: &mut EncodeBuf<'_>) {
+        self.encode(buffer).expect("the buffer grows");
+    }
+}
+
 /// The codec of a gRPC call.
 #[derive(Default)]
 pub(super) struct Protobuf<In, Out>(PhantomData<(In, Out)>);
 
-impl<In: Proto, Out: Proto> Codec for Protobuf<In, Out> {
+impl<In: Payload, Out: Payload> Codec for Protobuf<In, Out> {
     type Encode = Out;
     type Decode = In;
-    type Encoder = ProstEncoder<Out>;
+    type Encoder = Self;
     type Decoder = Self;
 
-    fn encoder(&mut self) -> Self::Encoder {
-        ProstCodec::<Out, In>::raw_encoder(BufferSettings::default())
+    fn encoder(&mut self) -> Self {
+        Self::default()
     }
 
     fn decoder(&mut self) -> Self {
@@ -48,21 +86,27 @@ impl<In: Proto, Out: Proto> Codec for Protobuf<In, Out> {
     }
 }
 
-impl<In: Proto, Out> Decoder for Protobuf<In, Out> {
+impl<In, Out: Payload> Encoder for Protobuf<In, Out> {
+    type Item = Out;
+    type Error = Status;
+
+    fn encode(&mut self, message: Out, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        message.write(buffer);
+        Ok(())
+    }
+}
+
+impl<In: Payload, Out> Decoder for Protobuf<In, Out> {
     type Item = In;
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<In>, Status> {
-        let bytes = buffer.copy_to_bytes(buffer.remaining());
-        if In::NAME == TxnRequest::NAME && has_too_many_steps(&bytes) {
-            return Err(error::TOO_MANY_OPERATIONS.into());
-        }
-        In::decode(bytes).map(Some).map_err(|error| refusal(Code::Internal, error.to_string()))
+        In::read(buffer.copy_to_bytes(buffer.remaining())).map(Some)
     }
 }
 
-/// The messages of a JSON body.
-pub(super) fn json<T: Proto>(body: &[u8]) -> Result<Vec<T>, Status> {
+/// The messages of a JSON body, whose type has this name.
+pub(super) fn json(name: &str, body: &[u8]) -> Result<Vec<Encoded>, Status> {
     // Keys and values are in base64, which has none of these characters.
     if JSON_PARTS_MAX < body.iter().filter(|byte| matches!(byte, b'{' | b',')).count() {
         return Err(error::TOO_MANY_OPERATIONS.into());
@@ -74,8 +118,8 @@ pub(super) fn json<T: Proto>(body: &[u8]) -> Result<Vec<T>, Status> {
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let mut text = serde_json::Deserializer::from_str(value?.get());
         let message =
-            DynamicMessage::deserialize_with_options(descriptor::<T>(), &mut text, &options)?;
-        Ok::<T, Box<dyn std::error::Error>>(message.transcode_to()?)
+            DynamicMessage::deserialize_with_options(descriptor(name), &mut text, &options)?;
+        Ok::<_, Box<dyn std::error::Error>>(Encoded::of(&message))
     };
     let messages = serde_json::Deserializer::from_slice(body).into_iter().enumerate().map(parse);
     messages
@@ -125,7 +169,6 @@ fn fields(mut message: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
 
 #[cfg(test)]
 mod tests {
-    use prost::Message;
 
     use super::super::proto::RequestOp;
     use super::super::proto::request_op::Request;
@@ -148,10 +191,8 @@ mod tests {
 
     #[test]
     fn a_json_body_has_few_messages() {
-        assert_eq!(
-            json::<TxnRequest>(&b"{}".repeat(JSON_MESSAGES_MAX)).unwrap().len(),
-            JSON_MESSAGES_MAX
-        );
-        assert!(json::<TxnRequest>(&b"{}".repeat(JSON_MESSAGES_MAX + 1)).is_err());
+        let parse = |count| json(TxnRequest::NAME, &b"{}".repeat(count));
+        assert_eq!(parse(JSON_MESSAGES_MAX).unwrap().len(), JSON_MESSAGES_MAX);
+        assert!(parse(JSON_MESSAGES_MAX + 1).is_err());
     }
 }

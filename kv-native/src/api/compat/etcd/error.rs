@@ -9,9 +9,8 @@ use serde_json::json;
 use tonic::{Code, Status};
 
 use crate::api::http::body::ReadError;
-use crate::api::http::caller;
-use crate::api::http::error::Failure;
 use crate::api::http::grpc::http_status;
+use crate::api::http::{Failure, caller};
 use crate::service::Error;
 
 /// An error with its text after `etcdserver: `.

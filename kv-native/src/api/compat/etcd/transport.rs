@@ -3,12 +3,12 @@
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryFutureExt};
 use prost::{Message, Name};
@@ -18,14 +18,10 @@ use tonic::{Status, Streaming};
 use tower::service_fn;
 
 use super::client::Client;
-use super::decoding::{self, Protobuf};
+use super::decoding::{self, Encoded, Payload, Protobuf};
 use super::{error, proto};
-use crate::api::http::app::App;
-use crate::api::http::body;
-use crate::api::http::error::Failure;
-use crate::api::http::grpc::check_content_type;
-
-pub(super) const JSON_PREFIXES: [&str; 2] = ["v3", "v3beta"];
+use crate::api::http::grpc::{self, check_content_type};
+use crate::api::http::{App, Failure, body};
 
 /// How much larger than a value a request may be, in bytes. One that is a little too large then gets etcd's own error.
 const WRAPPING: u64 = 512 << 10;
@@ -44,114 +40,96 @@ pub(super) trait Proto: Message + Name + Default + 'static {}
 
 impl<T: Message + Name + Default + 'static> Proto for T {}
 
-/// Collects the routes of calls. Each has a gRPC method, and paths below the [`JSON_PREFIXES`].
-#[derive(Default)]
-pub(super) struct Methods(Router<Arc<App>>);
+/// A call with one request and one response.
+type Unary =
+    Arc<dyn Fn(Client, Encoded) -> BoxFuture<'static, Result<Encoded, Status>> + Send + Sync>;
 
-impl Methods {
-    /// Adds a call with one request and one response.
-    pub(super) fn unary<In: Proto, Out: Proto, F>(
-        self,
-        method: &str,
-        paths: &[&str],
-        call: impl Fn(Client, In) -> F + Copy + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output = Result<Out, Status>> + Send + 'static,
-    {
-        let grpc = move |app: App, request: Request| async move {
-            let limit =
-                usize::try_from(app.service.value_bytes_max() + WRAPPING).unwrap_or(usize::MAX);
-            check_content_type(request.headers())?;
-            let client = Client::of(app, &request);
-            let call = service_fn(|request: tonic::Request<In>| {
-                call(client.clone(), request.into_inner()).map_ok(tonic::Response::new)
-            });
-            let mut grpc =
-                Grpc::new(Protobuf::<In, Out>::default()).max_decoding_message_size(limit);
-            Ok::<_, Failure>(grpc.unary(call, request).await.map(Body::new))
+/// The two forms of a call.
+pub(super) struct Handlers {
+    pub(super) grpc: MethodRouter<Arc<App>>,
+    pub(super) json: MethodRouter<Arc<App>>,
+}
+
+/// Serves a call with one request and one response.
+pub(super) fn unary<In: Proto, Out: Proto, F>(call: fn(Client, In) -> F) -> Handlers
+where
+    F: Future<Output = Result<Out, Status>> + Send + 'static,
+{
+    let call: Unary = Arc::new(move |client, Encoded(request)| {
+        Box::pin(async move { Ok(Encoded::of(&call(client, In::read(request)?).await?)) })
+    });
+    encoded_unary(call, In::NAME, Out::NAME)
+}
+
+/// Like [`unary`], but saves a copy of each gRPC response. That takes much longer to compile.
+pub(super) fn frequent<In: Proto, Out: Proto, F>(call: fn(Client, In) -> F) -> Handlers
+where
+    F: Future<Output = Result<Out, Status>> + Send + 'static,
+{
+    Handlers { grpc: post(move |app, request| grpc_unary(app, request, call)), ..unary(call) }
+}
+
+fn encoded_unary(call: Unary, input: &'static str, output: &'static str) -> Handlers {
+    let shared = Arc::clone(&call);
+    let grpc = move |app, request| grpc_unary(app, request, move |client, it| shared(client, it));
+    let json = move |app, request| async move {
+        let (client, mut requests) = read_json(input, app, request).await?;
+        let response = call(client, requests.pop().unwrap_or_default()).await?;
+        Ok(json_response(Body::from(to_json(output, response))))
+    };
+    let json = move |app, request| json(app, request).unwrap_or_else(error::json);
+    Handlers { grpc: post(grpc), json: post(json) }
+}
+
+async fn grpc_unary<In: Payload, Out: Payload, F: Future<Output = Result<Out, Status>>>(
+    app: App,
+    request: Request,
+    call: impl Fn(Client, In) -> F,
+) -> Result<Response, Failure> {
+    let limit = usize::try_from(app.service.value_bytes_max() + WRAPPING).unwrap_or(usize::MAX);
+    check_content_type(request.headers())?;
+    let client = Client::of(app, &request);
+    let call = |message| call(client.clone(), message);
+    Ok(grpc::unary(Protobuf::<In, Out>::default(), request, limit, call).await)
+}
+
+/// Serves a call with a stream in each direction. The responses may go on after the last request.
+pub(super) fn streams<In: Proto, Out: Proto>(
+    call: fn(Client, Messages<In>) -> Messages<Out>,
+) -> Handlers {
+    let grpc = move |app: App, request: Request| async move {
+        check_content_type(request.headers())?;
+        let client = Client::of(app, &request);
+        let call = service_fn(|request: tonic::Request<Streaming<In>>| {
+            let reservation = client.service.reservation().clone();
+            reservation.set_stream();
+            let requests = request.into_inner().inspect(move |_| reservation.resize(0));
+            let responses = until_stop(&client, call(client.clone(), requests.boxed()));
+            std::future::ready(Ok(tonic::Response::new(responses)))
+        });
+        let mut grpc =
+            Grpc::new(Protobuf::<In, Out>::default()).max_decoding_message_size(STREAMED_BYTES_MAX);
+        Ok::<_, Failure>(grpc.streaming(call, request).await.map(Body::new))
+    };
+    let json = move |app: App, request: Request| async move {
+        let (client, requests) = read_json(In::NAME, app, request).await?;
+        let requests = stream::iter(requests).map(|Encoded(bytes)| In::read(bytes));
+        let responses = until_stop(&client, call(client.clone(), requests.boxed()));
+        let line = |response: Result<Out, Status>| match response {
+            Ok(it) => format!("{{\"result\":{}}}\n", to_json(Out::NAME, Encoded::of(&it))),
+            Err(status) => error::json_line(&status),
         };
-        let json = move |app: App, request: Request| async move {
-            let (client, mut requests) = read_json(app, request).await?;
-            let response = call(client, requests.pop().unwrap_or_default()).await?;
-            Ok(json_response(Body::from(to_json(&response))))
-        };
-        self.add(
-            method,
-            paths,
-            post(grpc),
-            post(move |app, request| json(app, request).unwrap_or_else(error::json)),
-        )
-    }
+        Ok(json_response(Body::from_stream(responses.map(line).map(Ok::<_, Infallible>))))
+    };
+    let json = move |app, request| json(app, request).unwrap_or_else(error::json);
+    Handlers { grpc: post(grpc), json: post(json) }
+}
 
-    /// Adds a call with a stream in each direction. The responses may go on after the last request.
-    pub(super) fn streams<In: Proto, Out: Proto>(
-        self,
-        method: &str,
-        paths: &[&str],
-        call: fn(Client, Messages<In>) -> Messages<Out>,
-    ) -> Self {
-        let grpc = move |app: App, request: Request| async move {
-            check_content_type(request.headers())?;
-            let client = Client::of(app, &request);
-            let call = service_fn(|request: tonic::Request<Streaming<In>>| {
-                let reservation = client.service.reservation().clone();
-                reservation.set_stream();
-                let requests = request.into_inner().inspect(move |_| reservation.resize(0));
-                std::future::ready(Ok(tonic::Response::new(until_stop(
-                    &client,
-                    call(client.clone(), requests.boxed()),
-                ))))
-            });
-            let mut grpc = Grpc::new(Protobuf::<In, Out>::default())
-                .max_decoding_message_size(STREAMED_BYTES_MAX);
-            Ok::<_, Failure>(grpc.streaming(call, request).await.map(Body::new))
-        };
-        let json = move |app: App, request: Request| async move {
-            let (client, requests) = read_json(app, request).await?;
-            let responses =
-                until_stop(&client, call(client.clone(), stream::iter(requests).map(Ok).boxed()));
-            let line = |response: Result<Out, Status>| match response {
-                Ok(response) => format!("{{\"result\":{}}}\n", to_json(&response)),
-                Err(status) => error::json_line(&status),
-            };
-            Ok(json_response(Body::from_stream(responses.map(line).map(Ok::<_, Infallible>))))
-        };
-        self.add(
-            method,
-            paths,
-            post(grpc),
-            post(move |app, request| json(app, request).unwrap_or_else(error::json)),
-        )
-    }
-
-    /// Adds calls that only say what to use instead.
-    pub(super) fn unsupported(self, method: &str, path: &str, advice: &'static str) -> Self {
-        let grpc = move || async move { Status::unimplemented(advice).into_http::<Body>() };
-        self.add(
-            method,
-            &[path],
-            post(grpc),
-            post(move || async move { error::json(Status::unimplemented(advice)) }),
-        )
-    }
-
-    pub(super) fn finish(self) -> Router<Arc<App>> {
-        self.0
-    }
-
-    fn add(
-        self,
-        method: &str,
-        paths: &[&str],
-        grpc: MethodRouter<Arc<App>>,
-        json: MethodRouter<Arc<App>>,
-    ) -> Self {
-        let paths =
-            paths.iter().flat_map(|path| JSON_PREFIXES.map(|prefix| format!("/{prefix}/{path}")));
-        Self(paths.fold(self.0.route(&format!("/{method}"), grpc), |router, path| {
-            router.route(&path, json.clone())
-        }))
+/// Only says what to use instead.
+pub(super) fn unsupported(advice: &'static str) -> Handlers {
+    Handlers {
+        grpc: post(move || async move { Status::unimplemented(advice).into_http::<Body>() }),
+        json: post(move || async move { error::json(Status::unimplemented(advice)) }),
     }
 }
 
@@ -170,17 +148,21 @@ fn until_stop<T: Proto>(client: &Client, responses: Messages<T>) -> Messages<T> 
 }
 
 /// Reads a body of several messages.
-async fn read_json<T: Proto>(app: App, request: Request) -> Result<(Client, Vec<T>), Status> {
+async fn read_json(
+    name: &str,
+    app: App,
+    request: Request,
+) -> Result<(Client, Vec<Encoded>), Status> {
     let limit = (app.service.value_bytes_max() + WRAPPING).div_ceil(3) * 4;
     let client = Client::of(app, &request);
     let (head, body) = request.into_parts();
     let bytes = body::up_to(limit, &head.headers, body).await.map_err(error::unread)?;
-    Ok((client, decoding::json(&bytes)?))
+    Ok((client, decoding::json(name, &bytes)?))
 }
 
-fn to_json<T: Proto>(message: &T) -> String {
-    let (mut dynamic, mut text) = (DynamicMessage::new(descriptor::<T>()), Vec::new());
-    dynamic.transcode_from(message).expect("a message fits its own definition");
+fn to_json(name: &str, Encoded(bytes): Encoded) -> String {
+    let (dynamic, mut text) = (DynamicMessage::decode(descriptor(name), bytes), Vec::new());
+    let dynamic = dynamic.expect("a message fits its own definition");
     let options = SerializeOptions::new().use_proto_field_name(true);
     dynamic
         .serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options)
@@ -188,9 +170,9 @@ fn to_json<T: Proto>(message: &T) -> String {
     String::from_utf8(text).expect("JSON is UTF-8")
 }
 
-pub(super) fn descriptor<T: Proto>() -> MessageDescriptor {
+pub(super) fn descriptor(name: &str) -> MessageDescriptor {
     MESSAGES
-        .get_message_by_name(&T::full_name())
+        .get_message_by_name(&format!("etcdserverpb.{name}"))
         .expect("each message was generated from its descriptor")
 }
 

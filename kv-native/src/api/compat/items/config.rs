@@ -5,9 +5,8 @@ use axum::body::Body;
 use axum::http::HeaderMap;
 
 use super::error::ItemsError;
-use crate::api::http::app::App;
-use crate::api::http::openapi::WriteErrors;
 use crate::api::http::settings::{SettingValues, change};
+use crate::api::http::{App, WriteErrors};
 
 /// Lists the settings by name.
 #[utoipa::path(

@@ -13,9 +13,7 @@ use serde_json::Value;
 
 use super::bodies::{Confirmation, NewPeer, PeerHealth, PeerUrls};
 use super::error::ItemsError;
-use crate::api::http::app::App;
-use crate::api::http::body;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{App, WriteErrors, body};
 use crate::server::driver::PublishedState;
 
 /// Checks that this node responds.

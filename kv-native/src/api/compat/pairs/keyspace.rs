@@ -15,7 +15,7 @@ use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
     Wanted, too_much, unreadable,
 };
-use crate::api::http::app::App;
+use crate::api::http::App;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::openapi::{ReadErrors, Routes, complete, endpoints};
 use crate::server::limits::{Reservation, Shortage};

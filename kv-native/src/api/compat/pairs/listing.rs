@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::stream;
 
 use super::{Pair, PairStore, json, mark_partial};
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 
 /// Where a page begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

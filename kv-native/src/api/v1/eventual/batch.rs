@@ -10,11 +10,8 @@ use kv_core::model::version::Context;
 
 use super::options::Options;
 use super::{add_receipt, dot_text, refuse_headers};
-use crate::api::http::body;
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
 use crate::api::http::names::CONTEXT;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Call, Failure, WriteErrors, body};
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
 use crate::api::v1::params;

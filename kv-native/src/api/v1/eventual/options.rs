@@ -3,9 +3,7 @@
 use kv_core::model::request::eventual::QuorumOptions;
 use kv_core::model::settings::Setting;
 
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
-use crate::api::http::query::Query;
+use crate::api::http::{Call, Failure, Query};
 
 /// The parsed options of a request.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,11 +47,12 @@ mod tests {
     use kv_core::model::time::Micros;
 
     use super::*;
+    use crate::api::http::call::Operation;
     use crate::api::http::openapi::{Endpoint, Parameters, endpoints};
     use crate::api::v1::eventual;
 
-    fn parse(mut endpoints: Vec<Endpoint>, query: &str) -> Result<QuorumOptions, String> {
-        let known = Parameters::of(endpoints.remove(0).1).options;
+    fn parse(mut one: Vec<Endpoint<Operation>>, query: &str) -> Result<QuorumOptions, String> {
+        let known = Parameters::of(one.remove(0).1).options;
         let query = Query::parse(&format!("/?{query}").parse().unwrap(), &known);
         let options = query.and_then(|query| Options::parse(&query, || 2));
         options.map(|options| options.quorum).map_err(|failure| format!("{failure:?}"))

@@ -6,9 +6,7 @@
 use axum::Json;
 use kv_core::model::request::eventual::ScanRequest;
 
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::openapi::ReadErrors;
-use crate::api::http::query;
+use crate::api::http::{Answer, Call, ReadErrors, query};
 use crate::api::v1::bodies::eventual::{EventualPage, EventualRecord};
 use crate::api::v1::params;
 use crate::service::eventual::Page;

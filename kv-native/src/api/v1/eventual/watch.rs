@@ -2,10 +2,7 @@
 
 use axum::response::Response;
 
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
-use crate::api::http::events;
-use crate::api::http::openapi::ReadErrors;
+use crate::api::http::{Call, Failure, ReadErrors, events};
 use crate::api::v1::bodies::eventual::EventualEvent;
 use crate::api::v1::params;
 

@@ -11,10 +11,7 @@ use kv_core::model::time::Micros;
 
 use super::options::Options;
 use super::{receipt, session, write_failed};
-use crate::api::http::body;
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Call, Failure, WriteErrors, body};
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::strong::{
     Expected, KeyState, StrongBatch, StrongBatchWritten, StrongOperation,

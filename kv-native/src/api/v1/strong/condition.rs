@@ -9,7 +9,7 @@ use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Condition;
 
 use super::{bad_request, header};
-use crate::api::http::error::Failure;
+use crate::api::http::Failure;
 use crate::api::http::headers::one;
 use crate::service::decimal;
 

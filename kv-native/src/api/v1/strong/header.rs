@@ -1,8 +1,7 @@
 //! The request headers of the `strong` keyspace.
 
 use super::bad_request;
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
+use crate::api::http::{Call, Failure};
 
 /// The context of the `eventual` keyspace, which is not supported here.
 const CONTEXT: &str = "kv-context";
@@ -23,7 +22,7 @@ pub(super) fn check(call: &Call) -> Result<(), Failure> {
     let all = [CONTEXT, IF_MATCH, IF_NONE_MATCH, SESSION, SEQ, ACK];
     let is_known = |name: &&str| {
         call.method.is_safe() && [IF_MATCH, IF_NONE_MATCH].contains(name)
-            || call.parameters.headers.iter().any(|listed| listed == name)
+            || call.operation.parameters.headers.iter().any(|listed| listed == name)
     };
     let Some(name) = all.iter().find(|it| call.headers.contains_key(**it) && !is_known(it)) else {
         return Ok(());

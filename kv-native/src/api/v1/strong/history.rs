@@ -6,10 +6,7 @@ use kv_core::model::id::{Revision, ShardId};
 
 use super::options::Options;
 use super::{header, parse_body, shard};
-use crate::api::http::body;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, WriteErrors};
+use crate::api::http::{Answer, Call, Failure, ReadErrors, WriteErrors, body};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
 use crate::api::v1::params;
 

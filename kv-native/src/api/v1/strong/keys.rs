@@ -11,11 +11,8 @@ use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, Wri
 
 use super::options::Options;
 use super::{add_tag, condition, receipt, session, write_failed};
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
 use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
-use crate::api::http::openapi::{Binary, ReadErrors, WriteErrors};
-use crate::api::http::{body, query};
+use crate::api::http::{Binary, Call, Failure, ReadErrors, WriteErrors, body, query};
 use crate::api::v1::bodies::strong::{StrongDeleted, StrongWritten};
 use crate::api::v1::{no_value, params};
 use crate::service::strong::{Read, Written};

@@ -10,10 +10,7 @@ use kv_core::model::time::Micros;
 
 use super::options::Options;
 use super::{header, invalid_body, parse_body, shard};
-use crate::api::http::body;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::{ReadErrors, WriteErrors};
+use crate::api::http::{Answer, Call, Failure, ReadErrors, WriteErrors, body};
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::params;
 use crate::service::{Error, decimal};

@@ -6,9 +6,7 @@ use kv_core::model::request::strong::Freshness;
 use kv_core::model::time::Micros;
 
 use super::header;
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
-use crate::api::http::query::Query;
+use crate::api::http::{Call, Failure, Query};
 use crate::service::decimal;
 
 /// The parsed options of a request. [`crate::api::v1::params`] says what each means.

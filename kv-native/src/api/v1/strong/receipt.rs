@@ -4,7 +4,7 @@ use axum::response::Response;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Freshness;
 
-use crate::api::http::call::Call;
+use crate::api::http::Call;
 use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 

@@ -4,9 +4,7 @@ use axum::Json;
 
 use super::options::Options;
 use super::shard;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::openapi::ReadErrors;
-use crate::api::http::query;
+use crate::api::http::{Answer, Call, ReadErrors, query};
 use crate::api::v1::bodies::strong::StrongPage;
 use crate::api::v1::params;
 use crate::service::strong::Scan;

@@ -9,10 +9,8 @@ use kv_core::model::request::strong::{SESSION_TTL, SESSION_WINDOW, Session, Sess
 
 use super::options::Options;
 use super::{bad_request, header};
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
 use crate::api::http::headers::one;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Answer, Call, Failure, WriteErrors};
 use crate::api::v1::bodies::strong::SessionOpened;
 use crate::api::v1::params;
 use crate::service::{Error, decimal};

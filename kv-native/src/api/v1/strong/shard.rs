@@ -4,8 +4,7 @@ use kv_core::model::error::{Code, Invalid, RequestError, Unavailable};
 use kv_core::model::id::ShardId;
 use kv_core::model::ring::tag;
 
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
+use crate::api::http::{Call, Failure};
 use crate::service::Error;
 
 /// The shard with this number. The number may be left out if there is only one shard.

@@ -15,10 +15,7 @@ use kv_core::model::time::Micros;
 
 use super::options::Options;
 use super::{invalid_body, leases, parse_body, session};
-use crate::api::http::body;
-use crate::api::http::call::{Answer, Call};
-use crate::api::http::error::Failure;
-use crate::api::http::openapi::WriteErrors;
+use crate::api::http::{Answer, Call, Failure, WriteErrors, body};
 use crate::api::v1::batch::value_of;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::transaction::{

@@ -3,10 +3,7 @@
 use axum::response::Response;
 
 use super::options::Options;
-use crate::api::http::call::Call;
-use crate::api::http::error::Failure;
-use crate::api::http::events;
-use crate::api::http::openapi::ReadErrors;
+use crate::api::http::{Call, Failure, ReadErrors, events};
 use crate::api::v1::bodies::strong::StrongEvent;
 use crate::api::v1::params;
 use crate::service::strong::Changes;
