@@ -9,5 +9,5 @@ use crate::api::http::openapi::{Routes, complete};
 
 /// All operations of this dialect.
 pub(crate) fn routes() -> Routes {
-    complete::<error::StoreError>(store::routes().merge(shards::routes()))
+    complete::<error::StoreError>([store::all(), shards::all()].concat())
 }

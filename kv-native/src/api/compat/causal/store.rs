@@ -12,14 +12,11 @@ use kv_core::model::causality::CausalContext;
 use kv_core::model::error::Code;
 use kv_core::model::request::causal::{Access, KeyReply};
 use kv_core::model::time::Micros;
-use utoipa_axum::routes;
 
 use super::bodies::{Dependencies, KeyResult, NewValue};
-use crate::api::http::app::App;
-use crate::api::http::error::Failure;
 use crate::api::http::json::{Fields, StoredValue};
-use crate::api::http::openapi::{Routes, WriteErrors};
-use crate::api::http::{body, query};
+use crate::api::http::openapi::{Endpoint, WriteErrors, endpoints};
+use crate::api::http::{App, Failure, body, query};
 use crate::service::causal::CONTEXT_BYTES_MAX;
 
 /// The most characters in a key.
@@ -30,9 +27,8 @@ pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
 
 const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
 
-/// The operations of this module.
-pub(super) fn routes() -> Routes {
-    Routes::default().routes(routes!(get, put, delete))
+pub(super) fn all() -> Vec<Endpoint> {
+    endpoints![get, put, delete]
 }
 
 /// Reads the JSON value of a key.
