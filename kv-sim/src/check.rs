@@ -1,15 +1,70 @@
-//! Checks of a simulated cluster. They only read.
+//! All checks of histories and of simulated clusters. They only read, and what they find is a [`Violation`].
 //!
-//! The [`monitor`] watches nodes while they run. The others look at the nodes and the history after an attack.
-//!
-//! Left out: the checks that apply to the history of any store ([`crate::checker`]).
+//! The [`monitor`] watches nodes while they run. The others look at the nodes and the history afterwards. Those of
+//! [`consistency`] know nothing about kv, so they apply to the history of any store.
 
 pub(crate) mod answers;
 pub(crate) mod causal;
+pub mod consistency;
 mod durability;
 pub(crate) mod end_state;
-pub(crate) mod expiry;
+mod expiry;
 pub(crate) mod findings;
-pub(crate) mod last_write;
+mod last_write;
 pub(crate) mod monitor;
+mod operations;
 pub(crate) mod receipts;
+pub(crate) mod scans;
+mod strong;
+pub(crate) mod watches;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use kv_core::model::Keyspace;
+use kv_core::model::time::Mono;
+
+use crate::clients::history::History;
+use crate::testbed::Testbed;
+use consistency::{Guarantee, Violation};
+
+type Check = fn(&Evidence<'_>) -> Option<Violation>;
+
+/// The checks of single reads and writes, after the final reads.
+pub(crate) const OF_OPERATIONS: &[Check] =
+    &[answers::check, expiry::check, last_write::check, receipts::check_quorums];
+
+/// The checks of all other requests, after the mixed clients have used the healthy cluster.
+pub(crate) const OF_EXCHANGES: &[Check] = &[
+    |run| scans::check(run, Keyspace::Eventual),
+    |run| scans::check(run, Keyspace::Causal),
+    answers::check_failures,
+    strong::check,
+    watches::check,
+];
+
+/// What a check can see of a run.
+#[derive(Clone, Copy)]
+pub(crate) struct Evidence<'a> {
+    pub(crate) world: &'a Testbed,
+    pub(crate) history: &'a History,
+    /// From this time on, the cluster is healthy and all copies are equal. It may be in the future.
+    pub(crate) healthy_since: Mono,
+    /// The number of the first operation since then.
+    pub(crate) final_reads: u64,
+}
+
+impl<'a> Evidence<'a> {
+    /// The evidence of a run that has had no operations since it became healthy.
+    pub(crate) fn new(world: &'a Testbed, history: &'a History, healthy_since: Mono) -> Self {
+        Self { world, history, healthy_since, final_reads: history.end() }
+    }
+
+    pub(crate) fn first_violation(&self, checks: &[Check]) -> Option<Violation> {
+        checks.iter().find_map(|check| check(self))
+    }
+
+    fn violation(&self, guarantee: Guarantee, description: String) -> Option<Violation> {
+        Some(Violation::new(guarantee, Vec::new(), self.world.now(), description))
+    }
+}

@@ -1,9 +1,10 @@
 //! The clients of a simulated cluster.
 //!
-//! There are generated clients ([`workload`]), [`mixed`] ones, an [`operator`], and those of drills. Each says
-//! what it wants to send as a [`Call`], and later gets an [`Outcome`]. [`Clients`] passes each outcome to the
-//! kind that has asked. It runs no node itself, but returns what should be sent.
+//! Generated clients ([`workload`]) and [`mixed`] ones implement [`client::Client`]. Scripts, drills and the
+//! [`operator`] send requests from outside. Each request is a [`Call`], and later has an [`Outcome`]. [`Clients`]
+//! records both for the [`history`]. It runs no node itself, but returns what should be sent.
 
+pub(crate) mod client;
 mod disk_losses;
 pub(crate) mod history;
 pub(crate) mod mixed;
@@ -14,30 +15,31 @@ pub(crate) mod requests;
 mod sessions;
 mod workload;
 
-use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
 use kv_core::io::Input;
+use kv_core::model::Keyspace;
 use kv_core::model::error::{Unavailable, Unknown};
 use kv_core::model::event::EventKind;
 use kv_core::model::id::RequestId;
-use kv_core::model::request::Request;
 use kv_core::model::request::strong::{SessionSeq, StrongRequest};
-use kv_core::model::time::{Micros, Mono};
-use kv_core::rng::Ratio;
+use kv_core::model::time::Micros;
+use kv_core::rng::{Ratio, Rng};
 
+use crate::clients::client::{ClientId, PacedClient, Question, Situation};
 use crate::clients::disk_losses::DiskLosses;
-use crate::clients::mixed::{MixedClients, Situation};
-use crate::clients::operations::Operations;
+use crate::clients::history::Exchange;
+use crate::clients::operations::{Operations, strong};
 use crate::clients::operator::Operator;
 use crate::clients::reminders::{Due, Reminders};
 use crate::clients::requests::{Call, Outcome, Purpose, Requests};
 use crate::clients::sessions::Sessions;
-use crate::clients::workload::Generators;
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
-use crate::testbed::config::{SimConfig, Workload};
+use crate::testbed::config::{RandomSource, SimConfig, Workload};
 use crate::testbed::machine::Machine;
 
 /// The delay before the first settings are tried again after a failure.
@@ -48,14 +50,15 @@ pub(crate) struct Clients {
     requests: Requests,
     reminders: Reminders,
     operations: Operations,
+    exchanges: Vec<Arc<Exchange>>,
     disk_losses: DiskLosses,
-    generators: Generators,
+    /// All clients that were ever switched on.
+    paced: Map<ClientId, PacedClient>,
+    workload: Workload,
+    /// The share of generated operations that use the `causal` keyspace. The workload divides the others.
+    causal_share: Ratio,
     sessions: Sessions,
     operator: Operator,
-    /// The mixed clients, once they have been started.
-    mixed: Option<Box<MixedClients>>,
-    /// The outcomes that a drill has not taken yet.
-    of_drill: Map<u64, Outcome>,
 }
 
 impl Clients {
@@ -64,12 +67,13 @@ impl Clients {
             requests: Requests::new(),
             reminders: Reminders::default(),
             operations: Operations::new(),
+            exchanges: Vec::new(),
             disk_losses: DiskLosses::default(),
-            generators: Generators::new(config.seed, config.workload),
+            paced: Map::new(),
+            workload: config.workload,
+            causal_share: Ratio::ZERO,
             sessions: Sessions::default(),
             operator: Operator::new(config),
-            mixed: None,
-            of_drill: Map::new(),
         }
     }
 
@@ -77,20 +81,24 @@ impl Clients {
         &self.operations
     }
 
-    pub(crate) fn generators(&self) -> &Generators {
-        &self.generators
+    pub(crate) fn exchanges(&self) -> &[Arc<Exchange>] {
+        &self.exchanges
+    }
+
+    pub(crate) fn workload(&self) -> Workload {
+        self.workload
+    }
+
+    pub(crate) fn causal_share(&self) -> Ratio {
+        self.causal_share
     }
 
     pub(crate) fn operator(&self) -> &Operator {
         &self.operator
     }
 
-    pub(crate) fn mixed(&self) -> Option<&MixedClients> {
-        self.mixed.as_deref()
-    }
-
-    pub(crate) fn mixed_mut(&mut self) -> Option<&mut MixedClients> {
-        self.mixed.as_deref_mut()
+    pub(crate) fn has_mixed(&self) -> bool {
+        self.paced.contains_key(&ClientId::Mixed(0))
     }
 
     pub(crate) fn open_requests(&self) -> impl Iterator<Item = (u16, Purpose)> {
@@ -103,37 +111,38 @@ impl Clients {
         self.operations.since(number).next().map(|record| record.operation.key())
     }
 
-    pub(crate) fn has_drill_outcome(&self, number: u64) -> bool {
-        self.of_drill.contains_key(&number)
-    }
-
-    pub(crate) fn take_drill_outcome(&mut self, number: u64) -> Option<Outcome> {
-        self.of_drill.remove(&number)
-    }
-
     /// From now on, no request waits for a busy node.
     pub(crate) fn fail_while_busy(&mut self) {
         self.requests.fail_while_busy();
     }
 
     pub(crate) fn set_causal_share(&mut self, share: Ratio) {
-        self.generators.causal = share;
+        self.causal_share = share;
     }
 
     /// Changes the workload of the generated clients.
     pub(crate) fn generate(&mut self, testbed: &mut Testbed, workload: Workload) {
-        self.reminders.withdraw_all(testbed, |due| matches!(due, Due::Generated(_)));
-        for (client, at) in self.generators.change(testbed.now(), workload) {
-            self.reminders.set(testbed, at, Due::Generated(client));
+        self.reminders
+            .withdraw_all(testbed, |due| matches!(due, Due::Next(ClientId::Generated(_))));
+        let before = core::mem::replace(&mut self.workload, workload);
+        for number in 0..workload.clients.max(before.clients) {
+            let (id, new) =
+                (ClientId::Generated(number), || workload::client(testbed.config().seed, number));
+            let pause = workload::longest_pause(workload, number);
+            self.paced.entry(id).or_insert_with(new).set_pace(testbed.now(), pause);
+            self.remind(testbed, id);
         }
     }
 
     pub(crate) fn switch_mixed(&mut self, testbed: &mut Testbed, on: bool) {
-        self.reminders.withdraw_all(testbed, |due| matches!(due, Due::Mixed(_)));
+        self.reminders.withdraw_all(testbed, |due| matches!(due, Due::Next(ClientId::Mixed(_))));
         self.disk_losses.begin_noting();
-        let new = || Box::new(MixedClients::new(testbed.config().seed));
-        for client in self.mixed.get_or_insert_with(new).switch(on) {
-            self.reminders.set(testbed, testbed.now() + Micros(1), Due::Mixed(client));
+        let seed = RandomSource::Mixed.generator(testbed.config().seed).any();
+        for (number, (millis, create)) in (0..).zip(mixed::CLIENTS) {
+            let (id, pause) = (ClientId::Mixed(number), on.then_some(Micros::from_millis(*millis)));
+            let new = || PacedClient::new(create(), Rng::stream(seed, number.into()));
+            self.paced.entry(id).or_insert_with(new).set_pace(testbed.now(), pause);
+            self.remind(testbed, id);
         }
     }
 
@@ -142,25 +151,20 @@ impl Clients {
         self.reminders.take()
     }
 
-    /// The next operation of a generated client, and its node.
-    pub(crate) fn next_operation(
-        &mut self,
-        testbed: &Testbed,
-        client: u16,
-    ) -> Option<(u16, ClientOperation)> {
-        let nodes = testbed.nodes();
-        let (chosen, operation) = self.generators.begin(testbed.now(), client, nodes)?;
-        // If the node is down, the client tries the next one. It learns of an added node once that has joined.
-        let node = (chosen..nodes).chain(0..chosen).find(|node| is_used(testbed, *node));
-        Some((node.unwrap_or(chosen), operation))
+    /// The next request of a client, and its node.
+    pub(crate) fn next(&mut self, testbed: &mut Testbed, id: ClientId) -> Option<(u16, Question)> {
+        let Self { workload, causal_share, ref exchanges, .. } = *self;
+        let situation = Situation { testbed, workload, causal_share, exchanges };
+        let next = self.paced.get_mut(&id)?.begin(&situation);
+        self.remind(testbed, id);
+        next
     }
 
-    pub(crate) fn next_mixed(&mut self, testbed: &mut Testbed, client: usize) -> Option<Call> {
-        let (situation, mixed) = (self.situation(testbed), self.mixed.as_mut()?);
-        let call = mixed.begin(&situation, client);
-        if call.is_none() {
-            self.reminders.set(testbed, testbed.now() + mixed.pause(client), Due::Mixed(client));
-        }
+    /// Begins an exchange. `waiter` is the client that takes the answer.
+    pub(crate) fn exchange(&mut self, waiter: Option<ClientId>, exchange: Exchange) -> Call {
+        let purpose = Purpose::Exchange { number: self.exchanges.len(), waiter };
+        let call = Call { node: exchange.node, purpose, request: exchange.request.clone() };
+        self.exchanges.push(Arc::new(exchange));
         call
     }
 
@@ -183,30 +187,27 @@ impl Clients {
         let call = shard.map(|shard| Call {
             node,
             purpose: Purpose::Session { client, shard },
-            request: Request::Strong {
-                request: StrongRequest::OpenSession { shard },
-                timeout: None,
-            },
+            request: strong(StrongRequest::OpenSession { shard }),
         });
         (next, call)
     }
 
-    /// Begins an operation. `waits` tells whether a generated client waits for the answer before its next one.
+    /// Begins an operation. `waiter` is the client that takes the answer.
     pub(crate) fn operate(
         &mut self,
         testbed: &mut Testbed,
         (client, node): (Option<u16>, u16),
-        waits: bool,
+        waiter: Option<ClientId>,
         operation: ClientOperation,
         session: Option<SessionSeq>,
     ) -> Option<Call> {
-        if matches!(operation, ClientOperation::Causal(_)) {
+        if operation.keyspace() == Keyspace::Causal {
             self.disk_losses.begin_noting();
         }
-        let quorum = self.generators.quorum();
+        let quorum = self.situation(testbed).quorum();
         let (number, request) =
             self.operations.begin(testbed.now(), (client, node), operation, quorum, session);
-        let purpose = Purpose::Operation { number, client: client.filter(|_| waits) };
+        let purpose = Purpose::Operation { number, waiter };
         self.unless_down(testbed, Call { node, purpose, request })
     }
 
@@ -271,54 +272,43 @@ impl Clients {
         None
     }
 
+    /// Gives an outcome to the client that has asked, and records it.
     fn ended(&mut self, testbed: &mut Testbed, purpose: Purpose, outcome: Outcome) {
-        if let Some((at, due)) = self.pass_on(testbed, purpose, outcome) {
-            self.reminders.set(testbed, at, due);
+        if let Purpose::Operation { waiter, .. } | Purpose::Exchange { waiter, .. } = purpose
+            && let Some(id) = waiter
+            && let Some(client) = self.paced.get_mut(&id)
+        {
+            client.end(&outcome);
+            self.remind(testbed, id);
         }
-    }
-
-    /// Gives an outcome to the client that has asked. Returns what that client does next, and when.
-    fn pass_on(
-        &mut self,
-        testbed: &Testbed,
-        purpose: Purpose,
-        outcome: Outcome,
-    ) -> Option<(Mono, Due)> {
-        let now = testbed.now();
         match purpose {
-            Purpose::Operation { number, client: Some(client) } => {
-                self.sessions.answered(client, &outcome);
-                self.operations.end(now, number, outcome);
-                return Some((self.generators.ended(now, client)?, Due::Generated(client)));
+            Purpose::Operation { number, waiter } => {
+                if let Some(ClientId::Generated(client)) = waiter {
+                    self.sessions.answered(client, &outcome);
+                }
+                self.operations.end(testbed.now(), number, outcome);
             }
-            Purpose::Mixed(client) => {
-                let situation = self.situation(testbed);
-                let pause = self.mixed.as_mut()?.answered(&situation, client, &outcome)?;
-                return Some((now + pause, Due::Mixed(client)));
+            Purpose::Exchange { number, .. } => {
+                Arc::make_mut(&mut self.exchanges[number]).end(testbed, outcome)
             }
+            Purpose::FirstSettings if outcome.is_ok() => {}
             Purpose::FirstSettings => {
-                return outcome.is_err().then(|| (now + RETRY, Due::FirstSettings));
-            }
-            Purpose::Operation { number, client: None } => {
-                self.operations.end(now, number, outcome)
+                self.reminders.set(testbed, testbed.now() + RETRY, Due::FirstSettings);
             }
             Purpose::Session { client, shard } => self.sessions.opened(client, shard, &outcome),
             Purpose::Settings | Purpose::Removal { .. } => self.operator.answered(purpose, outcome),
-            Purpose::Drill(number) => drop(self.of_drill.insert(number, outcome)),
         }
-        None
     }
 
-    fn situation<'a>(&self, testbed: &'a Testbed) -> Situation<'a> {
-        let (quorum, has_lost_disk) = (self.generators.quorum(), self.disk_losses.any());
-        Situation { testbed, quorum, has_lost_disk }
+    /// Sets the reminder for a client's next request, unless it waits or is switched off.
+    fn remind(&mut self, testbed: &mut Testbed, id: ClientId) {
+        if let Some(at) = self.paced.get(&id).and_then(|client| client.due(testbed.now())) {
+            self.reminders.set(testbed, at, Due::Next(id));
+        }
     }
-}
 
-/// Whether generated clients send requests to a node. Like a load balancer, they avoid one that is leaving. In a
-/// varied cluster they do not, so that attacks also cover that mistake.
-fn is_used(testbed: &Testbed, index: u16) -> bool {
-    let Some(node) = testbed.node(index) else { return false };
-    let Some(layout) = node.layout() else { return index < testbed.config().nodes };
-    testbed.is_varied() || layout.members.get(&testbed.node_id(index)).is_some_and(|it| !it.leaving)
+    pub(crate) fn situation<'a>(&'a self, testbed: &'a Testbed) -> Situation<'a> {
+        let Self { workload, causal_share, ref exchanges, .. } = *self;
+        Situation { testbed, workload, causal_share, exchanges }
+    }
 }

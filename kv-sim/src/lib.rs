@@ -26,13 +26,14 @@ extern crate alloc;
 
 // ARCHITECTURE.md describes these layers.
 mod check;
-pub mod checker;
 mod clients;
 mod record;
 mod search;
 mod testbed;
 mod world;
 
+#[doc(inline)]
+pub use self::check::consistency as checker;
 #[doc(inline)]
 pub use self::{search::fault::Faults, search::trial, testbed::config::ActionRefused};
 
@@ -43,9 +44,7 @@ pub use self::{
     clients::{history::History, operations::OperationRecord, requests::Outcome},
     record::{share_link, transcript},
     search::{drill, fault, nemesis, scenario, shrink},
-    testbed::action::{
-        ACTIONS_MAX, Action, CausalOperation, ClientOperation, Run, StrongOperation, TimedAction,
-    },
+    testbed::action::{ACTIONS_MAX, Action, ClientOperation, Run, TimedAction, Verb},
     testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload},
     testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, journal, network::InFlight},
     world::World,

@@ -16,6 +16,7 @@ mod inspect;
 pub mod journal;
 pub(crate) mod machine;
 pub(crate) mod network;
+mod operation;
 pub(crate) mod queue;
 pub(crate) mod recent_log;
 mod scheduled;

@@ -18,6 +18,8 @@ use kv_core::model::time::{Mono, Wall};
 use crate::check::monitor::Monitor;
 use crate::checker::Violation;
 use crate::clients::Clients;
+use crate::clients::client::{ClientId, Question};
+use crate::clients::history::Exchange;
 use crate::clients::reminders::Due;
 use crate::clients::requests::{Call, Outcome};
 use crate::testbed::action::{Action, ClientOperation, Run, TimedAction};
@@ -200,11 +202,16 @@ impl World {
     fn wake_client(&mut self) -> Option<Call> {
         let (testbed, clients) = (&mut self.testbed, &mut self.listeners.clients);
         match clients.take_due()? {
-            Due::Generated(client) => {
-                let (node, operation) = clients.next_operation(testbed, client)?;
-                self.operate(Some(client), true, node, operation)
-            }
-            Due::Mixed(client) => clients.next_mixed(testbed, client),
+            Due::Next(id) => match clients.next(testbed, id)? {
+                (node, Question::Operation(operation)) => {
+                    let client = if let ClientId::Generated(it) = id { Some(it) } else { None };
+                    self.operate(client, Some(id), node, operation)
+                }
+                (node, Question::Other(kind, request)) => {
+                    let exchange = Exchange::new(kind, node, request, testbed.now());
+                    Some(clients.exchange(Some(id), exchange))
+                }
+            },
             Due::FirstSettings => clients.first_settings(testbed),
             // The request may still be carried out.
             Due::GiveUp(id) => {
@@ -219,7 +226,7 @@ impl World {
     fn operate(
         &mut self,
         client: Option<u16>,
-        waits: bool,
+        waiter: Option<ClientId>,
         node: u16,
         operation: ClientOperation,
     ) -> Option<Call> {
@@ -230,7 +237,8 @@ impl World {
         if let Some(call) = opening {
             self.ask(call);
         }
-        self.listeners.clients.operate(&mut self.testbed, (client, node), waits, operation, session)
+        let clients = &mut self.listeners.clients;
+        clients.operate(&mut self.testbed, (client, node), waiter, operation, session)
     }
 }
 

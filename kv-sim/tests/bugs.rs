@@ -9,12 +9,13 @@ use std::path::Path;
 
 use bytes::Bytes;
 use kv_core::injected_bugs::{Bug, inject};
+use kv_core::model::Keyspace;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::checker::{Guarantee, Property};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};
-use kv_sim::{Action, ClientOperation, SimConfig, TimedAction, scenario, share_link};
+use kv_sim::{Action, ClientOperation, SimConfig, TimedAction, Verb, scenario, share_link};
 
 use crate::script_runner::ScriptRunner;
 use crate::test_or_soak;
@@ -99,7 +100,7 @@ fn long_clock() -> Schedule {
         let put = Action::Client {
             client: None,
             node: 2,
-            operation: ClientOperation::Put { key, value },
+            operation: ClientOperation::put(Keyspace::Eventual, key, value),
         };
         let steps = [(0, Action::Wipe { node: 2 }), (1, Action::Restart { node: 2 }), (5, put)];
         let at = |second: u64| Mono((6 * round + second) * 1_000_000);
@@ -119,7 +120,7 @@ fn overwritten_entries() -> Schedule {
     let config = SimConfig { nodes: 3, settings, ..SimConfig::default() };
     let put = |node, key: &str| {
         let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from_static(b"v"));
-        let operation = ClientOperation::Put { key, value }.in_strong();
+        let operation = ClientOperation::put(Keyspace::Strong, key, value);
         Action::Client { client: None, node, operation }
     };
     let actions = [
@@ -144,17 +145,17 @@ fn clock_ahead() -> [(Guarantee, Schedule); 2] {
         let value = Bytes::from(vec![number]);
         request(
             Some(1),
-            ClientOperation::Put { key: Bytes::from_static(b"other"), value }.in_strong(),
+            ClientOperation::put(Keyspace::Strong, Bytes::from_static(b"other"), value),
         )
     };
-    let minute = Some(Micros::from_millis(60_000));
-    let put_with_ttl = ClientOperation::Put { key: key.clone(), value }.in_strong_for(minute);
+    let minute = Micros::from_millis(60_000);
+    let put_with_ttl = ClientOperation::strong(key.clone(), Verb::PutFor(value, minute));
     let expiry = [
         (4_000, request(None, put_with_ttl)),
         (4_100, Action::Jump { node: 0, by: hour }),
         (4_200, put(1)),
         (4_300, Action::Jump { node: 0, by: -hour }),
-        (4_400, request(None, ClientOperation::Get { key }.in_strong())),
+        (4_400, request(None, ClientOperation::get(Keyspace::Strong, key))),
     ];
     // The first write opens the session, and the others use it.
     let session = [

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::request::Reply;
@@ -46,12 +47,12 @@ fn request(world: &mut World, operation: ClientOperation) -> (Result<Reply, Requ
 
 fn put(world: &mut World, key: &str, bytes: usize) -> (Result<Reply, RequestError>, Micros) {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    request(world, ClientOperation::Put { key, value: vec![b'v'; bytes].into() })
+    request(world, ClientOperation::put(Keyspace::Eventual, key, vec![b'v'; bytes].into()))
 }
 
 fn exists(world: &mut World, key: &str) -> bool {
     let key = Bytes::copy_from_slice(key.as_bytes());
-    match request(world, ClientOperation::Get { key }).0.unwrap() {
+    match request(world, ClientOperation::get(Keyspace::Eventual, key)).0.unwrap() {
         Reply::Eventual(EventualReply::Read { values, .. }) => !values.is_empty(),
         other => panic!("{other:?}"),
     }
@@ -135,7 +136,8 @@ fn a_slow_disk_delays_writes_but_not_reads() {
     world.act(Action::Slow { node: 0, wait }).unwrap();
     let (written, took) = put(&mut world, "k", 10);
     assert!(written.is_ok() && wait <= took, "{took:?}");
-    let read = request(&mut world, ClientOperation::Get { key: Bytes::from_static(b"k") });
+    let read =
+        request(&mut world, ClientOperation::get(Keyspace::Eventual, Bytes::from_static(b"k")));
     assert!(read.0.is_ok() && read.1 < wait, "{:?}", read.1);
     let wait = world.config().sync;
     world.act(Action::Slow { node: 0, wait }).unwrap();
@@ -165,7 +167,7 @@ fn a_flipped_bit_is_detected_or_harmless() {
             pass(&mut world, 3 * SECOND);
             for number in 0..10 {
                 let key = Bytes::from(format!("k{number}"));
-                match request(&mut world, ClientOperation::Get { key }).0 {
+                match request(&mut world, ClientOperation::get(Keyspace::Eventual, key)).0 {
                     Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
                         assert_eq!(values.len(), 1, "{file} at {offset}: k{number}");
                         assert!(values[0].value.iter().all(|byte| *byte == b'v'));
@@ -205,7 +207,7 @@ fn a_misdirected_read_is_detected() {
                 world.act(Action::Misread { node: 0 }).unwrap();
             }
             let key = Bytes::from(format!("k{number}"));
-            match request(&mut world, ClientOperation::Get { key }).0 {
+            match request(&mut world, ClientOperation::get(Keyspace::Eventual, key)).0 {
                 Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
                     assert_eq!(values.len(), 1, "k{number}");
                     assert!(values[0].value.iter().all(|byte| *byte == b'v'));
@@ -230,7 +232,7 @@ fn a_failed_sync_halts_the_node_and_loses_no_acknowledged_write() {
             .act(Action::Client {
                 client: None,
                 node: 0,
-                operation: ClientOperation::Put { key, value },
+                operation: ClientOperation::put(Keyspace::Eventual, key, value),
             })
             .unwrap();
         // Depending on the seed, the next sync is that of the log, of a table, or of the root that refers to
@@ -272,11 +274,11 @@ fn files_of_jobs_interrupted_by_a_crash_are_removed_at_the_next_start() {
 
 fn put_in_strong(world: &mut World, number: usize) -> Result<Reply, RequestError> {
     let (key, value) = (Bytes::from(format!("s{number}")), vec![b'v'; 10_000].into());
-    request(world, ClientOperation::Put { key, value }.in_strong()).0
+    request(world, ClientOperation::put(Keyspace::Strong, key, value)).0
 }
 
 fn exists_in_strong(world: &mut World, number: usize) -> bool {
-    let get = ClientOperation::Get { key: Bytes::from(format!("s{number}")) }.in_strong();
+    let get = ClientOperation::get(Keyspace::Strong, Bytes::from(format!("s{number}")));
     let (result, took) = request(world, get);
     assert!(took < Micros::from_millis(500), "{took:?}");
     matches!(result.unwrap(), Reply::Strong(StrongReply::Value { record: Some(_), .. }))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::FileId;
@@ -30,7 +31,7 @@ fn get(node: u16, key: &'static str) -> Action {
     Action::Client {
         client: None,
         node,
-        operation: ClientOperation::Get { key: Bytes::from_static(key.as_bytes()) },
+        operation: ClientOperation::get(Keyspace::Eventual, Bytes::from_static(key.as_bytes())),
     }
 }
 
@@ -214,7 +215,7 @@ fn a_client_does_one_operation_at_a_time_and_writes_unique_values() {
         let idle_from = &mut idle_from[usize::from(record.client.unwrap())];
         assert!(idle_from.is_some_and(|idle_from| idle_from < record.called), "{record:?}");
         *idle_from = record.outcome.as_ref().map(|(at, _)| *at);
-        if let ClientOperation::Put { value, .. } = &record.operation {
+        if let Some(value) = record.operation.value() {
             assert!(written.insert(value.clone()), "{record:?}");
         }
     }
@@ -416,7 +417,7 @@ fn a_single_message_can_be_lost_or_delayed() {
     let put = Action::Client {
         client: None,
         node: 0,
-        operation: ClientOperation::Put { key: "k".into(), value: "v".into() },
+        operation: ClientOperation::put(Keyspace::Eventual, "k".into(), "v".into()),
     };
     world.act(put).unwrap();
     let stores = loop {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use kv_core::model::Keyspace;
 use kv_core::model::time::Mono;
 use kv_sim::{Action, ClientOperation, Run, SimConfig, World, nemesis, share_link};
 use kv_tests::process::command;
@@ -228,7 +229,7 @@ fn an_output_error_is_not_reported_as_a_violation() {
 fn control_characters_in_a_share_link_are_escaped() {
     let mut world = World::new(SimConfig::default()).unwrap();
     let (key, value) = ("k\nk".into(), "\u{1b}[2J\u{202e}".into());
-    let operation = ClientOperation::Put { key, value };
+    let operation = ClientOperation::put(Keyspace::Eventual, key, value);
     world.act(Action::Client { client: None, node: 0, operation }).unwrap();
     world.run_until(Mono(100_000), u64::MAX);
     let (code, out, _) = run_kv(&["replay", "--trace", &share_link::encode(&world.run())]);

@@ -2,10 +2,14 @@
 
 use alloc::format;
 
+use kv_core::model::error::{Conflict, RequestError, Unavailable};
+use kv_core::model::id::NodeId;
 use kv_core::model::time::Micros;
 
+use crate::check::Evidence;
 use crate::checker::{Guarantee, Violation};
-use crate::clients::history::History;
+use crate::clients::history::{Exchange, NEVER};
+use crate::clients::mixed::strong_watch::{COMPLETE, PLAIN};
 use crate::clients::operations::OperationRecord;
 use crate::testbed::Testbed;
 use crate::testbed::action::{Action, TimedAction};
@@ -17,9 +21,10 @@ pub(crate) const ANSWER_LIMIT: Micros = Micros::from_millis(2_700);
 /// Like [`ANSWER_LIMIT`], after all faults have ended, so that clocks and disks run at their normal speed.
 const ANSWER_LIMIT_AT_REST: Micros = Micros::from_millis(2_500);
 
-/// Checks that every operation ended in time, unless its node was paused. Operations from number `from`
-/// on began after all faults had ended, so they must also succeed.
-pub(crate) fn check(world: &Testbed, history: &History, from: u64) -> Option<Violation> {
+/// Checks that every operation ended in time, unless its node was paused. The final reads
+/// began after all faults had ended, so they must also succeed.
+pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
+    let Evidence { world, history, final_reads: from, .. } = *run;
     let limit = |number: u64| if number < from { ANSWER_LIMIT } else { ANSWER_LIMIT_AT_REST };
     let record = history.records().find(|record| match &record.outcome {
         None => true,
@@ -41,6 +46,34 @@ pub(crate) fn check(world: &Testbed, history: &History, from: u64) -> Option<Vio
         ),
     };
     Some(Violation::new(Guarantee::AnswersInTime, [record.number].into(), world.now(), problem))
+}
+
+/// Checks that no request of a mixed client is called invalid, and that none fails once the cluster is healthy.
+pub(super) fn check_failures(run: &Evidence<'_>) -> Option<Violation> {
+    let is_damaged = |name: &str| {
+        let node = run.world.index_of(NodeId::of_name(name));
+        run.world.actions().iter().any(|it| it.action.damages_table() && it.action.node() == node)
+    };
+    run.history.exchanges().iter().filter(|it| it.kind != Exchange::OF_DRILL).find_map(|it| {
+        let (error, kind) = (it.outcome.as_ref().err()?, it.kind);
+        let is_excused = match error {
+            RequestError::Conflict(Conflict::Compacted { .. }) => true,
+            // The model knows which conflicts are right.
+            RequestError::Conflict(_) => {
+                it.strong().is_some() && ![PLAIN, COMPLETE].contains(&kind)
+            }
+            // A complete scan may be the first to find damage, and must then fail.
+            RequestError::Unavailable(Unavailable::ReplicaMissing { member }) => is_damaged(member),
+            // So may any scan that needs all replicas, until the lost keys are restored.
+            _ => it.has_met_lost_keys,
+        };
+        let guarantee = match error {
+            RequestError::Invalid(_) => Guarantee::ValidRequestsAreAccepted,
+            _ if is_excused || it.ended <= run.healthy_since || it.ended == NEVER => return None,
+            _ => Guarantee::AnswersInTime,
+        };
+        run.violation(guarantee, format!("n{} fails with \"{error}\" ({kind})", it.node + 1))
+    })
 }
 
 /// Whether the node of an operation was paused while the client waited, so that it could not answer in time.

@@ -9,7 +9,7 @@ use kv_core::model::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
 use kv_core::model::error::RequestError;
 
-use crate::checker::{Guarantee, Property, Violation};
+use crate::checker::{Guarantee, Violation};
 use crate::clients::history::History;
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
@@ -48,7 +48,7 @@ pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
         }
         winners.insert(key, winner);
     }
-    for record in history.covered_by(Property::Causal) {
+    for record in history.covered_in(Keyspace::Causal) {
         let Some((version, _)) = record.causal_version() else { continue };
         let is_gone = match winners.get(record.operation.key()).copied().flatten() {
             Some(winner) => version.rank() > winner,
@@ -64,7 +64,7 @@ pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
 
 /// Whether a write is a delete, or some delete may have outranked it.
 fn may_be_deleted(history: &History, key: &Bytes, write: &Version) -> bool {
-    let delete = ClientOperation::Delete { key: key.clone() }.in_causal();
+    let delete = ClientOperation::delete(Keyspace::Causal, key.clone());
     let mut deletes = history.records().filter(|record| record.operation == delete);
     deletes.any(|record| match record.causal_version() {
         Some((delete, _)) => write.rank() <= delete.rank(),

@@ -16,7 +16,7 @@ use crate::testbed::action::Action;
 /// Checks that every node runs, is a member, and agrees with the others.
 pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
     for index in 0..world.nodes() {
-        let name = format!("n{}", u32::from(index) + 1);
+        let name = format!("n{}", index + 1);
         let Some(node) = world.node(index) else {
             let reason = world.failure(index).unwrap_or("it did not start");
             return Err(format!("{name} is down: {reason}"));
@@ -27,22 +27,15 @@ pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
     }
     let mut first: Option<NodeView> = None;
     for index in 0..world.nodes() {
-        let name = format!("n{}", u32::from(index) + 1);
+        let name = format!("n{}", index + 1);
         let Some(view) = world.view(index) else { continue };
         let Some(layout) = &view.layout else {
             return Err(format!("{name} is not a member of a cluster"));
         };
         if layout.members.len() != usize::from(world.nodes()) || layout.moving.is_some() {
-            return Err(format!(
-                "the layout of {name} is not final: {} of {} members, {}",
-                layout.members.len(),
-                world.nodes(),
-                if layout.moving.is_some() {
-                    "partitions are moving"
-                } else {
-                    "no partition is moving"
-                }
-            ));
+            let members = format!("{} of {} members", layout.members.len(), world.nodes());
+            let moving = if layout.moving.is_some() { "partitions are" } else { "no partition is" };
+            return Err(format!("the layout of {name} is not final: {members}, {moving} moving"));
         }
         if let Some(first) = &first
             && (first.layout != view.layout || first.settings != view.settings)
@@ -53,8 +46,7 @@ pub(crate) fn healthy(world: &Testbed) -> Result<(), String> {
             ));
         }
         if let Some(peer) = view.peers.iter().find(|peer| !peer.alive || !peer.linked) {
-            let other = (0..world.nodes()).find(|other| world.node_id(*other) == peer.node);
-            let other = other.map_or(0, |other| u32::from(other) + 1);
+            let other = world.index_of(peer.node).map_or(0, |other| other + 1);
             return Err(format!("{name} does not hear from n{other}"));
         }
         settled(&view).map_err(|problem| format!("{name} {problem}"))?;
@@ -69,7 +61,7 @@ pub(crate) fn idle(world: &Testbed) -> Result<(), String> {
         let Some(view) = world.view(index) else { continue };
         let (requests, outputs) = (view.requests_open, view.outputs_held);
         if requests > 0 || outputs > 0 {
-            let node = u32::from(index) + 1;
+            let node = index + 1;
             return Err(format!(
                 "n{node} still has {requests} open requests and {outputs} held outputs"
             ));
@@ -93,7 +85,7 @@ fn queues(world: &Testbed, is_valid: impl Fn(&Queue) -> bool) -> Result<(), Stri
         let Some(node) = world.node(index) else { continue };
         if let Some(Queue { name, length, .. }) = node.queues().into_iter().find(|it| !is_valid(it))
         {
-            return Err(format!("n{} has {length} {name}", u32::from(index) + 1));
+            return Err(format!("n{} has {length} {name}", index + 1));
         }
     }
     Ok(())
@@ -134,8 +126,8 @@ pub(crate) fn equal_shards(world: &Testbed) -> Result<(), String> {
             if digest != expected {
                 return Err(format!(
                     "n{} and n{} have different states of shard {} after entry {}",
-                    u32::from(first) + 1,
-                    u32::from(node) + 1,
+                    first + 1,
+                    node + 1,
                     shard.0,
                     applied.0
                 ));
@@ -150,7 +142,7 @@ pub(crate) fn repaired(world: &Testbed) -> Result<(), String> {
     for index in 0..world.nodes() {
         let damaged = world.node(index).and_then(|node| node.damaged_shards().first().copied());
         if let Some(shard) = damaged {
-            let node = u32::from(index) + 1;
+            let node = index + 1;
             return Err(format!("n{node} has not repaired shard {}", shard.0));
         }
     }
@@ -191,7 +183,7 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
             .map(|node| (node, live(world.object(node, key))));
         let Some((one, values)) = held.next() else { continue };
         if let Some((other, _)) = held.find(|(_, other)| *other != values) {
-            let (one, other) = (u32::from(one) + 1, u32::from(other) + 1);
+            let (one, other) = (one + 1, other + 1);
             return Err(format!(
                 "n{one} and n{other} store different values of {}",
                 key.escape_ascii()

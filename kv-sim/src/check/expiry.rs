@@ -12,18 +12,19 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{SESSION_TTL, StrongReply};
 use kv_core::model::time::{Micros, Mono};
 
+use crate::check::Evidence;
 use crate::checker::{Guarantee, Violation};
 use crate::clients::history::History;
 use crate::clients::operations::OperationRecord;
-use crate::testbed::action::{ClientOperation, StrongOperation};
+use crate::testbed::action::Verb;
 use crate::testbed::clock::Clocks;
 
 /// How late a value may expire.
 const GRACE: Micros = Micros::from_millis(500);
 
 /// Finds a session that expired too early, or a value that outlived its time to live although the cluster was
-/// healthy from `healthy_since` on.
-pub(crate) fn check(history: &History, healthy_since: Mono) -> Option<Violation> {
+/// healthy.
+pub(super) fn check(&Evidence { history, healthy_since, .. }: &Evidence<'_>) -> Option<Violation> {
     history.records().find_map(|record| {
         let (at, outcome) = record.outcome.as_ref()?;
         let (problem, operations) = match outcome {
@@ -63,9 +64,9 @@ fn put_of<'a>(
     read: &OperationRecord,
     found: &[u8],
 ) -> Option<(&'a OperationRecord, Micros)> {
-    history.records().find_map(|record| match &record.operation {
-        ClientOperation::Strong(StrongOperation::PutFor { key, value, ttl })
-            if key == read.operation.key() && value == found =>
+    history.records().find_map(|record| match record.operation.verb() {
+        Verb::PutFor(value, ttl)
+            if record.operation.key() == read.operation.key() && value == found =>
         {
             Some((record, *ttl))
         }

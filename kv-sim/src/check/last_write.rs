@@ -9,17 +9,18 @@ use alloc::string::String;
 
 use bytes::Bytes;
 use kv_core::collections::Map;
+use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 
+use crate::check::Evidence;
 use crate::checker::{Guarantee, Violation};
-use crate::clients::history::History;
 use crate::clients::operations::OperationRecord;
-use crate::testbed::action::ClientOperation;
+use crate::testbed::action::Verb;
 
-/// Compares the last write of each key with the final reads, which have numbers from `final_reads` on.
-pub(crate) fn check(history: &History, final_reads: u64) -> Option<Violation> {
+/// Compares the last write of each key with the final reads.
+pub(super) fn check(&Evidence { history, final_reads, .. }: &Evidence<'_>) -> Option<Violation> {
     let mut last: Map<&Bytes, &OperationRecord> = Map::new();
     for record in history.records().filter(|record| is_write(record)) {
         let latest = last.entry(record.operation.key()).or_insert(record);
@@ -43,13 +44,8 @@ pub(crate) fn check(history: &History, final_reads: u64) -> Option<Violation> {
     }
     history.records().filter(|record| record.number >= final_reads).find_map(|read| {
         let write = last.get(read.operation.key())?;
-        let (
-            ClientOperation::Put { value, .. },
-            Some((_, Ok(Reply::Eventual(EventualReply::Written { .. })))),
-        ) = (&write.operation, &write.outcome)
-        else {
-            return None;
-        };
+        let value =
+            write.operation.value().filter(|_| matches!(write.outcome, Some((_, Ok(_)))))?;
         let Some((at, Ok(Reply::Eventual(EventualReply::Read { values, .. })))) = &read.outcome
         else {
             return None;
@@ -63,7 +59,7 @@ pub(crate) fn check(history: &History, final_reads: u64) -> Option<Violation> {
 }
 
 fn is_write(record: &OperationRecord) -> bool {
-    matches!(record.operation, ClientOperation::Put { .. } | ClientOperation::Delete { .. })
+    record.operation.keyspace() == Keyspace::Eventual && *record.operation.verb() != Verb::Get
 }
 
 fn describe(write: &OperationRecord) -> String {

@@ -7,12 +7,13 @@ use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 
+use crate::check::Evidence;
 use crate::checker::{Guarantee, Violation};
 use crate::clients::history::History;
 
 /// Checks that each answer rests on as many different nodes as its quorum needed.
-pub(crate) fn check_quorums(history: &History) -> Option<Violation> {
-    history.records().find_map(|record| {
+pub(super) fn check_quorums(run: &Evidence<'_>) -> Option<Violation> {
+    run.history.records().find_map(|record| {
         let (at, Ok(reply)) = record.outcome.as_ref()? else { return None };
         let (receipt, found_nothing) = match reply {
             Reply::Eventual(EventualReply::Read { receipt, context, .. }) => {

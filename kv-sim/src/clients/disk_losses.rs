@@ -39,12 +39,8 @@ impl DiskLosses {
         losses.push(Arc::new(DiskLoss { at: testbed.now(), node: testbed.node_id(node), others }));
     }
 
-    pub(super) fn any(&self) -> bool {
-        self.0.as_ref().is_some_and(|losses| !losses.is_empty())
-    }
-
-    pub(super) fn copy_from(&mut self, other: &Self) {
-        self.0.clone_from(&other.0);
+    pub(super) fn any_by(&self, time: Mono) -> bool {
+        self.0.iter().flatten().any(|loss| loss.at <= time)
     }
 
     /// The writes that a client had from a node whose disk was then lost, and that were on no other disk.

@@ -1,41 +1,48 @@
-//! The complete history of a run, in the form that [`crate::checker`] takes.
+//! The history of a run: what all clients have asked, what they were answered, and when.
 //!
-//! A world keeps only the latest operations. A [`History`] that follows the world keeps all of them.
+//! A read or write of one key by a generated client or a script is an *operation*. Any request of a mixed client or a
+//! drill is an *exchange*. A world keeps only the latest operations. A [`History`] that follows the world keeps all.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::collections::{Map, Set};
-use kv_core::hash;
 use kv_core::model::Keyspace;
-use kv_core::model::error::RequestError;
-use kv_core::model::id::{Epoch, Incarnation};
-use kv_core::model::request::Reply;
-use kv_core::model::request::causal::{CausalReply, KeyReply};
-use kv_core::model::request::eventual::EventualReply;
-use kv_core::model::request::strong::StrongReply;
+use kv_core::model::error::{RequestError, Unavailable, Unknown};
+use kv_core::model::id::Revision;
+use kv_core::model::request::strong::{StrongReply, StrongRequest, WriteOperation};
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
-use kv_core::model::version::{Context, Dot};
 
-use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
 use crate::clients::Clients;
 use crate::clients::disk_losses::DiskLosses;
 use crate::clients::operations::OperationRecord;
-use crate::testbed::action::{CausalOperation, ClientOperation, StrongOperation};
-use crate::testbed::clock::Clocks;
+use crate::clients::requests::Outcome;
+use crate::testbed::Testbed;
 
-/// All operations of a run.
+/// A time that no run reaches.
+pub(crate) const NEVER: Mono = Mono(u64::MAX);
+
+/// All operations and exchanges of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     records: Map<u64, OperationRecord>,
     /// The number of the first operation that has not ended yet.
     open: u64,
+    exchanges: Vec<Arc<Exchange>>,
+    /// Likewise for exchanges.
+    open_exchange: usize,
     disk_losses: DiskLosses,
 }
 
 impl History {
     pub(crate) fn follow_clients(&mut self, clients: &Clients) {
-        self.disk_losses.copy_from(&clients.disk_losses);
+        self.disk_losses.clone_from(&clients.disk_losses);
+        let latest = clients.exchanges.iter().skip(self.open_exchange);
+        self.exchanges.truncate(self.open_exchange);
+        self.exchanges.extend(latest.clone().cloned());
+        self.open_exchange += latest.take_while(|it| it.ended != NEVER).count();
         for record in clients.operations().since(self.open) {
             self.records.insert(record.number, record.clone());
         }
@@ -77,27 +84,21 @@ impl History {
         keys.into_iter().collect()
     }
 
-    /// The operations that this property applies to: those of its keyspace.
-    #[must_use]
-    pub fn operations(&self, property: Property) -> Vec<Operation> {
-        let mut operations: Vec<Operation> =
-            self.covered_by(property).flat_map(operations_of).collect();
-        // A lost delete may turn up again, and a read that finds no tombstone does not show which delete it has seen.
-        let covered: Set<u64> = operations.iter().map(|operation| operation.number).collect();
-        let lost =
-            self.records().filter(|it| applies_to(property, it) && !covered.contains(&it.number));
-        let deletes = lost.map(Operation::from).filter(|operation| operation.kind == Kind::Delete);
-        operations.extend(deletes.map(|it| Operation {
-            client: OWN_CLIENTS + it.number,
-            end: None,
-            ..it
-        }));
-        limit_contexts(operations)
+    pub(crate) fn exchanges(&self) -> &[Arc<Exchange>] {
+        &self.exchanges
     }
 
-    /// The records of a property's keyspace, except those of causal writes that were lost with a disk.
-    pub(crate) fn covered_by(&self, property: Property) -> impl Iterator<Item = &OperationRecord> {
-        let records = || self.records().filter(move |record| applies_to(property, record));
+    pub(crate) fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = &Exchange> {
+        self.exchanges.iter().map(|it| &**it).filter(move |it| it.kind == kind)
+    }
+
+    pub(crate) fn has_lost_disk_by(&self, time: Mono) -> bool {
+        self.disk_losses.any_by(time)
+    }
+
+    /// The records of a keyspace, except those of causal writes that were lost with a disk.
+    pub(crate) fn covered_in(&self, keyspace: Keyspace) -> impl Iterator<Item = &OperationRecord> {
+        let records = || self.records().filter(move |it| it.operation.keyspace() == keyspace);
         let lost = self.disk_losses.lost_writes(records());
         records().filter(move |it| {
             it.causal_version().is_none_or(|(write, _)| !lost.contains(&write.dot))
@@ -117,211 +118,68 @@ impl History {
     }
 }
 
-/// Leaves only writes of its own key in the context of each answer. Contexts may also cover others.
-fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
-    let mut writes: Map<Bytes, Set<Dot>> = Map::new();
-    for operation in &mut operations {
-        let key = operation.key.clone();
-        if let Some(versions) = versions_of(operation) {
-            writes.entry(key).or_default().extend(versions.dots.iter().copied());
-        }
-    }
-    for operation in &mut operations {
-        let writes = writes.get(&operation.key);
-        if let (Some(writes), Some(versions)) = (writes, versions_of(operation)) {
-            versions.context = versions.context.within(writes);
-        }
-    }
-    operations
+/// A request with its outcome.
+#[derive(Clone, Debug)]
+pub(crate) struct Exchange {
+    pub(crate) kind: &'static str,
+    pub(crate) node: u16,
+    pub(crate) request: Request,
+    pub(crate) called: Mono,
+    /// [`NEVER`] while the client waits. Until then, the outcome is unknown.
+    pub(crate) ended: Mono,
+    pub(crate) outcome: Outcome,
+    /// Whether it is a scan that timed out while a node was restoring lost keys.
+    pub(crate) has_met_lost_keys: bool,
 }
 
-fn versions_of(operation: &mut Operation) -> Option<&mut Versions> {
-    match &mut operation.end {
-        Some(End { outcome: Outcome::Done(answer), .. }) => answer.versions.as_mut(),
-        _ => None,
-    }
-}
+impl Exchange {
+    /// The kind of the requests that a drill chooses itself.
+    pub(crate) const OF_DRILL: &str = "drill";
 
-/// Whether a property applies to an operation.
-fn applies_to(property: Property, record: &OperationRecord) -> bool {
-    record.operation.keyspace() == property.keyspace()
-}
-
-/// An operation without a generated client counts as that of a separate client, whose number is this plus the
-/// number of the operation.
-const OWN_CLIENTS: u64 = 1 << 32;
-
-/// An expiry is not recorded as an operation. It gets this number plus that of its write.
-const EXPIRIES: u64 = 1 << 40;
-
-/// An operation in the form that checkers take. A write with a time to live becomes two operations: the
-/// write, and a conditional delete that may take effect at any time after the earliest expiry, or never.
-pub(crate) fn operations_of(record: &OperationRecord) -> impl Iterator<Item = Operation> + use<> {
-    let expiry = match &record.operation {
-        ClientOperation::Strong(StrongOperation::PutFor { key, value, ttl }) => Some(Operation {
-            number: EXPIRIES + record.number,
-            client: EXPIRIES + record.number,
-            key: key.clone(),
-            kind: Kind::CompareAndSet { old: Some(value.clone()), new: None },
-            called: record.called + Clocks::shortest(*ttl),
-            end: None,
-        }),
-        _ => None,
-    };
-    [Operation::from(record)].into_iter().chain(expiry)
-}
-
-impl From<&OperationRecord> for Operation {
-    fn from(record: &OperationRecord) -> Self {
-        let kind = match &record.operation {
-            ClientOperation::Get { .. } | ClientOperation::Causal(CausalOperation::Get { .. }) | ClientOperation::Strong(StrongOperation::Get { .. }) => {
-                Kind::Read
-            }
-            ClientOperation::Put { value, .. }
-            | ClientOperation::Causal(CausalOperation::Put { value, .. })
-            | ClientOperation::Strong(
-                StrongOperation::Put { value, .. }
-                | StrongOperation::PutFor { value, .. }
-                // Histories have no revisions, so the checkers do not check this condition.
-                | StrongOperation::PutIf { value, revision: Some(_), .. },
-            ) => Kind::Write(value.clone()),
-            ClientOperation::Strong(StrongOperation::PutIf { value, revision: None, .. }) => {
-                Kind::CompareAndSet { old: None, new: Some(value.clone()) }
-            }
-            ClientOperation::Delete { .. }
-            | ClientOperation::Causal(CausalOperation::Delete { .. })
-            | ClientOperation::Strong(StrongOperation::Delete { .. }) => Kind::Delete,
-        };
-        let end = record.outcome.as_ref().map(|(at, outcome)| {
-            let outcome = match outcome {
-                Ok(Reply::Strong(StrongReply::Unmet { .. })) => Outcome::Failed,
-                Ok(Reply::Causal(CausalReply::Key(reply))) => {
-                    Outcome::Done(causal_answer(reply, kind == Kind::Read))
-                }
-                Ok(reply) => Outcome::Done(answer(reply, !record.by_context)),
-                Err(RequestError::Unknown(_)) => Outcome::Unknown,
-                Err(RequestError::Invalid(_)) => Outcome::Refused,
-                Err(_) => Outcome::Failed,
-            };
-            End { at: *at, outcome }
-        });
-        Self {
-            number: record.number,
-            client: record.client.map_or(OWN_CLIENTS + record.number, u64::from),
-            key: record.operation.key().clone(),
-            kind,
-            called: record.called,
-            end,
-        }
-    }
-}
-
-/// The checker needs the dot only to tell deletes apart.
-fn causal_answer(reply: &KeyReply, is_read: bool) -> Answer {
-    let dots = reply.version.iter().map(|version| Dot {
-        actor: Incarnation(hash::of_value(&version.dot.actor)),
-        counter: version.dot.counter,
-    });
-    let (context, epoch) = (Context::default(), Epoch(0));
-    let versions = Some(Versions { dots: dots.collect(), context, epoch, is_latest: false });
-    Answer { values: reply.value().filter(|_| is_read).cloned().into_iter().collect(), versions }
-}
-
-fn answer(reply: &Reply, is_latest: bool) -> Answer {
-    match reply {
-        Reply::Eventual(EventualReply::Read { values, context, receipt }) => Answer {
-            values: values.iter().map(|value| value.value.clone()).collect(),
-            versions: Some(Versions {
-                dots: values.iter().map(|value| value.dot).collect(),
-                context: context.clone(),
-                epoch: receipt.epoch,
-                is_latest,
-            }),
-        },
-        Reply::Eventual(EventualReply::Written { dot, context, receipt, .. }) => {
-            let dots = Vec::from([*dot]);
-            let (context, epoch) = (context.clone(), receipt.epoch);
-            let versions = Versions { dots, context, epoch, is_latest };
-            Answer { values: Vec::new(), versions: Some(versions) }
-        }
-        Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
-            Answer { values: Vec::from([record.value.clone()]), versions: None }
-        }
-        Reply::Eventual(_)
-        | Reply::Causal(_)
-        | Reply::Strong(_)
-        | Reply::Done
-        | Reply::Exported(_)
-        | Reply::LostShards(_)
-        | Reply::InProgress => Answer::default(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use kv_core::model::time::Micros;
-    use kv_core::rng::Ratio;
-
-    use super::*;
-    use crate::checker::{Guarantee, Verdict, versions};
-    use crate::testbed::config::{SimConfig, Workload};
-    use crate::world::World;
-
-    fn busy() -> World {
-        let writes = Ratio::per_mille(300);
-        let workload =
-            Workload { clients: 40, per_second: 400, keys: 4, writes, ..Workload::default() };
-        World::new(SimConfig { nodes: 3, workload, ..SimConfig::default() }).unwrap()
+    pub(crate) fn new(kind: &'static str, node: u16, request: Request, called: Mono) -> Self {
+        let outcome = Err(Unknown::NoAnswer.into());
+        Self { kind, node, request, called, ended: NEVER, outcome, has_met_lost_keys: false }
     }
 
-    #[test]
-    fn a_history_that_follows_often_enough_is_complete() {
-        let mut world = busy();
-        let mut history = History::default();
-        for _ in 0..50 {
-            world.run_until(world.now() + Micros::from_millis(100), u64::MAX);
-            history.follow(&world);
-        }
-        assert!(history.is_complete() && history.end() > 1_500);
-        let open = history
-            .operations(Property::Latest)
-            .iter()
-            .filter(|operation| operation.end.is_none())
-            .count();
-        assert!(open < 100, "{open} operations are still open");
-        let mut late = History::default();
-        late.follow(&world);
-        assert!(!late.is_complete());
-        let numbers = |history: &History| -> Vec<u64> {
-            let operations = history.operations(Property::Latest);
-            operations.iter().map(|operation| operation.number).collect()
-        };
-        let (all, latest) = (numbers(&history), numbers(&late));
-        assert_eq!(all[all.len() - latest.len()..], latest);
+    pub(super) fn end(&mut self, testbed: &Testbed, outcome: Outcome) {
+        let mut nodes = (0..testbed.nodes()).filter_map(|node| testbed.node(node));
+        self.has_met_lost_keys = outcome == Err(Unavailable::ScanTimeout.into())
+            && nodes.any(|node| !node.status(testbed.now()).storage.suspects.is_empty());
+        (self.ended, self.outcome) = (testbed.now(), outcome);
     }
 
-    #[test]
-    fn a_forged_answer_in_a_correct_history_is_found() {
-        let mut world = busy();
-        let mut history = History::default();
-        world.run_until(world.now() + Micros::from_millis(2_000), u64::MAX);
-        history.follow(&world);
-        let mut operations = history.operations(Property::Latest);
-        assert_eq!(versions::check_overlapping(&operations), Verdict::Holds);
-        let found = operations.iter_mut().rev().find_map(|operation| match &mut operation.end {
-            Some(End { outcome: Outcome::Done(answer), .. }) if !answer.values.is_empty() => {
-                Some((operation.number, answer))
-            }
+    pub(crate) fn has_succeeded_by(&self, time: Mono) -> bool {
+        self.outcome.is_ok() && self.ended <= time
+    }
+
+    /// Whether it certainly had no effect.
+    pub(crate) fn has_failed(&self) -> bool {
+        !matches!(self.outcome, Ok(_) | Err(RequestError::Unknown(_)))
+    }
+
+    pub(crate) fn strong(&self) -> Option<&StrongRequest> {
+        if let Request::Strong { request, .. } = &self.request { Some(request) } else { None }
+    }
+
+    /// The operations of a batch in `strong`. Other requests have none.
+    pub(crate) fn batch(&self) -> &[WriteOperation] {
+        let Some(StrongRequest::Write { operations, .. }) = self.strong() else { return &[] };
+        operations
+    }
+
+    /// The revision of the shard in an answer of `strong`.
+    pub(crate) fn revision(&self) -> Option<Revision> {
+        let Ok(Reply::Strong(reply)) = &self.outcome else { return None };
+        match reply {
+            StrongReply::Outcome(outcome) => Some(outcome.revision),
+            StrongReply::Value { revision, .. }
+            | StrongReply::Written { revision, .. }
+            | StrongReply::Page { revision, .. }
+            | StrongReply::Part { revision, .. }
+            | StrongReply::Lease { revision, .. }
+            | StrongReply::Changes { upto: revision, .. }
+            | StrongReply::Revision(revision) => Some(*revision),
             _ => None,
-        });
-        let (number, answer) = found.unwrap();
-        answer.values.clear();
-        let versions = answer.versions.as_mut().unwrap();
-        versions.dots.clear();
-        versions.context = Context::default();
-        let verdict = versions::check_overlapping(&operations);
-        let violation = verdict.violation().unwrap();
-        assert_eq!(violation.guarantee, Guarantee::NoLostUpdate);
-        assert!(violation.operations.contains(&number), "{violation}");
+        }
     }
 }

@@ -1,22 +1,21 @@
 //! Single reads and writes: their requests, their records, and the contexts that clients keep between them.
 
-use alloc::vec::Vec;
-
 use bytes::Bytes;
 use kv_core::collections::Map;
+use kv_core::model::Keyspace;
 use kv_core::model::causality::{CausalContext, Version};
 use kv_core::model::id::NodeId;
 use kv_core::model::request::causal::{Access, CausalReply, CausalRequest, KeyReply};
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::strong::{
-    self, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
+    Action, Condition, Freshness, SessionSeq, StrongRequest, WriteOperation,
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
 use kv_core::model::version::Context;
 
 use crate::clients::requests::Outcome;
-use crate::testbed::action::{CausalOperation, ClientOperation, StrongOperation};
+use crate::testbed::action::{ClientOperation, Verb};
 use crate::testbed::recent_log::RecentLog;
 
 /// The number of recent operations that are always kept.
@@ -87,7 +86,7 @@ impl Operations {
         let context = self.context(client, &operation);
         let (number, by_context, outcome) = (self.records.end(), context.is_some(), None);
         let seen = client.and_then(|client| self.causal_context(client));
-        let request = request(&operation, quorum, context, session, seen);
+        let request = request(&operation, quorums(quorum), context, session, seen);
         let record =
             OperationRecord { number, client, node, operation, by_context, called, outcome };
         self.records.push(record);
@@ -100,11 +99,9 @@ impl Operations {
     /// The context for a write that does not read first. Clients with odd numbers send their latest context
     /// if their last write was to the same key.
     fn context(&self, client: Option<u16>, operation: &ClientOperation) -> Option<Context> {
-        let (ClientOperation::Put { key, .. } | ClientOperation::Delete { key }) = operation else {
-            return None;
-        };
         let (last, context) = self.contexts.get(&client?)?;
-        (last == key).then(|| context.clone())
+        let writes = operation.keyspace() == Keyspace::Eventual && *operation.verb() != Verb::Get;
+        (writes && last == operation.key()).then(|| context.clone())
     }
 
     /// Records the outcome of an operation.
@@ -153,65 +150,53 @@ impl CausalClient {
     }
 }
 
-/// Builds the request for an operation. Without a `quorum`, the settings of the cluster apply. A write in
-/// `eventual` may have a context, and a write in `strong` may belong to a session. Operations in `causal`
-/// send what their client has `seen`.
+/// Without a `quorum`, the settings of the cluster apply.
+pub(crate) fn quorums(quorum: Option<u32>) -> QuorumOptions {
+    QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() }
+}
+
+pub(crate) fn strong(request: StrongRequest) -> Request {
+    Request::Strong { request, timeout: None }
+}
+
+/// Builds the request for an operation. In `eventual`, it has options, and a write may have a context. A write in
+/// `strong` may belong to a session. Operations in `causal` send what their client has `seen`.
 pub(crate) fn request(
     operation: &ClientOperation,
-    quorum: Option<u32>,
+    options: QuorumOptions,
     context: Option<Context>,
     session: Option<SessionSeq>,
     seen: Option<&CausalContext>,
 ) -> Request {
-    let options =
-        QuorumOptions { read_quorum: quorum, write_quorum: quorum, ..QuorumOptions::default() };
+    let (key, verb) = (operation.key().clone(), operation.verb());
     let basis = context.map_or(Basis::ReadFirst, Basis::Context);
-    match operation.clone() {
-        ClientOperation::Get { key } => Request::Eventual(EventualRequest::Get { key, options }),
-        ClientOperation::Put { key, value } => {
-            Request::Eventual(EventualRequest::Put { key, value, basis, options })
+    let access = match verb {
+        Verb::Get => Access::Get,
+        _ => operation.value().cloned().map_or(Access::Delete, Access::Put),
+    };
+    match operation.keyspace() {
+        Keyspace::Eventual => Request::Eventual(match access {
+            Access::Get => EventualRequest::Get { key, options },
+            Access::Put(value) => EventualRequest::Put { key, value, basis, options },
+            Access::Delete => EventualRequest::Delete { key, basis, options },
+        }),
+        Keyspace::Causal => {
+            let context = seen.cloned().unwrap_or_default();
+            Request::Causal { request: CausalRequest::Key { key, access, context }, timeout: None }
         }
-        ClientOperation::Delete { key } => {
-            Request::Eventual(EventualRequest::Delete { key, basis, options })
-        }
-        ClientOperation::Strong(operation) => strong_request(operation, session),
-        ClientOperation::Causal(operation) => {
-            let request = operation.request(seen.cloned().unwrap_or_default());
-            Request::Causal { request, timeout: None }
-        }
+        Keyspace::Strong => strong(strong_request(key, verb.clone(), session)),
     }
 }
 
-fn strong_request(operation: StrongOperation, session: Option<SessionSeq>) -> Request {
-    let freshness = Freshness::Linearizable;
-    let write = |key, condition, action| {
-        let operation = WriteOperation { key, condition, action };
-        StrongRequest::Write { operations: Vec::from([operation]), session }
+fn strong_request(key: Bytes, verb: Verb, session: Option<SessionSeq>) -> StrongRequest {
+    let put = |value, ttl| Action::Put { value, ttl };
+    let (condition, action) = match verb {
+        Verb::Get => return StrongRequest::Get { key, freshness: Freshness::Linearizable },
+        Verb::Put(value) => (Condition::Any, put(value, None)),
+        Verb::Delete => (Condition::Any, Action::Delete),
+        Verb::PutFor(value, ttl) => (Condition::Any, put(value, Some(ttl))),
+        Verb::PutIf(value, None) => (Condition::Absent, put(value, None)),
+        Verb::PutIf(value, Some(revision)) => (Condition::Revision(revision), put(value, None)),
     };
-    let request = match operation {
-        StrongOperation::Get { key } => StrongRequest::Get { key, freshness },
-        StrongOperation::Put { key, value } => {
-            write(key, Condition::Any, strong::Action::Put { value, ttl: None })
-        }
-        StrongOperation::Delete { key } => write(key, Condition::Any, strong::Action::Delete),
-        StrongOperation::PutFor { key, value, ttl } => {
-            write(key, Condition::Any, strong::Action::Put { value, ttl: Some(ttl) })
-        }
-        StrongOperation::PutIf { key, value, revision } => {
-            let condition = revision.map_or(Condition::Absent, Condition::Revision);
-            write(key, condition, strong::Action::Put { value, ttl: None })
-        }
-    };
-    Request::Strong { request, timeout: None }
-}
-
-impl CausalOperation {
-    pub(crate) fn request(self, context: CausalContext) -> CausalRequest {
-        let (key, access) = match self {
-            Self::Get { key } => (key, Access::Get),
-            Self::Put { key, value } => (key, Access::Put(value)),
-            Self::Delete { key } => (key, Access::Delete),
-        };
-        CausalRequest::Key { key, access, context }
-    }
+    StrongRequest::Write { operations: [WriteOperation { key, condition, action }].into(), session }
 }

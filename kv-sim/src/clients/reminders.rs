@@ -4,6 +4,7 @@ use kv_core::collections::Map;
 use kv_core::model::id::RequestId;
 use kv_core::model::time::Mono;
 
+use crate::clients::client::ClientId;
 use crate::testbed::Testbed;
 use crate::testbed::queue::Ticket;
 
@@ -12,10 +13,8 @@ use crate::testbed::queue::Ticket;
 pub(crate) enum Due {
     /// A client gives up waiting for an answer.
     GiveUp(RequestId),
-    /// A generated client begins its next operation.
-    Generated(u16),
-    /// One of the mixed clients sends its next request.
-    Mixed(usize),
+    /// A client sends its next request.
+    Next(ClientId),
     /// The initial settings of the run are applied.
     FirstSettings,
 }

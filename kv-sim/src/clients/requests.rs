@@ -17,6 +17,7 @@ use kv_core::model::request::{Reply, Request, Room};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 
+use crate::clients::client::ClientId;
 use crate::clients::reminders::{Due, Reminders};
 use crate::testbed::Testbed;
 use crate::testbed::queue::Ticket;
@@ -30,8 +31,10 @@ pub type Outcome = Result<Reply, RequestError>;
 /// Why a request was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// The operation with this number, and the generated client that waits for it, if any.
-    Operation { number: u64, client: Option<u16> },
+    /// The operation with this number, and the client that waits for it, if any.
+    Operation { number: u64, waiter: Option<ClientId> },
+    /// Likewise for an exchange. Drills look up their outcomes themselves, and never give up.
+    Exchange { number: usize, waiter: Option<ClientId> },
     /// A generated client opens a session in a shard.
     Session { client: u16, shard: ShardId },
     /// An action changes settings or shards.
@@ -40,10 +43,6 @@ pub(crate) enum Purpose {
     FirstSettings,
     /// An action removes a node from the cluster. `force` skips the move of its data.
     Removal { node: u16, force: bool },
-    /// A drill has sent the request, and finds its outcome under this number.
-    Drill(u64),
-    /// One of the mixed clients has sent the request.
-    Mixed(usize),
 }
 
 /// A request that a client of any kind wants to send. Its outcome returns with the same purpose.
@@ -111,8 +110,11 @@ impl Requests {
         self.last_id += 1;
         let (id, sent) = (RequestId(self.last_id), testbed.now());
         let timeout = timeout(testbed, node).unwrap_or(Micros(0));
-        let gives_up = matches!(purpose, Purpose::Operation { .. } | Purpose::Mixed(_))
-            .then(|| reminders.set(testbed, sent + timeout + timeout, Due::GiveUp(id)));
+        let gives_up = matches!(
+            purpose,
+            Purpose::Operation { .. } | Purpose::Exchange { waiter: Some(_), .. }
+        )
+        .then(|| reminders.set(testbed, sent + timeout + timeout, Due::GiveUp(id)));
         // Where limits are lowered, every third request has little room for its reply.
         let scale = testbed.machines().get(usize::from(node)).map(|machine| machine.scale);
         let is_cramped = matches!(scale, Some(Scale::Random(_))) && id.0.is_multiple_of(3);
@@ -180,7 +182,7 @@ mod tests {
     fn a_closed_request_leaves_no_reminder() {
         let testbed = &mut Testbed::new(SimConfig::default(), 1, false).unwrap();
         let (mut requests, reminders) = (Requests::new(), &mut Reminders::default());
-        let (id, purpose) = (RequestId(1), Purpose::Mixed(0));
+        let (id, purpose) = (RequestId(1), Purpose::Operation { number: 0, waiter: None });
         requests.open(testbed, reminders, Call::set(0, purpose, Vec::new()));
         assert!(testbed.next_due().is_some());
         assert_eq!(requests.close(testbed, reminders, id), Some((0, purpose)));

@@ -535,7 +535,8 @@ mod tests {
 
     use super::*;
     use crate::search::nemesis::Nemesis;
-    use crate::testbed::action::{ClientOperation, StrongOperation};
+    use crate::testbed::action::{ClientOperation, Verb};
+    use kv_core::model::Keyspace;
 
     #[test]
     fn actions_of_the_nemesis_are_the_same_after_conversion_to_commands_and_back() {
@@ -574,11 +575,7 @@ mod tests {
         let strong_put_if = |revision| Action::Client {
             client: None,
             node: 1,
-            operation: ClientOperation::Strong(StrongOperation::PutIf {
-                key: key(),
-                value: value.clone(),
-                revision,
-            }),
+            operation: ClientOperation::strong(key(), Verb::PutIf(value.clone(), revision)),
         };
         let actions = [
             Action::Flip { node: 2, file: FileId::table(7), offset: 9, bit: 3 },
@@ -592,21 +589,20 @@ mod tests {
             Action::Client {
                 client: None,
                 node: 1,
-                operation: ClientOperation::Get { key: key() },
+                operation: ClientOperation::get(Keyspace::Eventual, key()),
             },
             Action::Client {
                 client: Some(4),
                 node: 1,
-                operation: ClientOperation::Put { key: key(), value: value.clone() },
+                operation: ClientOperation::put(Keyspace::Eventual, key(), value.clone()),
             },
             Action::Client {
                 client: Some(4),
                 node: 1,
-                operation: ClientOperation::Strong(StrongOperation::PutFor {
-                    key: key(),
-                    value: value.clone(),
-                    ttl: Micros(1_500_000),
-                }),
+                operation: ClientOperation::strong(
+                    key(),
+                    Verb::PutFor(value.clone(), Micros(1_500_000)),
+                ),
             },
             strong_put_if(None),
             strong_put_if(Some(Revision(7))),
@@ -620,7 +616,7 @@ mod tests {
     fn keys_and_values_are_quoted_and_escaped_where_necessary() {
         let world = World::new(SimConfig::default()).unwrap();
         let put = |key: &'static [u8], value: &'static [u8]| {
-            let operation = ClientOperation::Put { key: key.into(), value: value.into() };
+            let operation = ClientOperation::put(Keyspace::Eventual, key.into(), value.into());
             Action::Client { client: None, node: 0, operation }
         };
         for (value, command) in [

@@ -216,6 +216,7 @@ mod tests {
     use super::*;
     use crate::testbed::action::ClientOperation;
     use crate::testbed::config::NetworkConfig;
+    use kv_core::model::Keyspace;
 
     /// An action that a person might click, chosen at random.
     fn user_action(rng: &mut Rng) -> Action {
@@ -234,13 +235,17 @@ mod tests {
             6 => Action::Partition { groups: alloc::vec![0, 0, 1, 1, 1] },
             7 => Action::Heal,
             8 => Action::Set { node, changes: alloc::vec![(Setting::ReadQuorum, 1)] },
-            9 => Action::Client { client: None, node, operation: ClientOperation::Get { key } },
+            9 => Action::Client {
+                client: None,
+                node,
+                operation: ClientOperation::get(Keyspace::Eventual, key),
+            },
             10 => {
                 let value = Bytes::from(format!("v{}", rng.below(90)));
                 Action::Client {
                     client: None,
                     node,
-                    operation: ClientOperation::Put { key, value },
+                    operation: ClientOperation::put(Keyspace::Eventual, key, value),
                 }
             }
             _ => Action::Network(NetworkConfig {
@@ -281,7 +286,7 @@ mod tests {
         busy.steps = STEPS_MAX + 1;
         let key = Bytes::from(alloc::vec![b'k'; TEXT_MAX]);
         let mut wide = run(0);
-        let operation = ClientOperation::Get { key };
+        let operation = ClientOperation::get(Keyspace::Eventual, key);
         let action = Action::Client { client: None, node: 0, operation };
         wide.actions.push(TimedAction { at: Mono(1), action });
         for run in [long, busy, wide] {

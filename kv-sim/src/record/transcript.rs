@@ -18,7 +18,7 @@ use kv_core::text;
 
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Outcome;
-use crate::testbed::action::{CausalOperation, ClientOperation};
+use crate::testbed::action::Verb;
 use crate::world::World;
 
 /// The names of nodes by their ids and incarnations.
@@ -62,8 +62,8 @@ pub fn operation(names: &Names, record: &OperationRecord) -> String {
     let outcome = match &record.outcome {
         Some((_, Ok(Reply::Causal(CausalReply::Key(reply))))) => {
             let replica = names.list([&reply.replica]);
-            match (&record.operation, reply.value()) {
-                (ClientOperation::Causal(CausalOperation::Get { .. }), value) => format!(
+            match (record.operation.verb(), reply.value()) {
+                (Verb::Get, value) => format!(
                     "{} (from {replica})",
                     value.map_or_else(|| "absent".into(), |it| one_line(it))
                 ),

@@ -26,11 +26,14 @@ mod upgrade;
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use cluster::{Cluster, Shape};
 
+use crate::checker::{Guarantee, Violation};
 use crate::testbed::TraceEntry;
 use kv_core::model::release::ClusterVersion;
+use kv_core::model::time::Mono;
 
 /// One incident, with the checks that follow it.
 #[derive(Clone, Copy, Debug)]
@@ -39,83 +42,77 @@ pub struct Drill {
     pub promise: &'static str,
     /// What happens.
     pub name: &'static str,
-    stage: fn(&mut Cluster) -> Verdict,
+    stage: Stage,
 }
 
 /// All drills.
-pub const DRILLS: [Drill; 40] = [
-    Drill { promise: "answers", name: "strong model", stage: answers::strong_model },
-    Drill { promise: "answers", name: "transactions", stage: answers::transactions },
-    Drill {
-        promise: "answers",
-        name: "scan past tombstones",
-        stage: answers::scan_past_tombstones,
-    },
-    Drill {
-        promise: "answers",
-        name: "watch across restarts",
-        stage: answers::watch_across_restarts,
-    },
-    Drill { promise: "progress", name: "hung disk", stage: progress::hung_disk },
-    Drill { promise: "progress", name: "lost zone", stage: progress::lost_zone },
-    Drill { promise: "progress", name: "one-way link", stage: progress::one_way_link },
-    Drill { promise: "progress", name: "silent reader", stage: progress::silent_reader },
-    Drill { promise: "progress", name: "rolling restart", stage: progress::rolling_restart },
-    Drill { promise: "progress", name: "removal under load", stage: progress::removal_under_load },
-    Drill { promise: "progress", name: "dormant links", stage: progress::dormant_links },
-    Drill { promise: "progress", name: "catching up under load", stage: catch_up::under_load },
-    Drill { promise: "copies", name: "replacement", stage: copies::replacement },
-    Drill { promise: "copies", name: "unconfirmed copies", stage: copies::unconfirmed },
-    Drill { promise: "copies", name: "bulk load", stage: copies::bulk_load },
-    Drill { promise: "copies", name: "rollback among witnesses", stage: rollback::among_witnesses },
-    Drill {
-        promise: "copies",
-        name: "rollback without a witness",
-        stage: rollback::without_witness,
-    },
-    Drill { promise: "agreement", name: "wrong replica", stage: agreement::wrong_replica },
-    Drill { promise: "agreement", name: "wrong layout", stage: agreement::wrong_layout },
-    Drill { promise: "agreement", name: "no majority agrees", stage: agreement::no_majority },
-    Drill { promise: "clean-up", name: "mass delete", stage: cleanup::mass_delete },
-    Drill { promise: "clean-up", name: "history", stage: cleanup::history },
-    Drill { promise: "clean-up", name: "full disks", stage: cleanup::full_disks },
-    Drill { promise: "clean-up", name: "one full replica", stage: cleanup::one_full_replica },
-    Drill {
-        promise: "clean-up",
-        name: "delete after replacement",
-        stage: cleanup::after_replacement,
-    },
-    Drill { promise: "clean-up", name: "causal tombstones", stage: cleanup::causal_tombstones },
-    Drill { promise: "status", name: "catching up", stage: status::catching_up },
-    Drill { promise: "status", name: "backup", stage: status::backup },
-    Drill { promise: "status", name: "missed users", stage: rights::missed_users },
-    Drill { promise: "time", name: "wrong clock", stage: time::wrong_clock },
-    Drill { promise: "time", name: "lifetime across leaders", stage: time::across_leaders },
-    Drill { promise: "status", name: "safe to stop", stage: safe_to_stop::random_states },
-    Drill { promise: "operations", name: "upgrade", stage: upgrade::rolling },
-    Drill { promise: "operations", name: "restore", stage: backup::restore },
-    Drill { promise: "operations", name: "stopped folder", stage: folder::restore },
-    Drill { promise: "operations", name: "folder with a snapshot", stage: folder::during_snapshot },
-    Drill { promise: "operations", name: "namesake", stage: namesake::during_restart },
-    Drill { promise: "operations", name: "lost majority", stage: recovery::lost_majority },
-    Drill { promise: "operations", name: "deposed survivor", stage: recovery::deposed_survivor },
-    Drill { promise: "operations", name: "damaged logs", stage: recovery::damaged_logs },
+pub const DRILLS: &[Drill] = &[
+    drill("answers", "strong model", answers::strong_model),
+    drill("answers", "transactions", answers::transactions),
+    drill("answers", "scan past tombstones", answers::scan_past_tombstones),
+    drill("answers", "watch across restarts", answers::watch_across_restarts),
+    drill("progress", "hung disk", progress::hung_disk),
+    drill("progress", "lost zone", progress::lost_zone),
+    drill("progress", "one-way link", progress::one_way_link),
+    drill("progress", "silent reader", progress::silent_reader),
+    drill("progress", "rolling restart", progress::rolling_restart),
+    drill("progress", "removal under load", progress::removal_under_load),
+    drill("progress", "dormant links", progress::dormant_links),
+    drill("progress", "catching up under load", catch_up::under_load),
+    drill("copies", "replacement", copies::replacement),
+    drill("copies", "unconfirmed copies", copies::unconfirmed),
+    drill("copies", "bulk load", copies::bulk_load),
+    drill("copies", "rollback among witnesses", rollback::among_witnesses),
+    drill("copies", "rollback without a witness", rollback::without_witness),
+    drill("agreement", "wrong replica", agreement::wrong_replica),
+    drill("agreement", "wrong layout", agreement::wrong_layout),
+    drill("agreement", "no majority agrees", agreement::no_majority),
+    drill("clean-up", "mass delete", cleanup::mass_delete),
+    drill("clean-up", "history", cleanup::history),
+    drill("clean-up", "full disks", cleanup::full_disks),
+    drill("clean-up", "one full replica", cleanup::one_full_replica),
+    drill("clean-up", "delete after replacement", cleanup::after_replacement),
+    drill("clean-up", "causal tombstones", cleanup::causal_tombstones),
+    drill("status", "catching up", status::catching_up),
+    drill("status", "backup", status::backup),
+    drill("status", "missed users", rights::missed_users),
+    drill("time", "wrong clock", time::wrong_clock),
+    drill("time", "lifetime across leaders", time::across_leaders),
+    drill("status", "safe to stop", safe_to_stop::random_states),
+    drill("operations", "upgrade", upgrade::rolling),
+    drill("operations", "restore", backup::restore),
+    drill("operations", "stopped folder", folder::restore),
+    drill("operations", "folder with a snapshot", folder::during_snapshot),
+    drill("operations", "namesake", namesake::during_restart),
+    drill("operations", "lost majority", recovery::lost_majority),
+    drill("operations", "deposed survivor", recovery::deposed_survivor),
+    drill("operations", "damaged logs", recovery::damaged_logs),
 ];
 
-/// The outcome of a check. The error says how the promise was broken.
-pub type Verdict<T = ()> = Result<T, String>;
+const fn drill(promise: &'static str, name: &'static str, stage: Stage) -> Drill {
+    Drill { promise, name, stage }
+}
+
+type Stage = fn(&mut Cluster) -> Verdict;
+
+/// The outcome of a step of a drill. The error becomes the description of the [`Violation`].
+type Verdict<T = ()> = Result<T, String>;
 
 impl Drill {
     /// Runs the drill. The same seed gives the same run. If it fails, `trace` gets the latest events of all nodes.
-    pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Verdict {
+    pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Result<(), Violation> {
         let shape = Shape::of(seed);
-        let failed = |why: String| format!("{}, {shape:?}: {why}", self.name);
-        let mut cluster = Cluster::found(shape.clone(), ClusterVersion::NEWEST).map_err(failed)?;
+        let broken = |at, why| {
+            let description = format!("{}, {shape:?}: {why}", self.name);
+            Violation::new(Guarantee::Promise(self.promise), Vec::new(), at, description)
+        };
+        let founded = Cluster::found(shape.clone(), ClusterVersion::NEWEST);
+        let mut cluster = founded.map_err(|why| broken(Mono(0), why))?;
         let staged = (self.stage)(&mut cluster);
         let world = &cluster.world;
         staged.and_then(|()| world.monitor().check_alarms(world.actions())).map_err(|why| {
             world.trace_since(0).for_each(trace);
-            failed(format!("at {} ms, {why}", cluster.world.now().0 / 1_000))
+            broken(world.now(), why)
         })
     }
 }

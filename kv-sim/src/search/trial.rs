@@ -26,6 +26,7 @@ use crate::check::end_state;
 use crate::check::findings::Findings;
 use crate::checker::{Guarantee, Property, Verdict, Violation};
 use crate::clients::history::History;
+use crate::clients::mixed;
 use crate::clients::operations::OperationRecord;
 use crate::search::fault::count::{self, Kind};
 use crate::search::fault::{Fault, Faults};
@@ -286,7 +287,6 @@ impl Trial {
         }
         let run = self.world.run();
         let (violation, undecided) = self.findings.finish();
-        let requests = self.world.clients().mixed().map(|mixed| mixed.succeeded().clone());
         let first = violation.as_ref().and_then(|violation| violation.operations.first());
         let mut records = self.history.records();
         let key = records.find(|record| Some(&record.number) == first);
@@ -303,7 +303,7 @@ impl Trial {
             operations: self.history.end(),
             generated,
             faults,
-            requests: requests.unwrap_or_default(),
+            requests: mixed::successes(&self.history),
         }
     }
 

@@ -6,9 +6,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-use kv_core::model::Keyspace;
-use kv_core::model::id::{FileId, FileKind, Revision};
+use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
@@ -16,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::testbed::arrangement::Arrangement;
 use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload};
+pub use crate::testbed::operation::{ClientOperation, Verb};
 
 /// The most actions in a run.
 pub const ACTIONS_MAX: u64 = 10_000;
@@ -273,95 +272,6 @@ pub enum Action {
     },
 }
 
-/// What a client asks for in a simulated run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ClientOperation {
-    /// Reads a key.
-    Get {
-        /// The key to read.
-        key: Bytes,
-    },
-    /// Writes a key, replacing the values that a read quorum returns.
-    Put {
-        /// The key to write.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-    },
-    /// Deletes a key, replacing the values that a read quorum returns.
-    Delete {
-        /// The key to delete.
-        key: Bytes,
-    },
-    /// An operation in the `strong` keyspace. Generated clients with odd numbers send their writes in
-    /// sessions.
-    Strong(StrongOperation),
-    /// An operation in the `causal` keyspace. A client with a number sends everything it has seen as its context.
-    Causal(CausalOperation),
-}
-
-/// A client's operation in the `causal` keyspace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CausalOperation {
-    /// Reads a key.
-    Get {
-        /// The key to read.
-        key: Bytes,
-    },
-    /// Writes a key.
-    Put {
-        /// The key to write.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-    },
-    /// Deletes a key.
-    Delete {
-        /// The key to delete.
-        key: Bytes,
-    },
-}
-
-/// A client's operation in the `strong` keyspace.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum StrongOperation {
-    /// Reads a key.
-    Get {
-        /// The key to read.
-        key: Bytes,
-    },
-    /// Writes a key.
-    Put {
-        /// The key to write.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-    },
-    /// Deletes a key.
-    Delete {
-        /// The key to delete.
-        key: Bytes,
-    },
-    /// Writes a key that expires.
-    PutFor {
-        /// The key to write.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-        /// How long the value exists.
-        ttl: Micros,
-    },
-    /// Writes a key if it has not changed.
-    PutIf {
-        /// The key to write.
-        key: Bytes,
-        /// The new value.
-        value: Bytes,
-        /// The revision that the key must have; `None` if it must be absent.
-        revision: Option<Revision>,
-    },
-}
-
 impl Action {
     /// Whether it makes a table return other bytes than those that were written.
     #[must_use]
@@ -420,94 +330,6 @@ impl Action {
             | Self::Bandwidth { .. }
             | Self::Workload(_) => None,
         }
-    }
-}
-
-impl ClientOperation {
-    /// The key that the operation reads or changes.
-    #[must_use]
-    pub fn key(&self) -> &Bytes {
-        match self {
-            Self::Get { key } | Self::Put { key, .. } | Self::Delete { key } => key,
-            Self::Causal(
-                CausalOperation::Get { key }
-                | CausalOperation::Put { key, .. }
-                | CausalOperation::Delete { key },
-            ) => key,
-            Self::Strong(
-                StrongOperation::Get { key }
-                | StrongOperation::Put { key, .. }
-                | StrongOperation::Delete { key }
-                | StrongOperation::PutFor { key, .. }
-                | StrongOperation::PutIf { key, .. },
-            ) => key,
-        }
-    }
-
-    /// The value that the operation writes.
-    #[must_use]
-    pub fn value(&self) -> Option<&Bytes> {
-        match self {
-            Self::Put { value, .. }
-            | Self::Causal(CausalOperation::Put { value, .. })
-            | Self::Strong(
-                StrongOperation::Put { value, .. }
-                | StrongOperation::PutFor { value, .. }
-                | StrongOperation::PutIf { value, .. },
-            ) => Some(value),
-            _ => None,
-        }
-    }
-
-    /// The keyspace that the operation uses.
-    #[must_use]
-    pub fn keyspace(&self) -> Keyspace {
-        match self {
-            Self::Get { .. } | Self::Put { .. } | Self::Delete { .. } => Keyspace::Eventual,
-            Self::Strong(_) => Keyspace::Strong,
-            Self::Causal(_) => Keyspace::Causal,
-        }
-    }
-
-    /// The same operation in the `causal` keyspace, instead of the `eventual` one.
-    #[must_use]
-    pub fn in_causal(self) -> Self {
-        Self::Causal(match self {
-            Self::Get { key } => CausalOperation::Get { key },
-            Self::Put { key, value } => CausalOperation::Put { key, value },
-            Self::Delete { key } => CausalOperation::Delete { key },
-            Self::Strong(_) | Self::Causal(_) => return self,
-        })
-    }
-
-    /// Whether the operation uses the `strong` keyspace.
-    #[must_use]
-    pub fn is_strong(&self) -> bool {
-        matches!(self, Self::Strong(_))
-    }
-
-    /// The same operation in the `strong` keyspace. If a time to live is given, a value that is put expires
-    /// after it.
-    #[must_use]
-    pub fn in_strong_for(self, ttl: Option<Micros>) -> Self {
-        match (self.in_strong(), ttl) {
-            (Self::Strong(StrongOperation::Put { key, value }), Some(ttl)) => {
-                Self::Strong(StrongOperation::PutFor { key, value, ttl })
-            }
-            (operation, _) => operation,
-        }
-    }
-
-    /// The same operation in the `strong` keyspace.
-    #[must_use]
-    pub fn in_strong(self) -> Self {
-        Self::Strong(match self {
-            Self::Get { key } => StrongOperation::Get { key },
-            Self::Put { key, value } => StrongOperation::Put { key, value },
-            Self::Delete { key } => StrongOperation::Delete { key },
-            Self::Strong(operation) => operation,
-            Self::Causal(_) => return self,
-        })
     }
 }
 

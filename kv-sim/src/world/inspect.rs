@@ -19,7 +19,7 @@ impl World {
     /// The current workload of the generated clients.
     #[must_use]
     pub fn workload(&self) -> Workload {
-        self.clients().generators().workload()
+        self.clients().workload()
     }
 
     /// The latest operations of all clients, at least 1,000 of them, in the order of their numbers.

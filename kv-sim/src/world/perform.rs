@@ -308,7 +308,7 @@ impl World {
     }
 
     fn send_operation(&mut self, client: Option<u16>, node: u16, operation: ClientOperation) {
-        if let Some(call) = self.operate(client, false, node, operation) {
+        if let Some(call) = self.operate(client, None, node, operation) {
             self.ask(call);
         }
     }

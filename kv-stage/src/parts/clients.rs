@@ -64,7 +64,7 @@ impl Client {
     }
 
     pub(crate) fn is_reading(&self) -> bool {
-        self.is_busy() && matches!(self.request, Some(ClientOperation::Get { .. }))
+        self.is_busy() && self.request.as_ref().is_some_and(|it| it.name() == "get")
     }
 
     fn has_message(&self) -> bool {

@@ -182,13 +182,8 @@ impl Stage {
                 self.cluster.state(*it) == State::Up && wanted.is_none_or(|node| node == *it)
             });
             let Some(&node) = owners.first() else { continue };
-            let put =
-                ClientOperation::Put { key: key.into(), value: format!("{item:0bytes$}").into() };
-            let operation = match self.cluster.setup.keyspace {
-                Keyspace::Eventual => put,
-                Keyspace::Causal => put.in_causal(),
-                Keyspace::Strong => put.in_strong(),
-            };
+            let value = format!("{item:0bytes$}").into();
+            let operation = ClientOperation::put(self.cluster.setup.keyspace, key.into(), value);
             self.send_unseen(node, operation)?;
             left -= 1;
         }
@@ -205,8 +200,9 @@ impl Stage {
         let owned =
             |key: &String| self.world().node(node).is_some_and(|it| it.owns(key.as_bytes()));
         let keys: Vec<String> = keys.filter(owned).take(300).collect();
-        keys.into_iter()
-            .try_for_each(|key| self.send_unseen(node, ClientOperation::Get { key: key.into() }))
+        keys.into_iter().try_for_each(|key| {
+            self.send_unseen(node, ClientOperation::get(Keyspace::Eventual, key.into()))
+        })
     }
 
     fn send_unseen(&mut self, node: u16, operation: ClientOperation) -> Result<(), ActionRefused> {

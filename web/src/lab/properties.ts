@@ -1,7 +1,7 @@
 /**
  * The properties that the user can check, and how the page describes them and their violations.
  *
- * The core checks them (`kv-sim/src/checker`). Properties and guarantees are identified by its names.
+ * The core checks them (`kv-sim/src/check/consistency`). Properties and guarantees are identified by its names.
  */
 
 export const PROPERTIES: Readonly<Record<string, string>> = {

@@ -54,13 +54,7 @@ const CORE: [Level; 9] = [
 
 /// The layers of kv-sim, and the modules within the upper ones, from the bottom up.
 const SIM: [(&str, &[Level]); 3] = [
-    (
-        "crate",
-        &[
-            Independent(&["checker", "testbed"]),
-            Ordered(&["clients", "check", "world", "record", "search"]),
-        ],
-    ),
+    ("crate", &[Ordered(&["testbed", "clients", "check", "world", "record", "search"])]),
     ("crate::record", &[Independent(&["command", "share_link", "transcript"])]),
     ("crate::search", &[Ordered(&["fault", "nemesis", "trial", "shrink", "scenario", "drill"])]),
 ];

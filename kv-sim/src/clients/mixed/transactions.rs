@@ -1,188 +1,106 @@
 //! The mixed clients that use transactions, leases and the history of `strong`.
 //!
 //! Each transaction that writes also puts its number under one key. So a watch tells which one has made each revision,
-//! even if its answer was lost, and [`replay`] can repeat them all on a simple [`model`].
-
-mod model;
-mod replay;
+//! even if its answer was lost.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::auth::KeyRange;
-use kv_core::model::error::{Conflict, RequestError, Unknown};
-use kv_core::model::id::{LeaseId, Revision};
+use kv_core::model::id::{LeaseId, Revision, ShardId};
 use kv_core::model::request::strong::{
     Compare, Detail, Freshness, LeaseAction, Lifetime, Operand, Order, Range, Relation, Scope,
-    Step, StrongReply, StrongRequest, Transaction,
+    Step, StrongRequest, Transaction,
 };
-use kv_core::model::request::{Reply, Request};
-use kv_core::model::time::{Micros, Mono};
+use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 
-use super::revisions::shard_of;
-use crate::clients::requests::Outcome;
+use super::one_of;
+use super::strong_watch::COMPLETE;
+use crate::clients::client::{Client, Question, Situation};
+use crate::clients::operations::strong;
 use crate::testbed::Testbed;
 
-/// All keys have this tag, so they share a shard.
+/// All keys of the mixed clients in `strong` have this tag, so they share a shard.
 pub(crate) const TAG: &str = "{txn}";
 /// The key under which each transaction puts its number. It sorts after all others.
-const AUTHOR: &str = "{txn}~";
+pub(crate) const AUTHOR: &str = "{txn}~";
 /// The ends of the other keys. Zeros test how old values are sorted.
 const KEYS: [&str; 5] = ["a", "a\0", "a\0\0", "b", "c"];
 
-/// All requests and their answers.
+const ORDERS: [Order; 6] =
+    [Order::Key, Order::Key, Order::Version, Order::Created, Order::Revision, Order::Value];
+
+/// What the client has picked up from the answers to all clients.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Transactions {
-    calls: Vec<Call>,
-    /// The position in `calls` of each client's last request.
-    last: Map<usize, usize>,
-    /// The highest revision in any answer.
     reached: Revision,
     /// The latest leases that were granted.
     leases: Vec<LeaseId>,
-    /// Where the watch continues. Without that, the keys must be read first.
-    watched: Option<Revision>,
 }
 
-#[derive(Clone, Debug)]
-struct Call {
-    request: StrongRequest,
-    /// A revision that the shard had reached before the call.
-    floor: Revision,
-    called: Mono,
-    answered: Mono,
-    outcome: Result<StrongReply, RequestError>,
-}
+impl Client for Transactions {
+    fn kinds(&self) -> &'static [&'static str] {
+        &[
+            "strong: range",
+            "strong: transaction that only reads",
+            "strong: compact",
+            "strong: grant a lease",
+            "strong: renew a lease",
+            "strong: revoke a lease",
+            "strong: transaction",
+        ]
+    }
 
-impl Transactions {
-    /// Chooses a transaction, a range, or a request for a lease or the history.
-    pub(super) fn draw(
-        &mut self,
-        client: usize,
-        world: &Testbed,
-        rng: &mut Rng,
-    ) -> (&'static str, Request) {
-        let (shard, freshness) = (shard_of(TAG, world), Freshness::Linearizable);
-        let transact = |transaction| StrongRequest::Transact {
-            transaction,
-            scope: Scope::ALL,
-            session: None,
-            freshness,
-        };
+    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Question {
+        let latest = || world.exchanges.iter().rev().filter(|it| it.outcome.is_ok());
+        self.reached = self.reached.max(latest().find_map(|it| it.revision()).unwrap_or_default());
+        let granted = latest().filter_map(|it| match it.strong()? {
+            StrongRequest::Lease { id, action: LeaseAction::Grant(_), .. } => Some(*id),
+            _ => None,
+        });
+        self.leases = granted.take(2).collect();
+
+        let (testbed, number) = (world.testbed, world.exchanges.len() as u64);
+        let (shard, freshness) = (shard(testbed), Freshness::Linearizable);
         let lease = |id, action| StrongRequest::Lease { id, action, scope: Scope::ALL };
         let (kind, request) = match (rng.below(24), self.any_lease(rng)) {
-            (0..3, _) => (
-                "strong: range",
-                StrongRequest::Range { shard, range: self.range(rng).into(), freshness },
+            (0..3, _) => {
+                let range = self.range(rng).into();
+                ("strong: range", StrongRequest::Range { shard, range, freshness })
+            }
+            (3, _) => (
+                "strong: transaction that only reads",
+                transact(self.steps(&[], 2, rng), freshness),
             ),
-            (3, _) => ("strong: transaction that only reads", transact(self.steps(&[], 2, rng))),
             (4, _) => {
-                ("strong: compact", StrongRequest::Compact { shard, revision: self.revision(rng) })
+                // Most compactions spare what the model has yet to follow.
+                let watched =
+                    latest().filter(|it| it.kind == COMPLETE).find_map(|it| it.revision());
+                let limit = watched.filter(|_| rng.below(4) > 0).unwrap_or(Revision(u64::MAX));
+                let revision = self.revision(rng).min(limit);
+                ("strong: compact", StrongRequest::Compact { shard, revision })
             }
             (5 | 6, _) => {
-                let shards = world.layout().map_or(1, |layout| layout.shards.len() as u64);
-                let id = LeaseId((self.calls.len() as u64 + 1) * shards + u64::from(shard.0));
-                ("strong: grant a lease", lease(id, LeaseAction::Grant(lifetime(world, rng))))
+                let shards = testbed.layout().map_or(1, |layout| layout.shards.len() as u64);
+                let id = LeaseId((number + 1) * shards + u64::from(shard.0));
+                ("strong: grant a lease", lease(id, LeaseAction::Grant(lifetime(testbed, rng))))
             }
             (7..10, Some(id)) => ("strong: renew a lease", lease(id, LeaseAction::Renew)),
             (10, Some(id)) => ("strong: revoke a lease", lease(id, LeaseAction::Revoke)),
             _ => {
-                let (key, value) = (AUTHOR.into(), Some(format!("{}", self.calls.len()).into()));
-                let mut transaction = self.steps(&KEYS, 2, rng);
-                transaction.0.push(Step::Put {
-                    key,
-                    value,
-                    lifetime: Lifetime::Unlimited,
-                    previous: Detail::Count,
-                });
-                ("strong: transaction", transact(transaction))
+                let (key, value) = (AUTHOR.into(), Some(format!("{number}").into()));
+                let (mut transaction, lifetime) = (self.steps(&KEYS, 2, rng), Lifetime::Unlimited);
+                transaction.0.push(Step::Put { key, value, lifetime, previous: Detail::Count });
+                ("strong: transaction", transact(transaction, freshness))
             }
         };
-        (kind, self.call(client, world.now(), request, None))
+        Question::Other(kind, strong(request))
     }
+}
 
-    /// Asks for the next changes, or for the keys if these have been compacted.
-    pub(super) fn follow(&mut self, client: usize, world: &Testbed) -> (&'static str, Request) {
-        let keys = KeyRange::of_prefix(TAG.as_bytes());
-        let request = match self.watched {
-            None => {
-                let transaction = Transaction([Step::Read(Range::of(keys))].into());
-                StrongRequest::Transact {
-                    transaction,
-                    scope: Scope::ALL,
-                    session: None,
-                    freshness: Freshness::Stale,
-                }
-            }
-            after => StrongRequest::Watch {
-                shard: shard_of(TAG, world),
-                keys,
-                previous: true,
-                waits: true,
-                after,
-                limit: 20,
-            },
-        };
-        let wait = Micros(400_000 + 8 * world.config().network.latency_max.0);
-        (
-            "strong: watch with previous records",
-            self.call(client, world.now(), request, self.watched.map(|_| wait)),
-        )
-    }
-
-    /// Records the outcome of a client's request.
-    pub(super) fn end(&mut self, client: usize, now: Mono, outcome: &Outcome) {
-        let Some(call) = self.last.get(&client).and_then(|last| self.calls.get_mut(*last)) else {
-            return;
-        };
-        call.answered = now;
-        match outcome {
-            Ok(Reply::Strong(reply)) => call.outcome = Ok(reply.clone()),
-            Ok(_) => {}
-            Err(error) => call.outcome = Err(error.clone()),
-        }
-        match (&call.request, &call.outcome) {
-            (StrongRequest::Lease { id, action: LeaseAction::Grant(_), .. }, Ok(_)) => {
-                self.leases.insert(0, *id);
-                self.leases.truncate(2);
-            }
-            (
-                StrongRequest::Watch { .. },
-                Err(RequestError::Conflict(Conflict::Compacted { .. })),
-            ) => self.watched = None,
-            (
-                StrongRequest::Watch { .. }
-                | StrongRequest::Transact { freshness: Freshness::Stale, .. },
-                Ok(_),
-            ) => self.watched = call.revision(),
-            _ => {}
-        }
-        self.reached = self.reached.max(call.revision().unwrap_or_default());
-    }
-
-    /// Checks all answers. The error says which one is wrong.
-    pub(super) fn check(&self) -> Result<(), String> {
-        replay::check(&self.calls)
-    }
-
-    fn call(
-        &mut self,
-        client: usize,
-        called: Mono,
-        request: StrongRequest,
-        timeout: Option<Micros>,
-    ) -> Request {
-        self.last.insert(client, self.calls.len());
-        let (floor, answered, outcome) =
-            (self.reached, Mono(u64::MAX), Err(Unknown::NoAnswer.into()));
-        self.calls.push(Call { request: request.clone(), floor, called, answered, outcome });
-        Request::Strong { request, timeout }
-    }
-
+impl Transactions {
     /// A few steps, which write each of these keys at most once.
     fn steps(&self, mut writable: &[&str], depth: u32, rng: &mut Rng) -> Transaction {
         let mut steps = Vec::new();
@@ -249,17 +167,7 @@ impl Transactions {
             revision: (rng.below(4) == 0).then(|| self.revision(rng)),
             limit: (rng.below(2) == 0).then(|| rng.between(1, 3)),
             detail: one_of(&[Detail::Count, Detail::Keys, Detail::Values, Detail::Values], rng),
-            order: one_of(
-                &[
-                    Order::Key,
-                    Order::Key,
-                    Order::Version,
-                    Order::Created,
-                    Order::Revision,
-                    Order::Value,
-                ],
-                rng,
-            ),
+            order: one_of(&ORDERS, rng),
             descending: rng.below(3) == 0,
             written,
             created,
@@ -277,25 +185,16 @@ impl Transactions {
     }
 }
 
-impl Call {
-    /// The revision of the shard in the answer.
-    fn revision(&self) -> Option<Revision> {
-        match self.outcome.as_ref().ok()? {
-            StrongReply::Outcome(outcome) => Some(outcome.revision),
-            StrongReply::Part { revision, .. }
-            | StrongReply::Lease { revision, .. }
-            | StrongReply::Changes { upto: revision, .. }
-            | StrongReply::Revision(revision) => Some(*revision),
-            _ => None,
-        }
-    }
+/// The shard of [`TAG`].
+pub(crate) fn shard(testbed: &Testbed) -> ShardId {
+    testbed.layout().and_then(|layout| layout.shard_of(TAG.as_bytes())).unwrap_or(ShardId(0))
 }
 
-fn one_of<T: Copy>(choices: &[T], rng: &mut Rng) -> T {
-    choices[rng.below(choices.len() as u64) as usize]
+pub(super) fn transact(transaction: Transaction, freshness: Freshness) -> StrongRequest {
+    StrongRequest::Transact { transaction, scope: Scope::ALL, session: None, freshness }
 }
 
-fn key(end: &str) -> Bytes {
+pub(super) fn key(end: &str) -> Bytes {
     format!("{TAG}{end}").into()
 }
 

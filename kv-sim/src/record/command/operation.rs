@@ -1,15 +1,16 @@
 //! Converts the operations of clients to and from commands, such as `strong_put n1 lock mine if=absent as=2`.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use core::fmt;
 
 use bytes::Bytes;
+use kv_core::model::Keyspace;
 use kv_core::model::id::Revision;
 use kv_core::text::is_printable;
 
 use super::{Pairs, duration, each, node_of, number};
-use crate::testbed::action::{Action, CausalOperation, ClientOperation, StrongOperation};
+use crate::testbed::action::{Action, ClientOperation, Verb};
 use crate::testbed::config::{ActionRefused, refuse};
 
 /// How many bytes of a key or value a command contains at most.
@@ -26,33 +27,27 @@ impl ClientOperation {
     /// The name of its command, such as `strong_put`.
     #[must_use]
     pub fn name(&self) -> &'static str {
-        match self {
-            Self::Get { .. } => "get",
-            Self::Put { .. } => "put",
-            Self::Delete { .. } => "delete",
-            Self::Strong(StrongOperation::Get { .. }) => "strong_get",
-            Self::Strong(StrongOperation::Delete { .. }) => "strong_delete",
-            Self::Strong(_) => "strong_put",
-            Self::Causal(CausalOperation::Get { .. }) => "causal_get",
-            Self::Causal(CausalOperation::Put { .. }) => "causal_put",
-            Self::Causal(CausalOperation::Delete { .. }) => "causal_delete",
+        let [get, put, delete] = match self.keyspace() {
+            Keyspace::Eventual => ["get", "put", "delete"],
+            Keyspace::Strong => ["strong_get", "strong_put", "strong_delete"],
+            Keyspace::Causal => ["causal_get", "causal_put", "causal_delete"],
+        };
+        match self.verb() {
+            Verb::Get => get,
+            Verb::Delete => delete,
+            _ => put,
         }
     }
 
     /// The key, the value and the options.
     pub(super) fn arguments(&self) -> String {
         let key = quoted(self.key());
-        match (self.value(), self) {
-            (Some(value), Self::Strong(StrongOperation::PutFor { ttl, .. })) => {
-                format!("{key} {} ttl={ttl}", quoted(value))
-            }
-            (Some(value), Self::Strong(StrongOperation::PutIf { revision, .. })) => {
-                let condition =
-                    revision.map_or_else(|| "absent".into(), |Revision(at)| at.to_string());
-                format!("{key} {} if={condition}", quoted(value))
-            }
-            (Some(value), _) => format!("{key} {}", quoted(value)),
-            (None, _) => key,
+        match self.verb() {
+            Verb::Get | Verb::Delete => key,
+            Verb::Put(value) => format!("{key} {}", quoted(value)),
+            Verb::PutFor(value, ttl) => format!("{key} {} ttl={ttl}", quoted(value)),
+            Verb::PutIf(value, None) => format!("{key} {} if=absent", quoted(value)),
+            Verb::PutIf(value, Some(Revision(at))) => format!("{key} {} if={at}", quoted(value)),
         }
     }
 
@@ -75,38 +70,29 @@ pub(super) fn operation_of(
     pairs: &Pairs<'_>,
 ) -> Result<Action, ActionRefused> {
     let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
-    let (keyspace, name) = name.split_once('_').unwrap_or(("", name));
-    let (node, operation) = match (name, arguments) {
-        ("get", [node, key]) => (node, ClientOperation::Get { key: bytes(key) }),
-        ("delete", [node, key]) => (node, ClientOperation::Delete { key: bytes(key) }),
-        ("put", [node, key, value]) => {
-            (node, ClientOperation::Put { key: bytes(key), value: bytes(value) })
-        }
-        _ => return refuse(format!("the arguments of {name} are wrong")),
+    let (keyspace, name) = match name.split_once('_') {
+        Some(("strong", verb)) => (Keyspace::Strong, verb),
+        Some(("causal", verb)) => (Keyspace::Causal, verb),
+        _ => (Keyspace::Eventual, name),
     };
-    let mut operation = match keyspace {
-        "strong" => operation.in_strong(),
-        "causal" => operation.in_causal(),
-        _ => operation,
+    let (node, mut operation) = match (name, arguments) {
+        ("get", [node, key]) => (node, ClientOperation::get(keyspace, bytes(key))),
+        ("delete", [node, key]) => (node, ClientOperation::delete(keyspace, bytes(key))),
+        ("put", [node, key, new]) => (node, ClientOperation::put(keyspace, bytes(key), bytes(new))),
+        _ => return refuse(format!("the arguments of {name} are wrong")),
     };
     let mut client = None;
     each(pairs, |pair, value| {
-        operation = match (pair, operation.clone()) {
-            ("as", operation) => {
-                client = Some(number(value)?);
-                operation
-            }
-            ("ttl", ClientOperation::Strong(StrongOperation::Put { key, value: new })) => {
-                let ttl = duration(value)?;
-                ClientOperation::Strong(StrongOperation::PutFor { key, value: new, ttl })
-            }
-            ("if", ClientOperation::Strong(StrongOperation::Put { key, value: new })) => {
-                let revision =
-                    if value == "absent" { None } else { Some(Revision(number(value)?)) };
-                ClientOperation::Strong(StrongOperation::PutIf { key, value: new, revision })
+        let verb = match (pair, keyspace, operation.verb().clone()) {
+            ("as", ..) => return number(value).map(|number| client = Some(number)),
+            ("ttl", Keyspace::Strong, Verb::Put(new)) => Verb::PutFor(new, duration(value)?),
+            ("if", Keyspace::Strong, Verb::Put(new)) if value == "absent" => Verb::PutIf(new, None),
+            ("if", Keyspace::Strong, Verb::Put(new)) => {
+                Verb::PutIf(new, Some(Revision(number(value)?)))
             }
             _ => return refuse(format!("the arguments of {name} are wrong")),
         };
+        operation = ClientOperation::strong(operation.key().clone(), verb);
         Ok(())
     })?;
     Ok(Action::Client { client, node: node_of(node)?, operation })

@@ -11,7 +11,6 @@ use kv_core::collections::Set;
 use kv_core::format::keys::LAYOUT;
 use kv_core::health::Problem;
 use kv_core::model::Keyspace;
-use kv_core::model::auth::AuthChange;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{GroupId, ShardId};
 use kv_core::model::request::Request;
@@ -24,7 +23,7 @@ use kv_core::storage::{Batch, Store, StoreOptions};
 use kv_core::strong::data_key;
 
 use super::cluster::Cluster;
-use super::keyspace::{get, key, put, strong};
+use super::keyspace::{get, key, new_role, put, strong};
 use super::recovery::{SHARD, keys_of_shard, require_service, voters_of};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
@@ -93,7 +92,7 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
 
     let request = match ShardId::of_group(group) {
         Some(_) => get(Keyspace::Strong, false_key(cluster)?),
-        None => new_role(),
+        None => new_role("new"),
     };
     for node in nodes.into_iter().filter(|node| group != METADATA || voters.contains(node)) {
         let outcome = cluster.call(node, request.clone())?;
@@ -102,28 +101,20 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
     }
     cluster.insist(&put(Keyspace::Eventual, key(0), Bytes::new()))?;
 
-    cluster.call_all([(chosen, trust)].into())?;
+    cluster.demand(chosen, trust)?;
     cluster.wait(cluster.span(45_000, 200), "the others are rebuilt", |cluster| {
         others.iter().all(|node| agreement(cluster, *node, group) == Agreement::Rebuilt)
             && agreement(cluster, chosen, group) == Agreement::Agrees
     })?;
     cluster.require_value(Keyspace::Strong, &false_key(cluster)?, None)?;
-    cluster.insist(&new_role())?;
+    cluster.insist(&new_role("new"))?;
     require_roles(cluster, &["new"])?;
     require_service(cluster)
 }
 
-fn new_role() -> Request {
-    let role = AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) };
-    Request::Admin(AdminRequest::ChangeAuth(role))
-}
-
 fn agreement(cluster: &Cluster, node: u16, group: GroupId) -> Agreement {
-    cluster
-        .world
-        .view(node)
-        .and_then(|it| it.disagreements.get(&group).copied())
-        .unwrap_or_default()
+    let view = cluster.world.view(node);
+    view.and_then(|it| it.disagreements.get(&group).copied()).unwrap_or_default()
 }
 
 fn false_key(cluster: &Cluster) -> Verdict<Bytes> {
@@ -140,7 +131,7 @@ fn falsify(cluster: &mut Cluster, node: u16, group: GroupId, mark: u8) -> Verdic
 /// Adds a key or a role to the store of a stopped node, with valid checksums. `mark` makes it unique.
 fn write_falsely(cluster: &mut Cluster, node: u16, group: GroupId, mark: u8) -> Verdict {
     cluster.world.monitor_mut().expect_alarms();
-    let disk = &mut cluster.world.testbed_mut().machines_mut()[usize::from(node)].disk;
+    let disk = &mut cluster.machine(node).disk;
     let (mut store, _) = Store::open(StoreOptions::SIMULATED, disk).map_err(|it| it.to_string())?;
     let bytes = store.peek(LAYOUT, &*disk).ok().flatten().ok_or("the layout cannot be read")?;
     let mut layout: Layout = kv_core::format::decode(&bytes).map_err(|it| format!("{it:?}"))?;
@@ -169,7 +160,9 @@ fn require_finding(cluster: &Cluster, problem: Problem, nodes: &[u16]) -> Verdic
 
 fn require_roles(cluster: &mut Cluster, expected: &[&str]) -> Verdict {
     cluster.wait(cluster.span(45_000, 100), "all members have the right roles", |cluster| {
-        let layouts = cluster.running().into_iter().map(|node| cluster.world.node(node)?.layout());
-        layouts.flatten().all(|layout| layout.auth.roles.keys().eq(expected))
+        cluster
+            .nodes()
+            .filter_map(|it| it.layout())
+            .all(|layout| layout.auth.roles.keys().eq(expected))
     })
 }

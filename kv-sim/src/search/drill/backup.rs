@@ -8,18 +8,16 @@ use kv_core::backup::{Loader, Position, Progress};
 use kv_core::collections::Map;
 use kv_core::format::backup::{Page, Part};
 use kv_core::model::Keyspace;
-use kv_core::model::auth::AuthChange;
 use kv_core::model::causality::partition_of;
 use kv_core::model::id::Revision;
 use kv_core::model::limit::Scale;
-use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::Reply;
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::storage::StoreOptions;
 
 use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, get, key, put};
+use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::recovery::Memories;
 use super::{Verdict, require};
 use crate::testbed::action::Action;
@@ -34,12 +32,11 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     // Pages become small.
     let scale = Scale::Random(cluster.rng.any());
     for node in cluster.running() {
-        cluster.world.testbed_mut().machines_mut()[usize::from(node)].scale = scale;
+        cluster.machine(node).scale = scale;
         cluster.restart(node)?;
     }
     cluster.settle()?;
-    let role = AuthChange::Role { name: "saved".into(), grants: Some(Vec::new()) };
-    cluster.insist(&Request::Admin(AdminRequest::ChangeAuth(role)))?;
+    cluster.insist(&new_role("saved"))?;
     let mut values = Values::new();
     for key in (0..KEYS).map(key) {
         let value = cluster.value(200);
@@ -54,11 +51,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let first = values.clone();
     let saved = save(cluster, values)?;
     cluster.wait(cluster.span(70_000, 20), "no state is pinned any more", |cluster| {
-        cluster
-            .running()
-            .into_iter()
-            .filter_map(|node| cluster.world.node(node))
-            .all(|node| node.pins() == 0)
+        cluster.nodes().all(|node| node.pins() == 0)
     })?;
     let memories = Memories::collect(cluster)?;
 

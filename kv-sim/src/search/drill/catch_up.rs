@@ -7,13 +7,12 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::partition_of;
 use kv_core::model::id::ShardId;
 use kv_core::model::limit::Scale;
 use kv_core::model::time::Micros;
 
 use super::cluster::Cluster;
-use super::keyspace::{key, put};
+use super::keyspace::{has, key, put, replicas};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
@@ -31,36 +30,19 @@ pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
     let per_second =
         ((512 << 10) * 1_000 / cluster.span(60, 4).as_millis() as u32).min(8 << 20) / DIVISOR;
     let nodes = cluster.running();
-    cluster
-        .world
-        .testbed_mut()
-        .machines_mut()
-        .iter_mut()
-        .for_each(|it| it.scale = Scale::Divided(DIVISOR));
+    (0..cluster.world.nodes()).for_each(|it| cluster.machine(it).scale = Scale::Divided(DIVISOR));
     nodes.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
     nodes.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
     cluster.settle()?;
     cluster.act(Action::Bandwidth { per_second, queue: (256 << 20) / DIVISOR })?;
     let (layout, keyspace) =
         (cluster.layout()?, [Keyspace::Causal, Keyspace::Strong][cluster.rng.below(2) as usize]);
-    let replicas = |key: &Bytes| -> Vec<_> {
-        match keyspace {
-            Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
-            _ => layout
-                .shard_of(key)
-                .filter(|it| *it == ShardId(0))
-                .into_iter()
-                .flat_map(|it| layout.holders(it))
-                .collect(),
-        }
-    };
-    let first = (0..)
-        .map(key)
-        .map(|key| replicas(&key))
-        .find(|nodes| !nodes.is_empty())
-        .unwrap_or_default();
+    let is_used =
+        |key: &Bytes| keyspace == Keyspace::Causal || layout.shard_of(key) == Some(ShardId(0));
+    let keys = (0..).map(key).filter(is_used);
+    let first = replicas(&layout, keyspace, &keys.clone().next().unwrap_or_default());
     let [away, writer] = [0, 1].map(|place| cluster.index_of(first[place]));
-    let mut keys = (0..).map(key).filter(|key| replicas(key) == first);
+    let mut keys = keys.filter(|key| replicas(&layout, keyspace, key) == first);
     let pause = Micros(2 * (VALUE_BYTES as u64 * 11 / 10) * 1_000_000 / u64::from(per_second));
     cluster.act(Action::Crash { node: away })?;
     cluster.run_for(cluster.span(5_000, 30));
@@ -85,9 +67,6 @@ pub(super) fn under_load(cluster: &mut Cluster) -> Verdict {
     }
     let Some((_, key)) = written.pop() else { return Ok(()) };
     cluster.wait(cluster.span(2_000, 10), "the ready replica has the last write", |cluster| {
-        match keyspace {
-            Keyspace::Causal => cluster.world.causal_version(away, &key).is_some(),
-            _ => cluster.world.strong_value(away, &key).is_some(),
-        }
+        has(cluster, keyspace, first[0], &key)
     })
 }

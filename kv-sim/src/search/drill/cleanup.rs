@@ -45,12 +45,8 @@ pub(super) fn history(cluster: &mut Cluster) -> Verdict {
         _ => {
             for shard in (0..cluster.layout()?.shards.len() as u32).map(ShardId) {
                 let (node, revision) = (cluster.any_node(), Revision(1_000_000));
-                cluster.call_all(
-                    [(node, strong(StrongRequest::Advance { shard, revision }))].into(),
-                )?;
-                cluster.call_all(
-                    [(node, strong(StrongRequest::Compact { shard, revision }))].into(),
-                )?;
+                cluster.demand(node, strong(StrongRequest::Advance { shard, revision }))?;
+                cluster.demand(node, strong(StrongRequest::Compact { shard, revision }))?;
             }
         }
     }
@@ -83,8 +79,7 @@ pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
     for _ in 0..cluster.rng.below(4) {
         let (node, pause) = (cluster.any_node(), Micros::from_millis(cluster.rng.below(3_000)));
         cluster.run_for(pause);
-        cluster.act(Action::Crash { node })?;
-        cluster.act(Action::Restart { node })?;
+        cluster.restart(node)?;
     }
     cluster.run_for(Micros::from_millis(30_000));
     cluster.wait(LIMIT, "no disk is full any more", |cluster| {
@@ -127,8 +122,7 @@ pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
     cluster.replace(old)?;
     cluster.for_keys(100, 32, |_, key| delete(Keyspace::Eventual, key))?;
     let left = |cluster: &Cluster| -> Vec<(u64, u64)> {
-        let views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
-        views.map(|view| (view.repairs.tombstones, view.repairs.unowned_keys)).collect()
+        cluster.views().map(|view| (view.repairs.tombstones, view.repairs.unowned_keys)).collect()
     };
     let is_clean = |cluster: &Cluster| left(cluster).iter().all(|left| *left == (0, 0));
     let waited = cluster.wait(LIMIT, "all tombstones and former copies are gone", is_clean);
@@ -177,10 +171,6 @@ fn is_full(cluster: &Cluster, node: u16) -> bool {
 
 /// The bytes on the disks of all running nodes.
 fn used(cluster: &Cluster) -> u64 {
-    cluster
-        .running()
-        .into_iter()
-        .filter_map(|node| cluster.world.disk(node))
-        .map(MemoryDisk::used)
-        .sum()
+    let disks = cluster.running().into_iter().filter_map(|node| cluster.world.disk(node));
+    disks.map(MemoryDisk::used).sum()
 }

@@ -1,7 +1,7 @@
 //! The cluster of a drill: its shape, and what a drill can do with it.
 
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use kv_core::model::error::{Invalid, RequestError};
@@ -13,14 +13,19 @@ use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
+use kv_core::node::{Node, NodeView};
 use kv_core::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 
+use super::keyspace::request;
 use super::{Verdict, require};
-use crate::clients::requests::{Call, Outcome, Purpose};
+use crate::clients::client::{Client, Question};
+use crate::clients::history::{Exchange, NEVER};
+use crate::clients::mixed::one_of;
+use crate::clients::requests::Outcome;
 use crate::testbed::action::Action;
 use crate::testbed::config::{NetworkConfig, RandomSource, SimConfig};
-use crate::testbed::machine;
+use crate::testbed::machine::{self, Machine};
 use crate::world::World;
 use core::fmt::Display;
 
@@ -90,7 +95,6 @@ pub(super) struct Cluster {
     pub(super) world: World,
     pub(super) shape: Shape,
     pub(super) rng: Rng,
-    requests: u64,
 }
 
 impl Cluster {
@@ -106,7 +110,7 @@ impl Cluster {
             .iter_mut()
             .for_each(|machine| machine.release = machine::release(newest));
         (0..shape.nodes).for_each(|node| world.start(node));
-        let mut cluster = Self { world, shape, rng, requests: 0 };
+        let mut cluster = Self { world, shape, rng };
         cluster.settle()?;
         let request = CausalRequest::Reshard(cluster.shape.causal_shards);
         cluster.call_until_done(0, &Request::Causal { request, timeout: None })?;
@@ -117,32 +121,21 @@ impl Cluster {
     /// Waits until all running nodes are ready members, and no data moves.
     pub(super) fn settle(&mut self) -> Verdict {
         self.wait(Micros::from_millis(120_000), "the cluster is settled", |cluster| {
-            let nodes = cluster.running();
-            nodes.iter().all(|node| {
-                let view = cluster.world.view(*node).filter(|view| view.not_ready.is_none());
-                view.is_some_and(|view| {
-                    let is_settled = |layout: &Layout| {
-                        layout.members.len() == nodes.len()
-                            && layout.is_settled()
-                            && layout.causal.is_settled()
-                    };
-                    let reached = view
-                        .peers
-                        .iter()
-                        .filter(|peer| peer.linked && peer.alive && peer.condition.takes_work());
-                    let has_settings = cluster
-                        .world
-                        .config()
-                        .settings
-                        .iter()
-                        .all(|(setting, value)| view.settings.get(*setting) == *value);
-                    view.layout.as_ref().is_some_and(is_settled)
-                        && reached.count() + 1 == nodes.len()
-                        && has_settings
-                        && view.groups.iter().all(|group| group.leader.is_some() && !group.changing)
-                })
-            })
+            cluster.views().all(|view| cluster.is_settled(&view))
         })
+    }
+
+    fn is_settled(&self, view: &NodeView) -> bool {
+        let (nodes, settings) = (self.running().len(), &self.world.config().settings);
+        let is_final =
+            |it: &Layout| it.members.len() == nodes && it.is_settled() && it.causal.is_settled();
+        let reached =
+            view.peers.iter().filter(|it| it.linked && it.alive && it.condition.takes_work());
+        view.not_ready.is_none()
+            && view.layout.as_ref().is_some_and(is_final)
+            && reached.count() + 1 == nodes
+            && settings.iter().all(|(setting, value)| view.settings.get(*setting) == *value)
+            && view.groups.iter().all(|group| group.leader.is_some() && !group.changing)
     }
 
     /// Starts the spare machine, removes a member, and switches that one off.
@@ -150,10 +143,7 @@ impl Cluster {
         let new = self.start_spare(old)?;
         self.settle()?;
         let node = self.world.node_id(old);
-        self.call_until_done(
-            new,
-            &Request::Admin(AdminRequest::RemoveMember { node, force: false }),
-        )?;
+        self.call_until_done(new, &AdminRequest::RemoveMember { node, force: false }.into())?;
         self.wait(Micros::from_millis(120_000), "the member is removed", |it| {
             it.is_removed(old, new)
         })?;
@@ -182,38 +172,54 @@ impl Cluster {
     pub(super) fn set(&mut self, setting: Setting, value: u64) -> Verdict {
         self.act(Action::Set { node: self.running()[0], changes: [(setting, value)].into() })?;
         self.wait(Micros::from_millis(30_000), "a setting has spread", |cluster| {
-            let mut nodes =
-                cluster.running().into_iter().filter_map(|node| cluster.world.node(node));
-            nodes.all(|node| node.settings().get(setting) == value)
+            cluster.nodes().all(|node| node.settings().get(setting) == value)
         })
     }
 
     /// Sends a request without waiting. Returns the number for [`Self::outcome`].
     pub(super) fn send(&mut self, node: u16, request: Request) -> u64 {
-        self.requests += 1;
-        self.world.ask(Call { node, purpose: Purpose::Drill(self.requests), request });
-        self.requests
+        self.begin(Exchange::OF_DRILL, node, request)
+    }
+
+    /// Like [`Self::send`], for the next request of a client.
+    pub(super) fn send_next(&mut self, client: &mut dyn Client) -> Verdict<u64> {
+        let world = self.world.clients().situation(&self.world);
+        let node = client.choose_node(&world, &mut self.rng).ok_or("no node suits a client")?;
+        Ok(match client.next_request(&world, &mut self.rng) {
+            Question::Operation(operation) => self.send(node, request(&operation)),
+            Question::Other(kind, request) => self.begin(kind, node, request),
+        })
+    }
+
+    fn begin(&mut self, kind: &'static str, node: u16, request: Request) -> u64 {
+        let exchange = Exchange::new(kind, node, request, self.world.now());
+        let call = self.world.clients_mut().exchange(None, exchange);
+        self.world.ask(call);
+        self.world.clients().exchanges().len() as u64 - 1
     }
 
     /// Waits for the outcome of a request. Every request must end, in one way or another.
     pub(super) fn outcome(&mut self, number: u64) -> Verdict<Outcome> {
         let limit = self.world.now() + Micros::from_millis(120_000);
-        loop {
-            if let Some(outcome) = self.world.clients_mut().take_drill_outcome(number) {
-                return Ok(outcome);
-            }
+        while self.is_open(number) {
             require!(self.world.step() < limit, "a request is never answered");
         }
+        Ok(self.world.clients().exchanges()[number as usize].outcome.clone())
     }
 
     /// Whether a node has yet to answer one of these requests.
     pub(super) fn is_open(&self, number: u64) -> bool {
-        !self.world.clients().has_drill_outcome(number)
+        self.world.clients().exchanges()[number as usize].ended == NEVER
     }
 
     pub(super) fn call(&mut self, node: u16, request: Request) -> Verdict<Outcome> {
         let number = self.send(node, request);
         self.outcome(number)
+    }
+
+    /// Sends a request, and requires that it succeeds.
+    pub(super) fn demand(&mut self, node: u16, request: Request) -> Verdict<Reply> {
+        Ok(self.call_all([(node, request)].into())?.remove(0))
     }
 
     /// Sends requests at the same time, and requires that all succeed.
@@ -222,10 +228,7 @@ impl Cluster {
             requests.iter().map(|(node, request)| self.send(*node, request.clone())).collect();
         let mut replies = Vec::new();
         for (number, (node, request)) in sent.into_iter().zip(requests) {
-            let failed = |error| {
-                format!("n{} fails with \"{error}\": {:.120}", node + 1, format!("{request:?}"))
-            };
-            replies.push(self.outcome(number)?.map_err(failed)?);
+            replies.push(self.outcome(number)?.map_err(|error| failure(node, &request, &error))?);
         }
         Ok(replies)
     }
@@ -237,12 +240,8 @@ impl Cluster {
             let node = self.any_node();
             match self.call(node, request.clone())? {
                 Ok(reply) => return Ok(reply),
-                Err(error) => require!(
-                    self.world.now() < limit,
-                    "n{} keeps failing with \"{error}\": {:.120}",
-                    node + 1,
-                    format!("{request:?}")
-                ),
+                Err(_) if self.world.now() < limit => {}
+                Err(error) => return Err(failure(node, request, &error)),
             }
             self.run_for(self.span(100, 1));
         }
@@ -338,10 +337,22 @@ impl Cluster {
         (0..self.world.nodes()).filter(|node| self.world.is_up(*node)).collect()
     }
 
+    /// The nodes that run.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Node> {
+        (0..self.world.nodes()).filter_map(|node| self.world.node(node))
+    }
+
+    pub(super) fn views(&self) -> impl Iterator<Item = NodeView> {
+        (0..self.world.nodes()).filter_map(|node| self.world.view(node))
+    }
+
+    pub(super) fn machine(&mut self, node: u16) -> &mut Machine {
+        &mut self.world.testbed_mut().machines_mut()[usize::from(node)]
+    }
+
     /// A random node among those that run.
     pub(super) fn any_node(&mut self) -> u16 {
-        let nodes = self.running();
-        nodes[self.rng.below(nodes.len() as u64) as usize]
+        one_of(&self.running(), &mut self.rng)
     }
 
     pub(super) fn is_ready(&self, node: u16) -> bool {
@@ -350,7 +361,7 @@ impl Cluster {
 
     /// The newest layout of any running node.
     pub(super) fn layout(&self) -> Verdict<Layout> {
-        let layouts = self.running().into_iter().filter_map(|node| self.world.view(node)?.layout);
+        let layouts = self.views().filter_map(|view| view.layout);
         layouts.max_by_key(|layout| layout.at).ok_or_else(|| "no node has a layout".into())
     }
 
@@ -366,4 +377,8 @@ impl Cluster {
     pub(super) fn index_of(&self, id: NodeId) -> u16 {
         (0..self.world.nodes()).find(|node| self.world.node_id(*node) == id).unwrap_or(u16::MAX)
     }
+}
+
+pub(super) fn failure(node: u16, request: &Request, error: &RequestError) -> String {
+    format!("n{} fails with \"{error}\": {:.120}", node + 1, format!("{request:?}"))
 }

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use kv_core::collections::Set;
 use kv_core::io::Input;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::partition_of;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{GroupId, NodeId, ShardId};
 use kv_core::model::request::Request;
@@ -16,7 +15,8 @@ use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
 use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, key, put};
+use super::keyspace::{KEYSPACES, has, key, put, replicas};
+use super::recovery::voters_of;
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
@@ -36,12 +36,8 @@ pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {
         let causal = layout.causal.shards.iter().map(Set::len);
         causal.chain(layout.shards.iter().map(|shard| shard.replicas.len())).collect::<Vec<_>>()
     };
-    require!(
-        sizes(&after) == sizes(&before),
-        "the shards had {:?} replicas, and now have {:?}",
-        sizes(&before),
-        sizes(&after)
-    );
+    let (had, have) = (sizes(&before), sizes(&after));
+    require!(had == have, "the shards had {had:?} replicas, and now have {have:?}");
     require_zones(cluster, &after)?;
     for keyspace in KEYSPACES {
         let lacking = lacking(cluster, &after, keyspace);
@@ -69,12 +65,11 @@ pub(super) fn unconfirmed(cluster: &mut Cluster) -> Verdict {
     }
     cluster.call_all(requests)?;
     cluster.act(Action::Crash { node: victim })?;
-    let owned = (0..KEYS)
-        .filter(|number| layout.owners(layout.ring.partition_of(&key(*number))).contains(&id))
-        .count() as u64;
+    let is_owned =
+        |number: &u64| replicas(&layout, Keyspace::Eventual, &key(*number)).contains(&id);
+    let owned = (0..KEYS).filter(is_owned).count() as u64;
     let hints = |cluster: &Cluster| {
-        let views = cluster.running().into_iter().filter_map(|node| cluster.world.view(node));
-        views.flat_map(|view| view.repairs.missed).map(|(_, writes)| writes).sum::<u64>()
+        cluster.views().flat_map(|view| view.repairs.missed).map(|(_, writes)| writes).sum::<u64>()
     };
     cluster.wait(cluster.span(6_000, 20), "the status shows each missing copy", |cluster| {
         hints(cluster) == owned
@@ -138,48 +133,20 @@ fn lacking(cluster: &Cluster, layout: &Layout, keyspace: Keyspace) -> usize {
     (0..KEYS).map(|number| lacks(&key(number))).sum()
 }
 
-fn has(cluster: &Cluster, keyspace: Keyspace, node: NodeId, key: &[u8]) -> bool {
-    let (world, node) = (&cluster.world, cluster.index_of(node));
-    match keyspace {
-        Keyspace::Eventual => world.object(node, key).is_some(),
-        Keyspace::Causal => world.causal_version(node, key).is_some(),
-        Keyspace::Strong => world.strong_value(node, key).is_some(),
-    }
-}
-
-fn replicas(layout: &Layout, keyspace: Keyspace, key: &[u8]) -> Vec<NodeId> {
-    match keyspace {
-        Keyspace::Eventual => layout.owners(layout.ring.partition_of(key)),
-        Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
-        Keyspace::Strong => {
-            layout.shard_of(key).into_iter().flat_map(|shard| layout.holders(shard)).collect()
-        }
-    }
-}
-
 /// Requires that no group of replicas depends on one zone more than it must.
 fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
-    let metadata = cluster
-        .leader(GroupId(0))
-        .and_then(|node| cluster.world.view(node)?.groups.into_iter().next());
-    let voters = metadata.ok_or("the metadata group has no leader")?.membership.voters;
-    let mut groups: Vec<Vec<NodeId>> = [voters.iter().map(|voter| voter.node).collect()].into();
+    let voters = voters_of(cluster, GroupId(0))?.into_iter().map(|it| cluster.world.node_id(it));
+    let mut groups: Vec<Vec<NodeId>> = [voters.collect()].into();
     groups.extend((0..cluster.shape.shards).map(|shard| layout.holders(ShardId(shard)).collect()));
     groups.extend((0..KEYS).map(|number| layout.owners(layout.ring.partition_of(&key(number)))));
     // Causal shards use every node once, so each can be promised only two zones.
     let causal = layout.causal.shards.iter().map(|shard| (shard.iter().copied().collect(), 2));
     for (nodes, wanted) in groups.into_iter().map(|nodes| (nodes, 3)).chain(causal) {
-        let zones: Set<&str> = nodes
-            .iter()
-            .filter_map(|node| layout.members.get(node))
-            .map(|it| it.placement.zone.as_str())
-            .collect();
+        let members = nodes.iter().filter_map(|node| layout.members.get(node));
+        let zones = members.map(|it| &it.placement.zone).collect::<Set<_>>().len();
         let names: Vec<_> = nodes.iter().map(|node| layout.name_of(*node)).collect();
-        require!(
-            !cluster.shape.zoned || zones.len() >= wanted,
-            "the replicas {names:?} are in only {} zones",
-            zones.len()
-        );
+        let is_spread = !cluster.shape.zoned || zones >= wanted;
+        require!(is_spread, "the replicas {names:?} are in only {zones} zones");
     }
     Ok(())
 }

@@ -7,13 +7,9 @@ use alloc::{format, vec};
 use bytes::Bytes;
 use kv_core::backup::{Contents, Item, Reader, StoppedNode, Unusable};
 use kv_core::model::Keyspace;
-use kv_core::model::causality::partition_of;
 use kv_core::model::id::{FileKind, ShardId};
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::strong::{
-    Action as KeyAction, Condition, StrongRequest, WriteOperation,
-};
 use kv_core::model::time::Wall;
 use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::Disk;
@@ -21,9 +17,9 @@ use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::backup::found_again;
 use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, key, put, strong};
+use super::keyspace::{KEYSPACES, key, put, replicas, request};
 use super::{Verdict, require};
-use crate::testbed::action::Action;
+use crate::testbed::action::{Action, ClientOperation, Verb};
 
 const KEYS: u64 = 24;
 
@@ -37,10 +33,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let (layout, last) = (cluster.layout()?, key(KEYS));
     let short_lived = |key: &Bytes| Bytes::from([key, &b"-short"[..]].concat());
     cluster.for_keys(KEYS, 12, |_, key| {
-        let action = KeyAction::Put { value: value.clone(), ttl: Some(ttl) };
-        let operation =
-            WriteOperation { key: short_lived(&key), condition: Condition::Any, action };
-        strong(StrongRequest::Write { operations: [operation].into(), session: None })
+        request(&ClientOperation::strong(short_lived(&key), Verb::PutFor(value.clone(), ttl)))
     })?;
     cluster.run_for(cluster.span(1_000, 4));
     let shard = layout.shard_of(&last).ok_or("there is no shard")?;
@@ -49,7 +42,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     if is_damaged {
         cluster.call_until_done(node, &Request::Admin(AdminRequest::Compact))?;
     }
-    cluster.call_all([(node, put(Keyspace::Strong, last.clone(), value.clone()))].into())?;
+    cluster.demand(node, put(Keyspace::Strong, last.clone(), value.clone()))?;
     let (mut disk, now) = copy_of_disk(cluster, node);
     let tables = disk.list().into_iter().flatten().filter(|it| it.kind() == Some(FileKind::Table));
     let largest = tables.filter_map(|file| Some((disk.len(file).ok()?, file))).max();
@@ -66,13 +59,8 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     found_again(cluster, &pages)?;
     let mut expected = vec![(Keyspace::Strong, last.clone())];
     for key in (0..KEYS).map(key) {
-        let is_replica = [
-            layout.readers(layout.ring.partition_of(&key)).contains(&id),
-            layout.causal.replicas(partition_of(&key)).any(|it| it == id),
-            layout.shard_of(&key).is_some_and(|shard| layout.holders(shard).any(|it| it == id)),
-        ];
-        let held = KEYSPACES.into_iter().zip(is_replica).filter(|(_, is_replica)| *is_replica);
-        expected.extend(held.map(|(keyspace, _)| (keyspace, key.clone())));
+        let held = KEYSPACES.into_iter().filter(|it| replicas(&layout, *it, &key).contains(&id));
+        expected.extend(held.map(|keyspace| (keyspace, key.clone())));
     }
     for (keyspace, key) in expected.iter().filter(|_| !is_damaged) {
         cluster.require_value(*keyspace, key, Some(&value))?;

@@ -6,18 +6,23 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::collections::Set;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::PARTITIONS;
+use kv_core::model::auth::AuthChange;
+use kv_core::model::causality::partition_of;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::ShardId;
-use kv_core::model::request::causal::{CausalReply, CausalRequest, CausalScan, Cursor};
-use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
-use kv_core::model::request::strong::{Freshness, StrongReply, StrongRequest};
+use kv_core::model::id::NodeId;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::causal::{CausalReply, Cursor};
+use kv_core::model::request::eventual::{EventualReply, ScanRequest};
+use kv_core::model::request::strong::StrongReply;
 use kv_core::model::request::{Coverage, Reply, Request};
+use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::Micros;
 
 use super::cluster::Cluster;
 use super::{Verdict, require};
+use crate::clients::mixed::scans::{page, page_request};
 use crate::clients::operations;
+pub(super) use crate::clients::operations::strong;
 use crate::testbed::action::ClientOperation;
 
 /// The number of records that a scan asks for.
@@ -28,41 +33,30 @@ pub(super) const KEYSPACES: [Keyspace; 3] =
     [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong];
 
 pub(super) fn get(keyspace: Keyspace, key: Bytes) -> Request {
-    request_in(keyspace, ClientOperation::Get { key })
+    request(&ClientOperation::get(keyspace, key))
 }
 
 pub(super) fn put(keyspace: Keyspace, key: Bytes, value: Bytes) -> Request {
-    request_in(keyspace, ClientOperation::Put { key, value })
+    request(&ClientOperation::put(keyspace, key, value))
 }
 
 pub(super) fn delete(keyspace: Keyspace, key: Bytes) -> Request {
-    request_in(keyspace, ClientOperation::Delete { key })
-}
-
-fn request_in(keyspace: Keyspace, operation: ClientOperation) -> Request {
-    request(&match keyspace {
-        Keyspace::Eventual => operation,
-        Keyspace::Causal => operation.in_causal(),
-        Keyspace::Strong => operation.in_strong(),
-    })
+    request(&ClientOperation::delete(keyspace, key))
 }
 
 pub(super) fn request(operation: &ClientOperation) -> Request {
-    operations::request(operation, None, None, None, None)
+    operations::request(operation, operations::quorums(None), None, None, None)
 }
 
-pub(super) fn strong(request: StrongRequest) -> Request {
-    Request::Strong { request, timeout: None }
+/// A request that goes through the metadata group.
+pub(super) fn new_role(name: &str) -> Request {
+    let role = AuthChange::Role { name: name.into(), grants: Some(Vec::new()) };
+    AdminRequest::ChangeAuth(role).into()
 }
 
 /// The key with this number.
 pub(super) fn key(number: u64) -> Bytes {
     format!("key-{number}").into()
-}
-
-/// Whether the reply to a read has a value.
-pub(super) fn has_value(reply: &Reply) -> bool {
-    value_in(reply).is_some()
 }
 
 /// The first value in the reply to a read.
@@ -79,12 +73,24 @@ pub(super) fn value_in(reply: &Reply) -> Option<Bytes> {
     }
 }
 
-/// Where a scan continues.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Position {
-    Eventual(Option<Bytes>),
-    Causal(Cursor),
-    Strong(ShardId, Option<Bytes>),
+/// Whether a node stores anything under a key.
+pub(super) fn has(cluster: &Cluster, keyspace: Keyspace, node: NodeId, key: &[u8]) -> bool {
+    let (world, node) = (&cluster.world, cluster.index_of(node));
+    match keyspace {
+        Keyspace::Eventual => world.object(node, key).is_some(),
+        Keyspace::Causal => world.causal_version(node, key).is_some(),
+        Keyspace::Strong => world.strong_value(node, key).is_some(),
+    }
+}
+
+pub(super) fn replicas(layout: &Layout, keyspace: Keyspace, key: &[u8]) -> Vec<NodeId> {
+    match keyspace {
+        Keyspace::Eventual => layout.owners(layout.ring.partition_of(key)),
+        Keyspace::Causal => layout.causal.replicas(partition_of(key)).collect(),
+        Keyspace::Strong => {
+            layout.shard_of(key).into_iter().flat_map(|shard| layout.holders(shard)).collect()
+        }
+    }
 }
 
 impl Cluster {
@@ -131,74 +137,27 @@ impl Cluster {
         Ok(())
     }
 
-    /// Lists all keys of a keyspace through a node, or returns the error of the page that failed.
+    /// Lists all keys of `eventual` or `causal` through a node, or returns the error of the page that failed.
     pub(super) fn scan(
         &mut self,
         node: u16,
         keyspace: Keyspace,
         coverage: Coverage,
     ) -> Verdict<Result<Set<Bytes>, RequestError>> {
-        let mut found = Set::new();
-        let mut next = Some(match keyspace {
-            Keyspace::Eventual => Position::Eventual(None),
-            Keyspace::Causal => Position::Causal(Cursor::default()),
-            Keyspace::Strong => Position::Strong(ShardId(0), None),
-        });
-        while let Some(position) = next {
-            let keys;
-            (keys, next) = match self.call(node, position.request(coverage))? {
-                Ok(reply) => position.page(reply, self.shape.shards)?,
-                Err(error) => return Ok(Err(error)),
-            };
-            require!(next.as_ref() != Some(&position), "a scan does not advance from {position:?}");
+        let (mut found, mut position) = (Set::new(), Some(Cursor::default()));
+        while let Some(start) = position {
+            let scan = ScanRequest { limit: PAGE, coverage, ..ScanRequest::default() };
+            let outcome = self.call(node, page_request(keyspace, start.clone(), scan))?;
+            if let Err(error) = outcome {
+                return Ok(Err(error));
+            }
+            let (keys, next) = page(&outcome).ok_or("a scan is not answered with a page")?;
+            require!(next.as_ref() != Some(&start), "a scan does not advance from {start:?}");
             for key in keys {
                 require!(found.insert(key.clone()), "a scan returns {key:?} twice");
             }
+            position = next;
         }
         Ok(Ok(found))
-    }
-}
-
-impl Position {
-    fn request(&self, coverage: Coverage) -> Request {
-        match self.clone() {
-            Self::Eventual(after) => Request::Eventual(EventualRequest::Scan(ScanRequest {
-                after,
-                limit: PAGE,
-                coverage,
-                ..ScanRequest::default()
-            })),
-            Self::Causal(start) => {
-                let scan = CausalScan { start, limit: PAGE, coverage, ..CausalScan::default() };
-                Request::Causal { request: CausalRequest::Scan(scan), timeout: None }
-            }
-            Self::Strong(shard, after) => strong(StrongRequest::Scan {
-                shard,
-                prefix: Bytes::new(),
-                after,
-                limit: PAGE,
-                freshness: Freshness::Linearizable,
-            }),
-        }
-    }
-
-    /// The keys in the page for this position, and the next position.
-    fn page(&self, reply: Reply, shards: u32) -> Verdict<(Vec<Bytes>, Option<Self>)> {
-        Ok(match (reply, self) {
-            (Reply::Eventual(EventualReply::Page { records, next }), _) => (
-                records.into_iter().map(|record| record.key).collect(),
-                next.map(|key| Self::Eventual(Some(key))),
-            ),
-            (Reply::Causal(CausalReply::Page(page)), _) => {
-                let next = (page.next.partition < PARTITIONS).then_some(Self::Causal(page.next));
-                (page.records.into_iter().map(|(key, _)| key).collect(), next)
-            }
-            (Reply::Strong(StrongReply::Page { records, next, .. }), Self::Strong(shard, _)) => {
-                let shard = ShardId(shard.0 + u32::from(next.is_none()));
-                let next = (shard.0 < shards).then_some(Self::Strong(shard, next));
-                (records.into_iter().map(|(key, _)| key).collect(), next)
-            }
-            (other, _) => return Err(format!("a scan is answered with {other:?}")),
-        })
     }
 }

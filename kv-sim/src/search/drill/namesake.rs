@@ -2,7 +2,6 @@
 
 use core::mem;
 
-use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::node::Node;
 use kv_core::storage::disk::memory::MemoryDisk;
@@ -24,7 +23,7 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     // The two machines take turns in the place of one.
     let mut other = (MemoryDisk::default(), "elsewhere:7000".into());
     let mut swap = |cluster: &mut Cluster| {
-        let machine = &mut cluster.world.testbed_mut().machines_mut()[usize::from(node)];
+        let machine = cluster.machine(node);
         mem::swap(&mut machine.disk, &mut other.0);
         mem::swap(&mut machine.address, &mut other.1);
     };
@@ -52,7 +51,7 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     );
 
     cluster.act(Action::Crash { node })?;
-    cluster.insist(&Request::Admin(AdminRequest::RemoveMember { node: id, force: true }))?;
+    cluster.insist(&AdminRequest::RemoveMember { node: id, force: true }.into())?;
     cluster.settle()?;
     swap(cluster);
     cluster.join_one_by_one(&[node])?;

@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::io::Input;
 use kv_core::model::Keyspace;
-use kv_core::model::auth::AuthChange;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ShardId;
 use kv_core::model::request::admin::AdminRequest;
@@ -16,16 +15,15 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::Node;
 
-use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, get, key, put};
+use super::cluster::{Cluster, failure};
+use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
 /// The disk of a leader never finishes another write.
 pub(super) fn hung_disk(cluster: &mut Cluster) -> Verdict {
     let victim = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
-    cluster.world.testbed_mut().machines_mut()[usize::from(victim)].disk_delay =
-        Micros::from_millis(24 * 3_600_000);
+    cluster.machine(victim).disk_delay = Micros::from_millis(24 * 3_600_000);
     cluster.send(victim, put(Keyspace::Eventual, key(0), Bytes::new()));
     for number in 0..20 {
         let node = cluster.any_node();
@@ -76,16 +74,9 @@ pub(super) fn silent_reader(cluster: &mut Cluster) -> Verdict {
     for &node in &owners[1..] {
         cluster.call_all(requests.clone())?;
         cluster.act(Action::Pause { node })?;
-        let sent: Vec<u64> =
-            requests.iter().map(|(via, request)| cluster.send(*via, request.clone())).collect();
-        for number in sent {
-            let outcome = cluster.outcome(number)?;
-            require!(
-                outcome.is_ok(),
-                "while n{} is silent, a request ends with {outcome:?}",
-                node + 1
-            );
-        }
+        cluster
+            .call_all(requests.clone())
+            .map_err(|why| format!("n{} is silent: {why}", node + 1))?;
         cluster.act(Action::Resume { node })?;
         cluster.settle()?;
     }
@@ -128,8 +119,7 @@ pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
     let node = cluster.world.node_id(old);
     // Like the command line, this repeats the request until it is done.
     for attempt in 0.. {
-        let number =
-            cluster.send(new, Request::Admin(AdminRequest::RemoveMember { node, force: false }));
+        let number = cluster.send(new, AdminRequest::RemoveMember { node, force: false }.into());
         load.run_until(cluster, "a removal is answered", |cluster, waited| {
             !cluster.is_open(number) && waited >= Micros::from_millis(100)
         })?;
@@ -189,10 +179,7 @@ fn require_recovery(cluster: &mut Cluster, faulty: &[u16]) -> Verdict {
             }
         }
         cluster.call_all(requests)?;
-        // This goes through the metadata group.
-        let change = AuthChange::Role { name: format!("role-{round}"), grants: Some(Vec::new()) };
-        cluster
-            .call_all([(healthy[0], Request::Admin(AdminRequest::ChangeAuth(change)))].into())?;
+        cluster.demand(healthy[0], new_role(&format!("role-{round}")))?;
     }
     Ok(())
 }
@@ -229,11 +216,8 @@ impl Load {
                 let (node, request) =
                     (cluster.any_node(), put(keyspace, key(cluster.rng.any()), cluster.value(8)));
                 if cluster.is_ready(node) && self.avoided != Some(node) {
-                    self.open.push(Sent {
-                        number: cluster.send(node, request.clone()),
-                        node,
-                        request,
-                    });
+                    let number = cluster.send(node, request.clone());
+                    self.open.push(Sent { number, node, request });
                 }
             }
             cluster.run_for(Micros(cluster.span(4, 1).0 / 2));
@@ -246,12 +230,8 @@ impl Load {
         for Sent { number, node, request } in core::mem::take(&mut self.open) {
             match cluster.outcome(number)? {
                 Ok(_) => {}
-                Err(RequestError::Unavailable(_)) => {
-                    drop(cluster.call_all([(node, request)].into())?)
-                }
-                Err(error) => {
-                    return Err(format!("n{} fails with \"{error}\": {request:?}", node + 1));
-                }
+                Err(RequestError::Unavailable(_)) => drop(cluster.demand(node, request)?),
+                Err(error) => return Err(failure(node, &request, &error)),
             }
         }
         Ok(())

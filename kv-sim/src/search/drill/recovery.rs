@@ -32,7 +32,7 @@ pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
     if cluster.shape.nodes >= 5 && cluster.rng.below(2) == 0 {
         cluster.call_until_done(
             0,
-            &Request::Admin(AdminRequest::Set { changes: [(Setting::Replicas, 5)].into() }),
+            &AdminRequest::Set { changes: [(Setting::Replicas, 5)].into() }.into(),
         )?;
         cluster.settle()?;
     }
@@ -210,10 +210,7 @@ fn recover_from(cluster: &mut Cluster, lost: &[u16]) -> Verdict<bool> {
 /// Recovers the shards as `kv members remove` does, and crashes a node after each step.
 fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict {
     let removal = |cluster: &Cluster, node| {
-        Request::Admin(AdminRequest::RemoveMember {
-            node: cluster.world.node_id(node),
-            force: true,
-        })
+        AdminRequest::RemoveMember { node: cluster.world.node_id(node), force: true }.into()
     };
     let node = cluster.any_node();
     let outcome = cluster.call(node, removal(cluster, lost[0]))?;

@@ -18,8 +18,7 @@ pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
     if cluster.rng.below(3) == 0 {
         *cluster = Cluster::found(cluster.shape.clone(), ClusterVersion::RECOVERY)?;
         for node in cluster.running() {
-            cluster.world.testbed_mut().machines_mut()[usize::from(node)].release =
-                machine::release(ClusterVersion::NEWEST);
+            cluster.machine(node).release = machine::release(ClusterVersion::NEWEST);
             cluster.restart(node)?;
             cluster.settle()?;
         }
@@ -67,7 +66,7 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
         written.extend(write(cluster, node, &[Keyspace::Causal], causal.by_ref().take(4))?);
         // With tombstones, a node tells the other owners which of its own writes it has seen.
         for (_, key) in write(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))? {
-            cluster.call_all([(node, delete(Keyspace::Eventual, key))].into())?;
+            cluster.demand(node, delete(Keyspace::Eventual, key))?;
         }
         cluster.run_for(cluster.span(10_000, 120));
         Ok(())
@@ -80,7 +79,7 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node })?;
     let replicated = |key: &Bytes| cluster.world.replicas(Keyspace::Causal, key).contains(&node);
     let own = (0..1_000).map(key).find(replicated).ok_or("the node has no causal key")?;
-    cluster.call_all([(node, get(Keyspace::Causal, own))].into())?;
+    cluster.demand(node, get(Keyspace::Causal, own))?;
     others.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
     cluster.run_for(cluster.span(5_000, 20));
     write_more(cluster)?;

@@ -6,14 +6,11 @@ use bytes::Bytes;
 use kv_core::collections::{Map, Set};
 use kv_core::health::Presence;
 use kv_core::model::Keyspace;
-use kv_core::model::auth::AuthChange;
 use kv_core::model::causality::partition_of;
-use kv_core::model::request::Request;
-use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::settings::Setting;
 
 use super::cluster::Cluster;
-use super::keyspace::{get, key, put};
+use super::keyspace::{get, key, new_role, put};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
@@ -103,11 +100,7 @@ fn working(cluster: &mut Cluster) -> Verdict<Set<Part>> {
             requests.insert((service, part, true), put(keyspace, key.clone(), Bytes::new()));
         }
     }
-    let role = AuthChange::Role {
-        name: alloc::format!("r{}", cluster.world.now().0),
-        grants: Some(Vec::new()),
-    };
-    requests.insert((3, 0, true), Request::Admin(AdminRequest::ChangeAuth(role)));
+    requests.insert((3, 0, true), new_role(&alloc::format!("r{}", cluster.world.now().0)));
     for node in cluster.running() {
         let open = requests.iter().filter(|(part, _)| !working.contains(*part));
         for (part, number) in open

@@ -4,17 +4,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::auth::AuthChange;
-use kv_core::model::causality::partition_of;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{GroupId, ShardId};
-use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::{Coverage, Request};
+use kv_core::model::request::Coverage;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
 use super::cluster::Cluster;
-use super::keyspace::{delete, key, put};
+use super::keyspace::{delete, has, key, new_role, put, replicas};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
@@ -29,9 +26,8 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
     cluster.run_for(cluster.span(5_000, 30));
     cluster.fill(Keyspace::Strong, KEYS, 4_000)?;
     cluster.fill(Keyspace::Causal, KEYS, 4_000)?;
-    let (other, role) =
-        (cluster.any_node(), AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) });
-    cluster.call_all([(other, Request::Admin(AdminRequest::ChangeAuth(role)))].into())?;
+    let other = cluster.any_node();
+    cluster.demand(other, new_role("new"))?;
     let metadata = |cluster: &Cluster, node| cluster.world.view(node)?.groups.into_iter().next();
     let committed = cluster
         .leader(GroupId(0))
@@ -49,23 +45,13 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
         "n{} is ready, but lacks entries of the metadata group",
         node + 1
     );
-    let world = &cluster.world;
-    for key in (0..KEYS).map(key) {
-        let is_holder =
-            layout.shard_of(&key).is_some_and(|shard| layout.holders(shard).any(|it| it == id));
+    for keyspace in [Keyspace::Strong, Keyspace::Causal] {
+        let mut own =
+            (0..KEYS).map(key).filter(|key| replicas(&layout, keyspace, key).contains(&id));
+        let lacking = own.find(|key| !has(cluster, keyspace, id, key));
         require!(
-            !is_holder || world.strong_value(node, &key).is_some(),
-            "n{} is ready, but lacks {key:?} in strong",
-            node + 1
-        );
-        let is_replica = layout.causal.replicas(partition_of(&key)).any(|it| it == id);
-        let version = world
-            .node(node)
-            .zip(world.disk(node))
-            .and_then(|(node, disk)| node.causal_version(&key, disk));
-        require!(
-            !is_replica || version.is_some(),
-            "n{} is ready, but lacks {key:?} in causal",
+            lacking.is_none(),
+            "n{} is ready, but lacks {lacking:?} in {keyspace:?}",
             node + 1
         );
     }
@@ -103,14 +89,9 @@ pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
     for attempt in 0.. {
         match cluster.scan(other, keyspace, Coverage::Complete)? {
             Ok(keys) => {
-                let missed = acknowledged
-                    .iter()
-                    .filter(|number| keys.contains(&key(**number)) != (*number % 2 == 1))
-                    .count();
-                require!(
-                    missed == 0,
-                    "a complete scan of {keyspace:?} misses {missed} acknowledged changes"
-                );
+                let is_missed = |number: &&u64| keys.contains(&key(**number)) != (*number % 2 == 1);
+                let missed = acknowledged.iter().filter(is_missed).count();
+                require!(missed == 0, "a complete scan of {keyspace:?} misses {missed} changes");
                 break;
             }
             Err(RequestError::Unavailable(Unavailable::ReplicaMissing { .. })) => {}

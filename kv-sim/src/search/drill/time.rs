@@ -9,9 +9,9 @@ use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::time::Micros;
 
 use super::cluster::Cluster;
-use super::keyspace::{get, has_value, key, request};
+use super::keyspace::{get, key, request, value_in};
 use super::{Verdict, require};
-use crate::testbed::action::{Action, ClientOperation, StrongOperation};
+use crate::testbed::action::{Action, ClientOperation, Verb};
 
 const KEYS: u64 = 16;
 
@@ -33,11 +33,7 @@ pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
     for at in [written, start + Micros(ttl.0 / 4 * 3)] {
         cluster.run_until(at);
         let found = count_values(cluster, node)?;
-        require!(
-            found == 2 * KEYS,
-            "only {found} of {} values are left before their time",
-            2 * KEYS
-        );
+        require!(found == 2 * KEYS, "only {found} values are left before their time");
     }
     for other in cluster.running() {
         let error = cluster.world.view(other).and_then(|view| view.clock_error_ms);
@@ -58,7 +54,7 @@ pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
     let ttl = Micros::from_millis(30_000);
     let group = cluster.layout()?.shard_of(&key(0)).ok_or("there are no shards")?.group();
     let ([_, put], node, start) = (puts(0, ttl), cluster.any_node(), cluster.world.now());
-    cluster.call_all([(node, put)].into())?;
+    cluster.demand(node, put)?;
     let written = cluster.world.now();
     let pause = Micros::from_millis(cluster.rng.between(2_000, 9_000));
     cluster.run_for(pause);
@@ -75,13 +71,9 @@ pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
     for (at, expected) in [(early, true), (written + ttl + Micros(extension), false)] {
         cluster.run_until(at);
         let node = cluster.any_node();
-        let replies = cluster.call_all([(node, get(Keyspace::Strong, key(0)))].into())?;
-        require!(
-            replies.iter().all(has_value) == expected,
-            "{} ms after a write for {} ms, a read gives {replies:?}",
-            (at - written).as_millis(),
-            ttl.as_millis()
-        );
+        let found = value_in(&cluster.demand(node, get(Keyspace::Strong, key(0)))?);
+        let age = at - written;
+        require!(found.is_some() == expected, "{age} after a write for {ttl}, there is {found:?}");
     }
     Ok(())
 }
@@ -89,10 +81,10 @@ pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
 /// Writes of a key with a lifetime, in `eventual` and in `strong`.
 fn puts(number: u64, ttl: Micros) -> [Request; 2] {
     let (key, value) = (key(number), Bytes::from_static(b"v"));
-    let strong = StrongOperation::PutFor { key: key.clone(), value: value.clone(), ttl };
+    let strong = ClientOperation::strong(key.clone(), Verb::PutFor(value.clone(), ttl));
     let options = QuorumOptions { ttl: Some(ttl), ..QuorumOptions::default() };
     let eventual = EventualRequest::Put { key, value, basis: Basis::ReadFirst, options };
-    [Request::Eventual(eventual), request(&ClientOperation::Strong(strong))]
+    [Request::Eventual(eventual), request(&strong)]
 }
 
 /// How many of the keys a node finds in both keyspaces together.
@@ -101,5 +93,5 @@ fn count_values(cluster: &mut Cluster, node: u16) -> Verdict<u64> {
         [Keyspace::Eventual, Keyspace::Strong].map(|keyspace| (node, get(keyspace, key(number))))
     };
     let replies: Vec<_> = cluster.call_all((0..KEYS).flat_map(reads).collect())?;
-    Ok(replies.iter().filter(|reply| has_value(reply)).count() as u64)
+    Ok(replies.iter().filter_map(value_in).count() as u64)
 }

@@ -85,17 +85,14 @@ fn finalize(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node: down })?;
     cluster.insist(&request)?;
     cluster.wait(cluster.span(30_000, 40), "all members know the new version", |cluster| {
-        let mut views =
-            cluster.running().into_iter().filter_map(|node| cluster.world.view(node)?.layout);
-        views.all(|layout| layout.version == NEW)
+        cluster.nodes().filter_map(|node| node.layout()).all(|layout| layout.version == NEW)
     })?;
     cluster.settle()
 }
 
 /// Crashes a node, and starts it with the release whose newest cluster version is this one.
 fn switch(cluster: &mut Cluster, node: u16, newest: ClusterVersion) -> Verdict {
-    cluster.world.testbed_mut().machines_mut()[usize::from(node)].release =
-        machine::release(newest);
+    cluster.machine(node).release = machine::release(newest);
     cluster.restart(node)
 }
 

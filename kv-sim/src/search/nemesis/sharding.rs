@@ -10,7 +10,7 @@ const SHARE: Ratio = Ratio { numerator: 300, denominator: 1_000 };
 
 /// Draws the action of a round, if it has one. The first one lets clients use the keyspace.
 pub(super) fn draw(rng: &mut Rng, world: &World) -> Option<Action> {
-    if world.clients().generators().causal != SHARE {
+    if world.clients().causal_share() != SHARE {
         return Some(Action::CausalShare(SHARE));
     }
     let nodes = u64::from(world.nodes());

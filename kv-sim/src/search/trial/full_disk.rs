@@ -16,7 +16,7 @@ use crate::check::end_state;
 use crate::checker::Guarantee;
 use crate::clients::operations::OperationRecord;
 use crate::search::nemesis::Nemesis;
-use crate::testbed::action::{Action, ClientOperation, StrongOperation};
+use crate::testbed::action::{Action, ClientOperation, Verb};
 
 /// How many writes and reads each node gets.
 const ROUNDS: u16 = 4;
@@ -55,9 +55,8 @@ impl Trial {
                 let key = Bytes::from_static(b"room");
                 let mut value = format!("{round} on {node}").into_bytes();
                 value.resize(VALUE_BYTES, b'.');
-                let put = ClientOperation::Put { key: key.clone(), value: value.into() };
-                for operation in [put, ClientOperation::Get { key }] {
-                    let operation = operation.in_strong();
+                for verb in [Verb::Put(value.into()), Verb::Get] {
+                    let operation = ClientOperation::strong(key.clone(), verb);
                     self.act(Action::Client { client: None, node, operation });
                 }
             }
@@ -88,7 +87,7 @@ impl Trial {
 
 /// Why the outcome of a request is wrong in a cluster of this size, if it is.
 fn failure(record: &OperationRecord, nodes: usize) -> Option<String> {
-    let reads = matches!(record.operation, ClientOperation::Strong(StrongOperation::Get { .. }));
+    let reads = *record.operation.verb() == Verb::Get;
     match record.outcome.as_ref().map(|(_, outcome)| outcome) {
         Some(Ok(_)) => None,
         Some(Err(RequestError::Full)) if !reads && nodes < 3 => None,

@@ -10,9 +10,9 @@ use kv_core::model::Keyspace;
 use kv_core::model::time::{Micros, Mono};
 
 use super::{HISTORY_INTERVAL, RECOVERY, Trial};
-use crate::check::answers::{self, ANSWER_LIMIT};
-use crate::check::{causal, end_state, expiry, last_write, receipts};
-use crate::checker::{Guarantee, Property, Violation};
+use crate::check::answers::ANSWER_LIMIT;
+use crate::check::{self, Evidence, causal, end_state, receipts, scans, watches};
+use crate::checker::{Guarantee, Violation};
 use crate::search::nemesis::Nemesis;
 use crate::testbed::action::{Action, ClientOperation};
 use crate::testbed::config::Workload;
@@ -61,12 +61,10 @@ impl Trial {
         let (healthy_since, final_reads) = (self.world.now(), self.history.end());
         self.read_with_contexts();
         let keys = self.read_all();
-        self.findings.add(answers::check(&self.world, &self.history, final_reads));
-        let expired = expiry::check(&self.history, healthy_since);
-        let violation = expired
-            .or_else(|| last_write::check(&self.history, final_reads))
-            .or_else(|| receipts::check_quorums(&self.history))
-            .or_else(|| self.check_repairs_end(final_reads, &keys));
+        let run =
+            Evidence { world: &self.world, history: &self.history, healthy_since, final_reads };
+        let violation = run.first_violation(check::OF_OPERATIONS);
+        let violation = violation.or_else(|| self.check_repairs_end(final_reads, &keys));
         self.findings.add(violation);
         self.check_history();
         self.findings.add(causal::check(&self.world, &self.history));
@@ -81,7 +79,7 @@ impl Trial {
 
     /// The mixed clients keep the cluster busy while it recovers.
     fn continue_mixed_load(&mut self) {
-        if self.world.clients().mixed().is_some() {
+        if self.world.clients().has_mixed() {
             self.pass(LOAD_DURING_RECOVERY);
             self.act(Action::MixedClients(false));
         }
@@ -118,9 +116,8 @@ impl Trial {
     fn converge(&mut self) {
         const TIMES: u64 = 40;
         let mut keys = self.history.keys(Keyspace::Eventual);
-        keys.extend(
-            self.world.clients().mixed().into_iter().flat_map(|mixed| mixed.eventual_keys()),
-        );
+        let mixed = scans::writes(&self.history, Keyspace::Eventual);
+        keys.extend(mixed.into_iter().flat_map(|write| write.keys).cloned());
         if end_state::is_damaged(&self.world) {
             return; // Partitions with unreadable keys are compared when these have been restored.
         }
@@ -149,10 +146,11 @@ impl Trial {
         {
             return;
         }
-        let put = ClientOperation::Put { key: written.1, value: Bytes::from_static(b"final") };
-        for (node, operation) in [(written.0, put), (read.0, ClientOperation::Get { key: read.1 })]
+        let put = ClientOperation::put(Keyspace::Causal, written.1, Bytes::from_static(b"final"));
+        for (node, operation) in
+            [(written.0, put), (read.0, ClientOperation::get(Keyspace::Causal, read.1))]
         {
-            self.act(Action::Client { client: Some(0), node, operation: operation.in_causal() });
+            self.act(Action::Client { client: Some(0), node, operation });
             self.pass(PROMPTLY);
         }
         let last = self.history.records().last().filter(|record| record.outcome.is_none());
@@ -165,25 +163,23 @@ impl Trial {
 
     /// Lets every client read once more with its context, which no replica may keep waiting now.
     fn read_with_contexts(&mut self) {
-        let records = self.history.covered_by(Property::Causal);
+        let records = self.history.covered_in(Keyspace::Causal);
         let last: Map<u16, Bytes> =
             records.filter_map(|it| Some((it.client?, it.operation.key().clone()))).collect();
         for (client, key) in last {
             let (node, operation) =
-                (client % self.world.nodes(), ClientOperation::Get { key }.in_causal());
+                (client % self.world.nodes(), ClientOperation::get(Keyspace::Causal, key));
             self.act(Action::Client { client: Some(client), node, operation });
         }
     }
 
     /// Reads every key twice, each time on another node. Returns the keys of the `eventual` keyspace.
     fn read_all(&mut self) -> Vec<Bytes> {
-        let (keys, strong) =
-            (self.history.keys(Keyspace::Eventual), self.history.keys(Keyspace::Strong));
-        let reads = keys.iter().map(|key| ClientOperation::Get { key: key.clone() });
-        let strong = strong.into_iter().map(|key| ClientOperation::Get { key }.in_strong());
-        let causal = self.history.keys(Keyspace::Causal).into_iter();
-        let causal = causal.map(|key| ClientOperation::Get { key }.in_causal());
-        let reads: Vec<ClientOperation> = reads.chain(strong).chain(causal).collect();
+        let mut reads = Vec::new();
+        for keyspace in [Keyspace::Eventual, Keyspace::Strong, Keyspace::Causal] {
+            let keys = self.history.keys(keyspace).into_iter();
+            reads.extend(keys.map(|key| ClientOperation::get(keyspace, key)));
+        }
         for round in 0..2 {
             for (number, operation) in (0..).zip(&reads) {
                 let node = (number + round) % self.world.nodes();
@@ -193,7 +189,7 @@ impl Trial {
             }
             self.pass(ANSWER_LIMIT);
         }
-        keys
+        self.history.keys(Keyspace::Eventual)
     }
 
     /// Checks that read repair ends. Background work may have changed a copy between the two final reads of a key,
@@ -221,16 +217,19 @@ impl Trial {
     /// Lets the mixed clients use the healthy cluster until their watches have caught up, and checks all their answers.
     fn check_mixed_clients(&mut self) {
         let now = self.world.now();
-        let Some(mixed) = self.world.clients_mut().mixed_mut() else { return };
-        mixed.expect_health(now);
+        if !self.world.clients().has_mixed() {
+            return;
+        }
         self.act(Action::MixedClients(true));
         self.pass(ANSWER_LIMIT);
         for _ in 0..WAITS {
-            if self.world.clients().mixed().is_some_and(|mixed| !mixed.has_caught_up()) {
-                self.pass(GRACE);
+            let found = watches::check(&Evidence::new(&self.world, &self.history, now));
+            if found.is_none_or(|it| it.guarantee != Guarantee::AnswersInTime) {
+                break;
             }
+            self.pass(GRACE);
         }
-        let mixed = self.world.clients().mixed();
-        self.findings.add(mixed.and_then(|mixed| mixed.check(self.world.now()).err()));
+        let run = Evidence::new(&self.world, &self.history, now);
+        self.findings.add(run.first_violation(check::OF_EXCHANGES));
     }
 }

@@ -151,6 +151,8 @@ pub enum Guarantee {
     Convergence,
     /// Every queue of a node has a bounded length.
     BoundedQueues,
+    /// The promise that a drill checks, such as `progress`. No checker or trial reports it.
+    Promise(&'static str),
 }
 
 impl fmt::Display for Guarantee {
@@ -174,6 +176,7 @@ impl fmt::Display for Guarantee {
             Self::Recovery => "recovery",
             Self::Convergence => "convergence",
             Self::BoundedQueues => "bounded queues",
+            Self::Promise(promise) => promise,
         })
     }
 }

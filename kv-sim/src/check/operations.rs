@@ -1,0 +1,233 @@
+//! Brings the operations of a history into the form that [`super::consistency`] takes.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::collections::{Map, Set};
+use kv_core::hash;
+use kv_core::model::error::RequestError;
+use kv_core::model::id::{Epoch, Incarnation};
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::{CausalReply, KeyReply};
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::version::{Context, Dot};
+
+use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
+use crate::clients::history::History;
+use crate::clients::operations::OperationRecord;
+use crate::testbed::action::Verb;
+use crate::testbed::clock::Clocks;
+
+impl History {
+    /// The operations that this property applies to: those of its keyspace.
+    #[must_use]
+    pub fn operations(&self, property: Property) -> Vec<Operation> {
+        let mut operations: Vec<Operation> =
+            self.covered_in(property.keyspace()).flat_map(operations_of).collect();
+        // A lost delete may turn up again, and a read that finds no tombstone does not show which delete it has seen.
+        let covered: Set<u64> = operations.iter().map(|operation| operation.number).collect();
+        let all = self.records().filter(|it| it.operation.keyspace() == property.keyspace());
+        let lost = all.filter(|it| !covered.contains(&it.number));
+        let deletes = lost.map(Operation::from).filter(|operation| operation.kind == Kind::Delete);
+        operations.extend(deletes.map(|it| Operation {
+            client: OWN_CLIENTS + it.number,
+            end: None,
+            ..it
+        }));
+        limit_contexts(operations)
+    }
+}
+
+/// Leaves only writes of its own key in the context of each answer. Contexts may also cover others.
+fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
+    let mut writes: Map<Bytes, Set<Dot>> = Map::new();
+    for operation in &mut operations {
+        let key = operation.key.clone();
+        if let Some(versions) = versions_of(operation) {
+            writes.entry(key).or_default().extend(versions.dots.iter().copied());
+        }
+    }
+    for operation in &mut operations {
+        let writes = writes.get(&operation.key);
+        if let (Some(writes), Some(versions)) = (writes, versions_of(operation)) {
+            versions.context = versions.context.within(writes);
+        }
+    }
+    operations
+}
+
+fn versions_of(operation: &mut Operation) -> Option<&mut Versions> {
+    match &mut operation.end {
+        Some(End { outcome: Outcome::Done(answer), .. }) => answer.versions.as_mut(),
+        _ => None,
+    }
+}
+
+/// An operation without a generated client counts as that of a separate client, whose number is this plus the
+/// number of the operation.
+const OWN_CLIENTS: u64 = 1 << 32;
+
+/// An expiry is not recorded as an operation. It gets this number plus that of its write.
+const EXPIRIES: u64 = 1 << 40;
+
+/// An operation in the form that checkers take. A write with a time to live becomes two operations: the
+/// write, and a conditional delete that may take effect at any time after the earliest expiry, or never.
+fn operations_of(record: &OperationRecord) -> impl Iterator<Item = Operation> + use<> {
+    let expiry = match record.operation.verb() {
+        Verb::PutFor(value, ttl) => Some(Operation {
+            number: EXPIRIES + record.number,
+            client: EXPIRIES + record.number,
+            key: record.operation.key().clone(),
+            kind: Kind::CompareAndSet { old: Some(value.clone()), new: None },
+            called: record.called + Clocks::shortest(*ttl),
+            end: None,
+        }),
+        _ => None,
+    };
+    [Operation::from(record)].into_iter().chain(expiry)
+}
+
+impl From<&OperationRecord> for Operation {
+    fn from(record: &OperationRecord) -> Self {
+        let kind = match record.operation.verb() {
+            Verb::Get => Kind::Read,
+            Verb::Put(value) | Verb::PutFor(value, _) => Kind::Write(value.clone()),
+            // Operations have no revisions, so the checkers do not check this condition.
+            Verb::PutIf(value, Some(_)) => Kind::Write(value.clone()),
+            Verb::PutIf(value, None) => Kind::CompareAndSet { old: None, new: Some(value.clone()) },
+            Verb::Delete => Kind::Delete,
+        };
+        let end = record.outcome.as_ref().map(|(at, outcome)| {
+            let outcome = match outcome {
+                Ok(Reply::Strong(StrongReply::Unmet { .. })) => Outcome::Failed,
+                Ok(Reply::Causal(CausalReply::Key(reply))) => {
+                    Outcome::Done(causal_answer(reply, kind == Kind::Read))
+                }
+                Ok(reply) => Outcome::Done(answer(reply, !record.by_context)),
+                Err(RequestError::Unknown(_)) => Outcome::Unknown,
+                Err(RequestError::Invalid(_)) => Outcome::Refused,
+                Err(_) => Outcome::Failed,
+            };
+            End { at: *at, outcome }
+        });
+        Self {
+            number: record.number,
+            client: record.client.map_or(OWN_CLIENTS + record.number, u64::from),
+            key: record.operation.key().clone(),
+            kind,
+            called: record.called,
+            end,
+        }
+    }
+}
+
+/// The checker needs the dot only to tell deletes apart.
+fn causal_answer(reply: &KeyReply, is_read: bool) -> Answer {
+    let dots = reply.version.iter().map(|version| Dot {
+        actor: Incarnation(hash::of_value(&version.dot.actor)),
+        counter: version.dot.counter,
+    });
+    let (context, epoch) = (Context::default(), Epoch(0));
+    let versions = Some(Versions { dots: dots.collect(), context, epoch, is_latest: false });
+    Answer { values: reply.value().filter(|_| is_read).cloned().into_iter().collect(), versions }
+}
+
+fn answer(reply: &Reply, is_latest: bool) -> Answer {
+    match reply {
+        Reply::Eventual(EventualReply::Read { values, context, receipt }) => Answer {
+            values: values.iter().map(|value| value.value.clone()).collect(),
+            versions: Some(Versions {
+                dots: values.iter().map(|value| value.dot).collect(),
+                context: context.clone(),
+                epoch: receipt.epoch,
+                is_latest,
+            }),
+        },
+        Reply::Eventual(EventualReply::Written { dot, context, receipt, .. }) => {
+            let dots = Vec::from([*dot]);
+            let (context, epoch) = (context.clone(), receipt.epoch);
+            let versions = Versions { dots, context, epoch, is_latest };
+            Answer { values: Vec::new(), versions: Some(versions) }
+        }
+        Reply::Strong(StrongReply::Value { record: Some(record), .. }) => {
+            Answer { values: Vec::from([record.value.clone()]), versions: None }
+        }
+        Reply::Eventual(_)
+        | Reply::Causal(_)
+        | Reply::Strong(_)
+        | Reply::Done
+        | Reply::Exported(_)
+        | Reply::LostShards(_)
+        | Reply::InProgress => Answer::default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::time::Micros;
+    use kv_core::rng::Ratio;
+
+    use super::*;
+    use crate::checker::{Guarantee, Verdict, versions};
+    use crate::testbed::config::{SimConfig, Workload};
+    use crate::world::World;
+
+    fn busy() -> World {
+        let writes = Ratio::per_mille(300);
+        let workload =
+            Workload { clients: 40, per_second: 400, keys: 4, writes, ..Workload::default() };
+        World::new(SimConfig { nodes: 3, workload, ..SimConfig::default() }).unwrap()
+    }
+
+    #[test]
+    fn a_history_that_follows_often_enough_is_complete() {
+        let mut world = busy();
+        let mut history = History::default();
+        for _ in 0..50 {
+            world.run_until(world.now() + Micros::from_millis(100), u64::MAX);
+            history.follow(&world);
+        }
+        assert!(history.is_complete() && history.end() > 1_500);
+        let open = history
+            .operations(Property::Latest)
+            .iter()
+            .filter(|operation| operation.end.is_none())
+            .count();
+        assert!(open < 100, "{open} operations are still open");
+        let mut late = History::default();
+        late.follow(&world);
+        assert!(!late.is_complete());
+        let numbers = |history: &History| -> Vec<u64> {
+            let operations = history.operations(Property::Latest);
+            operations.iter().map(|operation| operation.number).collect()
+        };
+        let (all, latest) = (numbers(&history), numbers(&late));
+        assert_eq!(all[all.len() - latest.len()..], latest);
+    }
+
+    #[test]
+    fn a_forged_answer_in_a_correct_history_is_found() {
+        let mut world = busy();
+        let mut history = History::default();
+        world.run_until(world.now() + Micros::from_millis(2_000), u64::MAX);
+        history.follow(&world);
+        let mut operations = history.operations(Property::Latest);
+        assert_eq!(versions::check_overlapping(&operations), Verdict::Holds);
+        let found = operations.iter_mut().rev().find_map(|operation| match &mut operation.end {
+            Some(End { outcome: Outcome::Done(answer), .. }) if !answer.values.is_empty() => {
+                Some((operation.number, answer))
+            }
+            _ => None,
+        });
+        let (number, answer) = found.unwrap();
+        answer.values.clear();
+        let versions = answer.versions.as_mut().unwrap();
+        versions.dots.clear();
+        versions.context = Context::default();
+        let verdict = versions::check_overlapping(&operations);
+        let violation = verdict.violation().unwrap();
+        assert_eq!(violation.guarantee, Guarantee::NoLostUpdate);
+        assert!(violation.operations.contains(&number), "{violation}");
+    }
+}

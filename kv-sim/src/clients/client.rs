@@ -1,0 +1,136 @@
+//! The interface of all clients that choose their own requests, and when each of them sends one.
+//!
+//! A client has one request open at a time. The next one begins a random time after the last one began, but not
+//! before that was answered. Each client has its own random number generator.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt::Debug;
+
+use kv_core::model::request::Request;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::node::Node;
+use kv_core::rng::{Ratio, Rng};
+
+use crate::clients::history::Exchange;
+use crate::clients::requests::Outcome;
+use crate::testbed::Testbed;
+use crate::testbed::action::ClientOperation;
+use crate::testbed::config::Workload;
+
+/// A client only asks. Its requests and answers enter the history, where [`crate::check`] finds them.
+pub(crate) trait Client: CloneClient + Debug + Send + Sync {
+    /// The kinds of its [`Question::Other`] requests, so that a report also lists those that never succeeded.
+    fn kinds(&self) -> &'static [&'static str];
+
+    /// Chooses the node for the next request. Without one, the client pauses again.
+    fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
+        world.any_node(rng, |_| true)
+    }
+
+    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Question;
+
+    fn take_answer(&mut self, _outcome: &Outcome) {}
+}
+
+/// What a client sends.
+pub(crate) enum Question {
+    Operation(ClientOperation),
+    /// Any other request, with its kind.
+    Other(&'static str, Request),
+}
+
+/// What a client can see of the world.
+pub(crate) struct Situation<'a> {
+    pub(super) testbed: &'a Testbed,
+    pub(super) workload: Workload,
+    pub(super) causal_share: Ratio,
+    /// The next request gets the position after these.
+    pub(super) exchanges: &'a [Arc<Exchange>],
+}
+
+impl Situation<'_> {
+    /// The quorum that clients ask for; `None` leaves it to the settings.
+    pub(super) fn quorum(&self) -> Option<u32> {
+        Some(self.workload.quorum).filter(|nodes| *nodes > 0)
+    }
+
+    /// A random node among those that run and are suitable.
+    pub(super) fn any_node(&self, rng: &mut Rng, suits: fn(&Node) -> bool) -> Option<u16> {
+        let is_suitable = |node: &u16| self.testbed.node(*node).is_some_and(suits);
+        let nodes: Vec<u16> = (0..self.testbed.nodes()).filter(is_suitable).collect();
+        nodes.get(rng.below(nodes.len() as u64) as usize).copied()
+    }
+}
+
+/// Lets a world be cloned with its clients.
+pub(crate) trait CloneClient {
+    fn boxed(&self) -> Box<dyn Client>;
+}
+
+impl<C: Client + Clone + 'static> CloneClient for C {
+    fn boxed(&self) -> Box<dyn Client> {
+        Box::new(self.clone())
+    }
+}
+
+impl Clone for Box<dyn Client> {
+    fn clone(&self) -> Self {
+        self.boxed()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ClientId {
+    Generated(u16),
+    /// A position in [`super::mixed::CLIENTS`].
+    Mixed(u16),
+}
+
+/// A client, and when it sends.
+#[derive(Clone, Debug)]
+pub(super) struct PacedClient {
+    client: Box<dyn Client>,
+    rng: Rng,
+    /// `None` while the client is switched off.
+    longest_pause: Option<Micros>,
+    /// The earliest time for the next request.
+    next: Mono,
+    waits: bool,
+}
+
+impl PacedClient {
+    pub(super) fn new(client: Box<dyn Client>, rng: Rng) -> Self {
+        Self { client, rng, longest_pause: None, next: Mono(0), waits: false }
+    }
+
+    pub(super) fn set_pace(&mut self, now: Mono, longest_pause: Option<Micros>) {
+        self.longest_pause = longest_pause;
+        self.pause(now);
+    }
+
+    /// When it sends its next request; `None` while it waits for an answer or is switched off.
+    pub(super) fn due(&self, now: Mono) -> Option<Mono> {
+        (self.longest_pause.is_some() && !self.waits).then(|| self.next.max(now + Micros(1)))
+    }
+
+    /// Its next request, and the node for it.
+    pub(super) fn begin(&mut self, world: &Situation<'_>) -> Option<(u16, Question)> {
+        self.pause(world.testbed.now());
+        let node = self.client.choose_node(world, &mut self.rng)?;
+        self.waits = true;
+        Some((node, self.client.next_request(world, &mut self.rng)))
+    }
+
+    pub(super) fn end(&mut self, outcome: &Outcome) {
+        self.waits = false;
+        self.client.take_answer(outcome);
+    }
+
+    fn pause(&mut self, now: Mono) {
+        if let Some(longest) = self.longest_pause {
+            self.next = now + Micros(self.rng.between(1, longest.0));
+        }
+    }
+}

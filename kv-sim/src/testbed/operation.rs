@@ -1,0 +1,139 @@
+//! A read or a write of one key, in any keyspace.
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::id::Revision;
+use kv_core::model::time::Micros;
+use serde::{Deserialize, Serialize};
+
+/// What a client asks for in a simulated run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "Stored", try_from = "Stored")]
+pub struct ClientOperation {
+    keyspace: Keyspace,
+    key: Bytes,
+    verb: Verb,
+}
+
+/// What an operation does with its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verb {
+    /// Reads it.
+    Get,
+    /// Writes a value. In `eventual`, it replaces those that a read quorum returns.
+    Put(Bytes),
+    /// Deletes what a put would replace.
+    Delete,
+    /// Writes a value with a time to live. Only in `strong`.
+    PutFor(Bytes, Micros),
+    /// Writes a value if the key has this revision, or is absent for `None`. Only in `strong`.
+    PutIf(Bytes, Option<Revision>),
+}
+
+impl ClientOperation {
+    /// A read.
+    pub fn get(keyspace: Keyspace, key: Bytes) -> Self {
+        Self { keyspace, key, verb: Verb::Get }
+    }
+
+    /// A write without a condition or a time to live.
+    pub fn put(keyspace: Keyspace, key: Bytes, value: Bytes) -> Self {
+        Self { keyspace, key, verb: Verb::Put(value) }
+    }
+
+    /// A delete.
+    pub fn delete(keyspace: Keyspace, key: Bytes) -> Self {
+        Self { keyspace, key, verb: Verb::Delete }
+    }
+
+    /// An operation in `strong`, the only keyspace that has all verbs.
+    pub fn strong(key: Bytes, verb: Verb) -> Self {
+        Self { keyspace: Keyspace::Strong, key, verb }
+    }
+
+    /// The keyspace that it uses.
+    pub fn keyspace(&self) -> Keyspace {
+        self.keyspace
+    }
+
+    /// Whether it uses the `strong` keyspace.
+    pub fn is_strong(&self) -> bool {
+        self.keyspace == Keyspace::Strong
+    }
+
+    /// The key that it reads or changes.
+    pub fn key(&self) -> &Bytes {
+        &self.key
+    }
+
+    /// What it does with the key.
+    pub fn verb(&self) -> &Verb {
+        &self.verb
+    }
+
+    /// The value that it writes.
+    pub fn value(&self) -> Option<&Bytes> {
+        match &self.verb {
+            Verb::Put(value) | Verb::PutFor(value, _) | Verb::PutIf(value, _) => Some(value),
+            Verb::Get | Verb::Delete => None,
+        }
+    }
+}
+
+/// An operation as share links store it. The first three are those of `eventual`.
+#[derive(Serialize, Deserialize)]
+enum Stored {
+    Get { key: Bytes },
+    Put { key: Bytes, value: Bytes },
+    Delete { key: Bytes },
+    Strong(StoredVerb),
+    Causal(StoredVerb),
+}
+
+#[derive(Serialize, Deserialize)]
+enum StoredVerb {
+    Get { key: Bytes },
+    Put { key: Bytes, value: Bytes },
+    Delete { key: Bytes },
+    PutFor { key: Bytes, value: Bytes, ttl: Micros },
+    PutIf { key: Bytes, value: Bytes, revision: Option<Revision> },
+}
+
+impl From<ClientOperation> for Stored {
+    fn from(ClientOperation { keyspace, key, verb }: ClientOperation) -> Self {
+        let verb = match (keyspace, verb) {
+            (Keyspace::Eventual, Verb::Get) => return Self::Get { key },
+            (Keyspace::Eventual, Verb::Put(value)) => return Self::Put { key, value },
+            (Keyspace::Eventual, Verb::Delete) => return Self::Delete { key },
+            (_, Verb::Get) => StoredVerb::Get { key },
+            (_, Verb::Put(value)) => StoredVerb::Put { key, value },
+            (_, Verb::Delete) => StoredVerb::Delete { key },
+            (_, Verb::PutFor(value, ttl)) => StoredVerb::PutFor { key, value, ttl },
+            (_, Verb::PutIf(value, revision)) => StoredVerb::PutIf { key, value, revision },
+        };
+        if keyspace == Keyspace::Causal { Self::Causal(verb) } else { Self::Strong(verb) }
+    }
+}
+
+impl TryFrom<Stored> for ClientOperation {
+    type Error = &'static str;
+
+    fn try_from(stored: Stored) -> Result<Self, Self::Error> {
+        let (keyspace, verb) = match stored {
+            Stored::Get { key } => (Keyspace::Eventual, StoredVerb::Get { key }),
+            Stored::Put { key, value } => (Keyspace::Eventual, StoredVerb::Put { key, value }),
+            Stored::Delete { key } => (Keyspace::Eventual, StoredVerb::Delete { key }),
+            Stored::Strong(verb) => (Keyspace::Strong, verb),
+            Stored::Causal(verb) => (Keyspace::Causal, verb),
+        };
+        let (key, verb) = match verb {
+            StoredVerb::Get { key } => (key, Verb::Get),
+            StoredVerb::Put { key, value } => (key, Verb::Put(value)),
+            StoredVerb::Delete { key } => (key, Verb::Delete),
+            _ if keyspace != Keyspace::Strong => return Err("only strong has this operation"),
+            StoredVerb::PutFor { key, value, ttl } => (key, Verb::PutFor(value, ttl)),
+            StoredVerb::PutIf { key, value, revision } => (key, Verb::PutIf(value, revision)),
+        };
+        Ok(Self { keyspace, key, verb })
+    }
+}
