@@ -24,6 +24,7 @@ use crate::check::end_state;
 use crate::check::findings::Findings;
 use crate::checker::{Guarantee, Property, Verdict, Violation};
 use crate::clients::history::History;
+use crate::clients::mixed;
 use crate::clients::operations::OperationRecord;
 use crate::search::fault;
 use crate::search::nemesis::Nemesis;
@@ -221,7 +222,6 @@ impl Trial {
         }
         let run = self.world.run();
         let (violation, undecided) = self.findings.finish();
-        let requests = self.world.clients().mixed().map(|mixed| mixed.succeeded().clone());
         let first = violation.as_ref().and_then(|violation| violation.operations.first());
         let mut records = self.history.records();
         let key = records.find(|record| Some(&record.number) == first);
@@ -238,7 +238,7 @@ impl Trial {
             operations: self.history.end(),
             generated,
             faults,
-            requests: requests.unwrap_or_default(),
+            requests: mixed::successes(&self.history),
         }
     }
 

@@ -29,12 +29,8 @@ impl Loader {
         owners = if owners.is_empty() { cluster.nodes().collect() } else { owners };
         owners.retain(|it| cluster.is_awake(*it) && wanted.is_none_or(|node| node == *it));
         let node = *owners.first()?;
-        let put = ClientOperation::Put { key: key.into(), value: format!("{item:0bytes$}").into() };
-        let operation = match cluster.setup.keyspace {
-            Keyspace::Eventual => put,
-            Keyspace::Causal => put.in_causal(),
-            Keyspace::Strong => put.in_strong(),
-        };
+let value = format!("{item:0bytes$}").into();
+let operation = ClientOperation::put(cluster.setup.keyspace, key.into(), value);
         Some(Action::Client { client: None, node, operation })
     }
 
@@ -42,7 +38,7 @@ impl Loader {
     pub(crate) fn reads(&self, world: &World, node: u16) -> Vec<Action> {
         let keys = (0..self.items).rev().map(|item| format!("item{item}"));
         let owned = keys.filter(|key| world.node(node).is_some_and(|it| it.owns(key.as_bytes())));
-        let reads = owned.take(300).map(|key| ClientOperation::Get { key: key.into() });
+        let reads = owned.take(300).map(|key| ClientOperation::get(Keyspace::Eventual, key.into()));
         reads.map(|operation| Action::Client { client: None, node, operation }).collect()
     }
 }
