@@ -33,10 +33,10 @@ pub mod stored;
 mod timers;
 mod tombstones;
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use crate::collections::Set;
 use crate::model::id::{
     BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, RequestId,
 };
@@ -75,11 +75,11 @@ pub struct Env<'a> {
     pub layout: &'a Layout,
     pub settings: &'a Settings,
     /// The members that are linked and not suspected, including this node.
-    pub reachable: &'a Set<NodeId>,
+    pub reachable: &'a BTreeSet<NodeId>,
     /// The reachable members that are behind with the writes that they get.
-    pub slow: &'a Set<NodeId>,
+    pub slow: &'a BTreeSet<NodeId>,
     /// The members that take no new requests, but still answer the earlier ones.
-    pub stopping: &'a Set<NodeId>,
+    pub stopping: &'a BTreeSet<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
     pub store: &'a mut Store,

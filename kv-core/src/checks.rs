@@ -22,6 +22,7 @@ mod rounds;
 mod stops;
 mod tally;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -30,7 +31,6 @@ use bytes::Bytes;
 use self::digest::{Hashing, PartDigest};
 use self::rounds::{Messages, PART_BYTES, Rounds, TIMEOUT};
 use self::stops::Stops;
-use crate::collections::{Map, Set};
 use crate::format::check::StopReason;
 use crate::model::event::EventKind;
 use crate::model::event::check::CheckEvent;
@@ -57,7 +57,7 @@ pub struct Env<'a> {
     pub me: Replica,
     pub settings: &'a Settings,
     /// The members that are not suspected, including this node.
-    pub reachable: &'a Set<NodeId>,
+    pub reachable: &'a BTreeSet<NodeId>,
     pub groups: &'a mut Groups,
     pub store: &'a mut Store,
     pub disk: &'a mut dyn Disk,
@@ -70,9 +70,9 @@ pub struct Checks {
     rounds: Rounds,
     stops: Stops,
     /// The latest check of each group, from the leader's request to its verdict.
-    tasks: Map<GroupId, Task>,
+    tasks: BTreeMap<GroupId, Task>,
     /// The replicas that were read from the disk, and have not asked for a check yet.
-    unchecked: Set<GroupId>,
+    unchecked: BTreeSet<GroupId>,
     step_at: Mono,
 }
 
@@ -106,7 +106,7 @@ impl Checks {
     #[must_use]
     pub fn new(last_id: u64) -> Self {
         let (rounds, stops) = (Rounds::new(last_id), Stops::default());
-        Self { rounds, stops, tasks: Map::new(), unchecked: Set::new(), step_at: Mono(0) }
+        Self { rounds, stops, tasks: BTreeMap::new(), unchecked: BTreeSet::new(), step_at: Mono(0) }
     }
 
     /// Stops the replicas that were stopped before the node was opened.
@@ -141,7 +141,7 @@ impl Checks {
     }
 
     /// Returns the groups whose replicas have stopped since the last call.
-    pub fn take_stopped(&mut self) -> Set<GroupId> {
+    pub fn take_stopped(&mut self) -> BTreeSet<GroupId> {
         self.stops.take_new()
     }
 
@@ -153,7 +153,7 @@ impl Checks {
 
     /// Who should lead instead of a replica that needs a snapshot: if possible, one that is known to be right.
     #[must_use]
-    pub fn successor(&self, group: &Group, reachable: &Set<NodeId>) -> Option<Replica> {
+    pub fn successor(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> Option<Replica> {
         let right = match self.stops.reason(group.id()) {
             Some(StopReason::Differs { source }) if reachable.contains(source) => {
                 group.successor(|node| node == *source)

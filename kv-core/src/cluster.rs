@@ -28,7 +28,9 @@ pub use self::namesakes::{BadClaim, claims_place};
 pub use self::pending::PendingChange;
 pub use crate::format::node::Promise;
 
-use crate::collections::{self, Map, Set};
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::collections;
 use crate::io::Boot;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
@@ -72,14 +74,14 @@ pub struct Cluster {
     layout_at: LogPosition,
     joining: joining::Joining,
     namesakes: namesakes::Namesakes,
-    linked: Map<NodeId, Hello>,
+    linked: BTreeMap<NodeId, Hello>,
     pending: pending::PendingChanges,
     /// The stage of a move that this node has finished, named by the epoch in which the stage began.
     done: Option<Epoch>,
     /// The earliest time to report that, or to repeat the report.
     report_at: Mono,
     /// The shards led by this node that have reached their placement, with the epoch of that placement.
-    settled: Map<ShardId, Epoch>,
+    settled: BTreeMap<ShardId, Epoch>,
     /// The leader of the metadata group, as far as this node knows.
     leader: Option<NodeId>,
     /// The committed membership of the metadata group.
@@ -121,10 +123,10 @@ impl Cluster {
             layout_at: LogPosition::START,
             joining: joining::Joining::new(now.mono, &boot.founding, entropy),
             namesakes: namesakes::Namesakes::default(),
-            linked: Map::new(),
+            linked: BTreeMap::new(),
             done: None,
             report_at: now.mono,
-            settled: Map::new(),
+            settled: BTreeMap::new(),
             leader: None,
             electorate: Arc::default(),
             proposals: Vec::new(),
@@ -158,7 +160,7 @@ impl Cluster {
 
     /// The nodes to which a link is up.
     #[must_use]
-    pub fn linked(&self) -> &Map<NodeId, Hello> {
+    pub fn linked(&self) -> &BTreeMap<NodeId, Hello> {
         &self.linked
     }
 
@@ -341,9 +343,9 @@ impl Cluster {
     #[must_use]
     pub fn voters(
         &self,
-        current: &Set<Replica>,
-        reachable: &Set<NodeId>,
-    ) -> (Set<Replica>, Set<Replica>) {
+        current: &BTreeSet<Replica>,
+        reachable: &BTreeSet<NodeId>,
+    ) -> (BTreeSet<Replica>, BTreeSet<Replica>) {
         let Some(layout) = &self.layout else { return Default::default() };
         let mut members: Vec<Replica> = layout
             .members

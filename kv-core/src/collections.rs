@@ -3,5 +3,4 @@
 pub mod pairs;
 mod sort;
 
-pub use alloc::collections::{BTreeMap as Map, BTreeSet as Set};
 pub use sort::{sort, sort_by, sort_by_key};

@@ -27,6 +27,7 @@ mod replica;
 mod scan;
 mod throttle;
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -41,7 +42,6 @@ use self::replica::answers::{Sender, answer_store, refuses_epoch};
 use self::replica::merkle::Tree;
 use self::replica::partition_clock::clock_key;
 use self::scan::Scans;
-use crate::collections::Set;
 use crate::model::error::RequestError;
 use crate::model::id::{
     BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, RequestId,
@@ -88,9 +88,9 @@ pub struct Env<'a> {
     /// The stamp of the latest change to them.
     pub settings_stamp: Stamp,
     /// The members that are linked and not suspected, including this node.
-    pub reachable: &'a Set<NodeId>,
+    pub reachable: &'a BTreeSet<NodeId>,
     /// The reachable members that are behind with the writes that they get.
-    pub slow: &'a Set<NodeId>,
+    pub slow: &'a BTreeSet<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
     pub store: &'a mut Store,
@@ -317,7 +317,7 @@ impl Eventual {
 
     /// Describes what this node has yet to repair.
     #[must_use]
-    pub fn repairs(&self, layout: &Layout, reachable: &Set<NodeId>, now: Mono) -> RepairView {
+    pub fn repairs(&self, layout: &Layout, reachable: &BTreeSet<NodeId>, now: Mono) -> RepairView {
         self.repairs.view(&self.replica, &self.coordinator.hints, layout, reachable, now)
     }
 

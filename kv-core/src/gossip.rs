@@ -22,10 +22,10 @@
 mod clocks;
 mod partners;
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use self::clocks::Clocks;
-use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
@@ -57,16 +57,16 @@ pub struct Gossip {
     /// The allowed time, to notice when it becomes shorter.
     allowed: Micros,
     peers: Pairs<NodeId, Peer>,
-    linked: Set<NodeId>,
+    linked: BTreeSet<NodeId>,
     /// The members to which a link is up, in ascending order.
     others: Vec<NodeId>,
-    reachable: Set<NodeId>,
+    reachable: BTreeSet<NodeId>,
     /// The other members whose disks are full.
-    full: Set<NodeId>,
-    stopping: Set<NodeId>,
+    full: BTreeSet<NodeId>,
+    stopping: BTreeSet<NodeId>,
     /// The members whose links carry less than is written to them.
-    congested: Set<NodeId>,
-    slow: Set<NodeId>,
+    congested: BTreeSet<NodeId>,
+    slow: BTreeSet<NodeId>,
     clocks: Clocks,
     clock_error_ms: Option<i64>,
     /// All members in ascending order, if the cluster is large.
@@ -147,13 +147,13 @@ impl Gossip {
             last_heartbeat: Mono(0),
             allowed: Micros(0),
             peers: Pairs::default(),
-            linked: Set::new(),
+            linked: BTreeSet::new(),
             others: Vec::new(),
-            reachable: Set::new(),
-            full: Set::new(),
-            stopping: Set::new(),
-            congested: Set::new(),
-            slow: Set::new(),
+            reachable: BTreeSet::new(),
+            full: BTreeSet::new(),
+            stopping: BTreeSet::new(),
+            congested: BTreeSet::new(),
+            slow: BTreeSet::new(),
             clocks: Clocks::default(),
             clock_error_ms: None,
             large: None,
@@ -213,13 +213,13 @@ impl Gossip {
 
     /// The other reachable members whose disks or links are behind with the writes that they get.
     #[must_use]
-    pub fn slow(&self) -> &Set<NodeId> {
+    pub fn slow(&self) -> &BTreeSet<NodeId> {
         &self.slow
     }
 
     /// The members that are linked, are not suspected and take work. It always includes this node.
     #[must_use]
-    pub fn reachable(&self) -> &Set<NodeId> {
+    pub fn reachable(&self) -> &BTreeSet<NodeId> {
         &self.reachable
     }
 
@@ -239,13 +239,13 @@ impl Gossip {
 
     /// The other members that are stopping, but still answer what they were asked before.
     #[must_use]
-    pub fn stopping(&self) -> &Set<NodeId> {
+    pub fn stopping(&self) -> &BTreeSet<NodeId> {
         &self.stopping
     }
 
     /// The other members that have said that their disks are full.
     #[must_use]
-    pub fn full(&self) -> &Set<NodeId> {
+    pub fn full(&self) -> &BTreeSet<NodeId> {
         &self.full
     }
 

@@ -29,6 +29,7 @@ pub mod survivor;
 mod upkeep;
 mod view;
 
+use alloc::collections::{BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -44,7 +45,6 @@ use self::upkeep::Upkeep;
 use crate::causal::{self, Causal};
 use crate::checks::{self, Checks};
 use crate::cluster::{Adoption, Cluster};
-use crate::collections::Set;
 use crate::eventual::{Env, Eventual};
 use crate::format::keys::LAYOUT;
 use crate::gossip::Gossip;
@@ -403,7 +403,7 @@ impl Node {
 
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.condition.on_timer(now.mono, &mut self.out) {
-            for node in self.dependents().collect::<Set<_>>() {
+            for node in self.dependents().collect::<BTreeSet<_>>() {
                 self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
             }
         }

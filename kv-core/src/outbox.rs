@@ -8,11 +8,10 @@
 //! So the shell may carry out whatever [`Outbox::poll`] returns at once.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::mem::{Discriminant, discriminant};
 
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Output;
 use crate::model::error::RequestError;
@@ -38,8 +37,8 @@ pub struct Outbox {
     cause: Cause,
     durable: LogPosition,
     ready: VecDeque<Output>,
-    held: Map<(LogPosition, u64), Output>,
-    flows: Map<Flow, LogPosition>,
+    held: BTreeMap<(LogPosition, u64), Output>,
+    flows: BTreeMap<Flow, LogPosition>,
     emitted: u64,
     messages: u64,
     /// The batch of the log that the ids of messages name as durable.
@@ -65,8 +64,8 @@ impl Outbox {
             cause: Cause::Boot,
             durable: LogPosition::START,
             ready: VecDeque::new(),
-            held: Map::new(),
-            flows: Map::new(),
+            held: BTreeMap::new(),
+            flows: BTreeMap::new(),
             emitted: 0,
             messages: 0,
             announced: 0,
@@ -218,7 +217,7 @@ impl Outbox {
 
     /// How often each kind of event has happened, by name.
     #[must_use]
-    pub fn counters(&self) -> Map<&'static str, u64> {
+    pub fn counters(&self) -> BTreeMap<&'static str, u64> {
         self.counters.iter().map(|(_, name, count)| (*name, *count)).collect()
     }
 

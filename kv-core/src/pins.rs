@@ -3,11 +3,11 @@
 //! A pin is a snapshot of the store with the ranges of keys to read. It keeps the store from freeing what is replaced
 //! meanwhile, so it ends with its last page, or when nobody reads it.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::Map;
 use crate::format::backup::Page;
 use crate::format::{self, Entry};
 use crate::injected_bugs::{Bug, is_injected};
@@ -38,7 +38,7 @@ const PASSED_MAX: Limit = Limit { usual: 20_000, lowest: 8 };
 pub struct Pins {
     me: NodeId,
     last: u64,
-    pins: Map<u64, Pin>,
+    pins: BTreeMap<u64, Pin>,
 }
 
 #[derive(Clone, Debug)]
@@ -55,7 +55,7 @@ impl Pins {
     /// Creates the pins of a node that was just opened. Their ids follow `last`, which must differ for each start.
     #[must_use]
     pub fn new(me: NodeId, last: u64) -> Self {
-        Self { me, last, pins: Map::new() }
+        Self { me, last, pins: BTreeMap::new() }
     }
 
     /// Pins ascending ranges of keys as they are now, and returns the cursor of the first page. No page leaves before

@@ -69,8 +69,9 @@ use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
 pub use self::take_over::is_quorum;
 pub use self::view::{GroupView, PeerView};
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use crate::catch_up::CatchUp;
-use crate::collections::{Map, Set};
 pub use crate::format::raft::Promises;
 use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
@@ -344,8 +345,8 @@ impl Group {
     pub fn change(
         &mut self,
         now: Mono,
-        voters: Set<Replica>,
-        learners: Set<Replica>,
+        voters: BTreeSet<Replica>,
+        learners: BTreeSet<Replica>,
     ) -> Result<(), ChangeError> {
         let Role::Leader(leader) = &mut self.role else {
             return Err(ChangeError::NotLeader(self.core.leader));
@@ -590,7 +591,7 @@ impl Group {
 
     /// How often each kind of event has happened, by [`RaftEvent::name`].
     #[must_use]
-    pub fn counters(&self) -> &Map<&'static str, u64> {
+    pub fn counters(&self) -> &BTreeMap<&'static str, u64> {
         &self.core.out.counters
     }
 }

@@ -6,11 +6,11 @@
 
 mod replay_window;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::mem;
 
 use self::replay_window::ReplayWindow;
-use crate::collections::{Map, Set};
 use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
 use crate::model::memory;
 use crate::model::message::CorrelationId;
@@ -24,9 +24,9 @@ const SMALL_BYTES: u64 = 4 << 10;
 /// Open requests, in the order of their correlation ids.
 #[derive(Clone, Debug)]
 pub(crate) struct Requests<T> {
-    open: Map<CorrelationId, T>,
-    clients: Map<RequestId, CorrelationId>,
-    deadlines: Set<(Mono, CorrelationId)>,
+    open: BTreeMap<CorrelationId, T>,
+    clients: BTreeMap<RequestId, CorrelationId>,
+    deadlines: BTreeSet<(Mono, CorrelationId)>,
     /// The length of `open`, which a map has to count.
     len: usize,
     bytes: u64,
@@ -195,9 +195,9 @@ impl<T: OpenRequest> Requests<T> {
 impl<T> Default for Requests<T> {
     fn default() -> Self {
         Self {
-            open: Map::new(),
-            clients: Map::new(),
-            deadlines: Set::new(),
+            open: BTreeMap::new(),
+            clients: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
             len: 0,
             bytes: 0,
             last_correlation: 0,

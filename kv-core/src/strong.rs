@@ -52,8 +52,9 @@ pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
 pub use self::shard::records::{digest, peek};
 use self::shard::{Shards, records};
 pub use self::store_key::{data as data_key, describe_key, value_of};
+use alloc::collections::{BTreeSet};
+
 use crate::checks::Checks;
-use crate::collections::Set;
 use crate::model::id::{
     BootCount, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
 };
@@ -84,11 +85,11 @@ pub struct Env<'a> {
     pub layout: &'a Layout,
     pub settings: &'a Settings,
     /// The members that are not suspected, including this node.
-    pub reachable: &'a Set<NodeId>,
+    pub reachable: &'a BTreeSet<NodeId>,
     /// The other members whose disks are full.
-    pub full: &'a Set<NodeId>,
+    pub full: &'a BTreeSet<NodeId>,
     /// The other reachable members whose disks or links are behind.
-    pub slow: &'a Set<NodeId>,
+    pub slow: &'a BTreeSet<NodeId>,
     /// Whether this node's disk hangs, so that its replicas apply nothing.
     pub stalled: bool,
     /// The Raft groups of this node: one for each shard, and that of the cluster's metadata.
@@ -259,7 +260,7 @@ impl Strong {
 
     /// The shards whose state is damaged, until a snapshot replaces it.
     #[must_use]
-    pub fn damaged(&self) -> &Set<ShardId> {
+    pub fn damaged(&self) -> &BTreeSet<ShardId> {
         self.shards.damage.shards()
     }
 

@@ -18,7 +18,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::record::Record;
-use crate::collections::Map;
+use alloc::collections::{BTreeMap};
+
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::{DropReason, EventKind};
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId, Replica};
@@ -60,11 +61,11 @@ pub struct Witness {
     record: Record,
     phase: Phase,
     start_wait: Micros,
-    links: Map<NodeId, (Hello, LinkState)>,
+    links: BTreeMap<NodeId, (Hello, LinkState)>,
     /// The links that the protocols may use, but do not know yet.
     admitted: Vec<NodeId>,
     /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
-    unheard: Map<NodeId, Incarnation>,
+    unheard: BTreeMap<NodeId, Incarnation>,
     start_timer: Timer,
     ask_timer: Timer,
     save_timer: Timer,
@@ -111,7 +112,7 @@ impl Witness {
             record,
             phase,
             start_wait: START_WAIT,
-            links: Map::new(),
+            links: BTreeMap::new(),
             admitted: Vec::new(),
             unheard,
             start_timer,

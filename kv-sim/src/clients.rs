@@ -15,11 +15,11 @@ pub(crate) mod requests;
 mod sessions;
 mod workload;
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::io::Input;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{Unavailable, Unknown};
@@ -53,7 +53,7 @@ pub(crate) struct Clients {
     exchanges: Vec<Arc<Exchange>>,
     disk_losses: DiskLosses,
     /// All clients that were ever switched on.
-    paced: Map<ClientId, PacedClient>,
+    paced: BTreeMap<ClientId, PacedClient>,
     workload: Workload,
     /// The share of generated operations that use the `causal` keyspace. The workload divides the others.
     causal_share: Ratio,
@@ -69,7 +69,7 @@ impl Clients {
             operations: Operations::new(),
             exchanges: Vec::new(),
             disk_losses: DiskLosses::default(),
-            paced: Map::new(),
+            paced: BTreeMap::new(),
             workload: config.workload,
             causal_share: Ratio::ZERO,
             sessions: Sessions::default(),

@@ -22,9 +22,9 @@ pub(crate) mod recent_log;
 mod scheduled;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::collections::Map;
 use kv_core::hash::{self, Rolling};
 use kv_core::io::{Input, Output};
 use kv_core::model::error::{RequestError, Unknown};
@@ -94,7 +94,7 @@ pub struct Testbed {
     machines: Vec<Machine>,
     /// The number of nodes that found the cluster. The others join it when they are started.
     founders: u16,
-    indices: Map<NodeId, u16>,
+    indices: BTreeMap<NodeId, u16>,
     network: Network,
     trace: RecentLog<TraceEntry>,
     actions: Vec<TimedAction>,
@@ -114,7 +114,7 @@ impl Testbed {
         config.check()?;
         let machines: Vec<Machine> =
             (0..config.nodes).map(|index| Machine::new(index, &config, recorded)).collect();
-        let mut indices = Map::new();
+        let mut indices = BTreeMap::new();
         indices.extend((0..).zip(&machines).map(|(index, machine)| (machine.id, index)));
         Ok(Self {
             now: Mono::default(),

@@ -4,11 +4,12 @@
 //! reads the page, it asks all others of its shard what they have, and waits until it has that, too. A node that knows
 //! no shards asks all members. They answer only if they know none either.
 
+use alloc::collections::{BTreeSet};
+
 use super::copy::Copies;
 use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{Env, send};
-use crate::collections::Set;
 use crate::model::causality::{Seen, Span};
 use crate::model::error::Unavailable;
 use crate::model::id::{Generation, LogPosition, NodeId};
@@ -22,7 +23,7 @@ pub(super) struct Barrier {
     correlation: CorrelationId,
     generation: Generation,
     /// The replicas that have not said what they have.
-    silent: Set<NodeId>,
+    silent: BTreeSet<NodeId>,
     /// What the others have said.
     needed: Seen,
     ask_at: Mono,

@@ -7,6 +7,7 @@
 //! If too many writes are held back, as during a long copy, the oldest are stored early, like those of the copy.
 //! Dropping them would make another copy necessary, during which the same could happen again.
 
+use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,7 +16,6 @@ use core::ops::Range;
 use super::state::Claims;
 use super::timers::IDLE_TICK;
 use super::{Env, MESSAGE_BYTES, send};
-use crate::collections::Map;
 use crate::format::causal::State;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
@@ -33,7 +33,7 @@ const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Broadcast {
     /// The latest writes of each replica of the shard.
-    backlogs: Map<Actor, Backlog>,
+    backlogs: BTreeMap<Actor, Backlog>,
     /// The writes of this turn.
     unsent: Vec<Arc<Update>>,
     /// The replica that was last asked what this one has missed.
@@ -43,12 +43,12 @@ pub(super) struct Broadcast {
 /// The latest writes of one actor, by counter: those that are held back, and applied ones that others may lack.
 #[derive(Clone, Debug, Default)]
 struct Backlog {
-    updates: Map<u64, Arc<Update>>,
+    updates: BTreeMap<u64, Arc<Update>>,
     bytes: u64,
     /// The first and last counter of consecutive writes that were stored early.
     early: Option<(u64, u64)>,
     /// The last large repair of each other replica.
-    repairs: Map<NodeId, Repair>,
+    repairs: BTreeMap<NodeId, Repair>,
 }
 
 /// What a replica has last said that it lacks of one actor, and what it was sent then.

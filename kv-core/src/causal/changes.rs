@@ -3,11 +3,11 @@
 //! Resharding is a single entry in the log of that group, and all else follows from the layout. So it needs no
 //! coordinator: it happens completely or not at all, and of two at once, the later entry counts.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::state::Claims;
 use super::{CHANGES_MAX, Env};
-use crate::collections::{Map, Set};
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
@@ -31,7 +31,7 @@ struct Pending {
 /// The changes that clients wait for, and the proposals that the node has not taken yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Changes {
-    pending: Map<RequestId, Pending>,
+    pending: BTreeMap<RequestId, Pending>,
     proposals: Vec<ShardingChange>,
 }
 
@@ -129,7 +129,7 @@ pub(super) fn reshard(env: &Env<'_>, count: usize) -> Result<ShardingChange, Req
     let nodes = env.layout.view(env.reachable);
     let sharding = &env.layout.causal;
     // The new replicas of its partitions would have nobody to copy from.
-    let is_down = |shard: &Set<NodeId>| {
+    let is_down = |shard: &BTreeSet<NodeId>| {
         shard.is_disjoint(env.reachable)
             && shard.iter().any(|node| env.layout.members.contains_key(node))
     };

@@ -8,11 +8,11 @@
 //!
 //! A member that is down delays only that. The replica serves once it has copied from those that it can reach.
 
+use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
 
 use super::timers::BUSY_TICK;
 use super::{Env, send};
-use crate::collections::Map;
 use crate::format::causal::State;
 use crate::model::causality::Seen;
 use crate::model::id::{LogPosition, NodeId};
@@ -29,7 +29,7 @@ const EXTRA_TICKS_MAX: u64 = 100;
 
 /// The running copies of a replica, by source: which page each waits for, and when to ask for it again.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Copies(Map<NodeId, Copying>);
+pub(super) struct Copies(BTreeMap<NodeId, Copying>);
 
 /// A copy from one member.
 #[derive(Clone, Debug, Default)]

@@ -1,10 +1,11 @@
 //! How far a replica is behind the others of its shard, from what they report when they ask for missing writes.
 
+use alloc::collections::{BTreeMap};
+
 use super::Env;
 use super::state::Claims;
 use super::timers::IDLE_TICK;
 use crate::catch_up::CatchUp;
-use crate::collections::Map;
 use crate::model::causality::Seen;
 use crate::model::id::NodeId;
 use crate::model::ring::layout::Layout;
@@ -13,14 +14,14 @@ use crate::model::time::Micros;
 /// The reports of the other replicas in the current generation.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lag {
-    reports: Map<NodeId, (Seen, CatchUp<Seen>)>,
+    reports: BTreeMap<NodeId, (Seen, CatchUp<Seen>)>,
     /// Whether the node was restarted in this generation. It may then have missed any number of writes.
     was_restarted: bool,
 }
 
 impl Lag {
     pub(super) fn new(was_restarted: bool) -> Self {
-        Self { reports: Map::new(), was_restarted }
+        Self { reports: BTreeMap::new(), was_restarted }
     }
 
     /// The number of writes that another replica has reported and this one lacks.

@@ -7,9 +7,10 @@
 //! This keeps it safe after resharding: a node reaches that floor in a partition only by being one of its replicas
 //! in that generation, or by copying from one later. Either way, it has the stable writes.
 
+use alloc::collections::{BTreeMap};
+
 use super::state::Claims;
 use super::{Env, send};
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, Vector};
 use crate::model::id::{Generation, LogPosition, NodeId};
@@ -22,7 +23,7 @@ pub(super) struct Stability {
     /// The stable writes of all shards.
     writes: Vector,
     /// What each replica of this shard has on disk.
-    durable: Map<NodeId, Vector>,
+    durable: BTreeMap<NodeId, Vector>,
     /// What this replica has on disk once its log is durable up to the position.
     unsynced: (Vector, LogPosition),
 }

@@ -8,12 +8,12 @@
 
 mod damage;
 
+use alloc::collections::{BTreeMap};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::damage::is_transient;
 use super::{Env, stored};
-use crate::collections::Map;
 use crate::format;
 use crate::format::causal::State;
 use crate::format::keys::CAUSAL;
@@ -198,7 +198,7 @@ impl Claims {
         updates: &'a [Arc<Update>],
         state: State,
     ) -> Result<Vec<&'a Arc<Update>>, RequestError> {
-        let (mut batch, mut ranks, mut freed) = (Batch::default(), Map::new(), 0);
+        let (mut batch, mut ranks, mut freed) = (Batch::default(), BTreeMap::new(), 0);
         let mut stored = Vec::new();
         for update in updates {
             // It may have been replaced by a delete whose tombstone is gone.

@@ -12,6 +12,7 @@
 //!
 //! [`Seen::forgotten`]: crate::model::causality::Seen::forgotten
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -21,7 +22,6 @@ use super::stable::Stability;
 use super::state::Claims;
 use super::stored::{self, EXAMINED_BYTES};
 use super::timers::Timers;
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, PARTITIONS, Vector, Version};
 use crate::model::error::RequestError;
@@ -42,7 +42,7 @@ const STEP_KEYS: Limit = Limit { usual: 2_048, lowest: 2 };
 /// The tombstones of a node. After a start, it knows none of them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tombstones {
-    known: Map<Bytes, CausalDot>,
+    known: BTreeMap<Bytes, CausalDot>,
     /// Whether all are known, or will be found by the current search.
     are_tracked: bool,
     search: Option<Cursor>,

@@ -3,13 +3,13 @@
 //! A node leads one check at a time, and pauses after each. So its work does not grow with the number or the size of
 //! its shards; only the time for a complete comparison does.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::digest::LOG_ENTRIES;
 use super::tally;
-use crate::collections::{Map, Set};
 use crate::model::id::{Era, GroupId, Index, NodeId, Replica};
 use crate::model::limit::Limit;
 use crate::model::message::check::{Check, CheckBody, CheckMessage, Digests, Verdict};
@@ -41,7 +41,7 @@ pub(super) type Messages = Vec<(NodeId, CheckMessage)>;
 #[derive(Clone, Debug)]
 pub(super) struct Rounds {
     /// Followers have plans too, so that a new leader goes on where the last one was.
-    plans: Map<GroupId, Plan>,
+    plans: BTreeMap<GroupId, Plan>,
     open: Option<Round>,
     paused_until: Mono,
     last_id: u64,
@@ -65,8 +65,8 @@ struct Round {
     era: Era,
     check: Check,
     membership: Membership,
-    awaited: Set<Replica>,
-    answers: Map<Replica, Digests>,
+    awaited: BTreeSet<Replica>,
+    answers: BTreeMap<Replica, Digests>,
     /// Where the next part begins, once this node has hashed its own.
     next: Option<Bytes>,
     deadline: Mono,
@@ -75,7 +75,7 @@ struct Round {
 impl Rounds {
     /// The ids of the checks follow `last_id`, which must differ for each start of a node.
     pub(super) fn new(last_id: u64) -> Self {
-        Self { plans: Map::new(), open: None, paused_until: Mono(0), last_id }
+        Self { plans: BTreeMap::new(), open: None, paused_until: Mono(0), last_id }
     }
 
     /// Begins the check that is most overdue, unless one is open.
@@ -83,7 +83,7 @@ impl Rounds {
         &mut self,
         now: Mono,
         groups: &Groups,
-        reachable: &Set<NodeId>,
+        reachable: &BTreeSet<NodeId>,
         settings: &Settings,
     ) -> Messages {
         if self.open.is_some() || now < self.paused_until {
@@ -114,7 +114,7 @@ impl Rounds {
             check: Check { id: self.last_id, at, since, from, bytes },
             awaited: membership.replicas().filter(|it| reachable.contains(&it.node)).collect(),
             membership,
-            answers: Map::new(),
+            answers: BTreeMap::new(),
             next: None,
             deadline: now + TIMEOUT,
         });

@@ -1,8 +1,8 @@
 //! The replicas of this node that must not serve, and why. The store keeps them across restarts.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::collections::{Map, Set};
 use crate::format;
 use crate::format::check::{StopReason, StoppedReplica};
 use crate::format::keys::STOPPED;
@@ -20,14 +20,14 @@ const REBUILT_FOR: Micros = Micros::from_millis(3_600_000);
 /// The stopped replicas, and those that were stopped recently.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Stops {
-    stopped: Map<GroupId, StoppedReplica>,
+    stopped: BTreeMap<GroupId, StoppedReplica>,
     /// The groups whose record in the store is out of date.
-    unwritten: Set<GroupId>,
+    unwritten: BTreeSet<GroupId>,
     /// The groups that have stopped since their state machines were last told.
-    new: Set<GroupId>,
+    new: BTreeSet<GroupId>,
     /// The stopped replicas that an operator has chosen.
-    trusted: Set<GroupId>,
-    rebuilt_at: Map<GroupId, Mono>,
+    trusted: BTreeSet<GroupId>,
+    rebuilt_at: BTreeMap<GroupId, Mono>,
 }
 
 impl Stops {
@@ -92,7 +92,7 @@ impl Stops {
         is_new
     }
 
-    pub(super) fn take_new(&mut self) -> Set<GroupId> {
+    pub(super) fn take_new(&mut self) -> BTreeSet<GroupId> {
         core::mem::take(&mut self.new)
     }
 

@@ -1,8 +1,8 @@
 //! Compares the digests of the replicas of a group, and decides which of them are right.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Replica;
 use crate::model::message::check::{Digests, Verdict};
@@ -12,7 +12,7 @@ use crate::raft::is_quorum;
 /// The verdict for each replica that has sent digests. There is none if these agree, but are too few to be a majority.
 pub(super) fn verdicts(
     membership: &Membership,
-    answers: &Map<Replica, Digests>,
+    answers: &BTreeMap<Replica, Digests>,
 ) -> Vec<(Replica, Verdict)> {
     let votes = || answers.iter().filter(|(replica, _)| membership.is_voter(**replica));
     let majority = |of: fn(&Digests) -> Option<u64>| {

@@ -4,12 +4,12 @@
 //! copying. Reports of the members then advance the move; [`crate::model::ring::layout`] explains why. While a
 //! move switches over, a change of members only alters the list of members, and another move follows.
 
+use alloc::collections::{BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{recovery, shards};
-use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
@@ -260,7 +260,7 @@ fn move_partitions(layout: &mut Layout, next: Epoch) {
         ring_epoch: before_epoch,
         stage: Stage::Copy,
         since: next,
-        done: Set::new(),
+        done: BTreeSet::new(),
     });
     moving.since = next;
     moving.done.clear();

@@ -14,13 +14,13 @@
 //! If a majority of the list has lost its disks and all other nodes are silent, that majority founds a new
 //! cluster. No node can tell that there was one before.
 
+use alloc::collections::{BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Cluster, RETRY};
 use crate::codec;
-use crate::collections::Set;
 use crate::format::keys::PROMISE;
 use crate::format::node::Promise;
 use crate::hash;
@@ -50,7 +50,7 @@ pub(super) struct Ballot {
     /// The number of the last round. Each time a node is opened, it begins at a random one.
     last_round: u64,
     /// The round in which this node asks for promises, if it does, and the nodes that have promised.
-    asking: Option<(u64, Set<NodeId>)>,
+    asking: Option<(u64, BTreeSet<NodeId>)>,
     /// The promise that this node has made, if any.
     promise: Option<Promise>,
     /// The log position at which the promise becomes durable, once it is written.
@@ -75,7 +75,7 @@ impl Ballot {
 
     /// A hash that is equal for lists of the same nodes, in any order.
     fn digest(&self) -> u64 {
-        let nodes: Set<NodeId> = self.nodes.iter().map(|(node, _)| *node).collect();
+        let nodes: BTreeSet<NodeId> = self.nodes.iter().map(|(node, _)| *node).collect();
         hash::of(&codec::encode(&nodes.iter().copied().collect::<Vec<_>>()))
     }
 
@@ -112,7 +112,7 @@ impl Cluster {
         let list = ballot.digest();
         let (round, promised) = ballot.asking.get_or_insert_with(|| {
             ballot.last_round = ballot.last_round.wrapping_add(1);
-            (ballot.last_round, Set::new())
+            (ballot.last_round, BTreeSet::new())
         });
         for node in free.into_iter().filter(|node| *node != me && !promised.contains(node)) {
             let message = ClusterMessage::Found { round: *round, list };

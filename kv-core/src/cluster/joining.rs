@@ -9,13 +9,13 @@
 //! A cluster with users never joins another. It admits a node with keys only if one of its own members
 //! was asked to add it: otherwise, anybody who starts a node could bypass the permissions of the users.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::founding::Ballot;
 use super::{Adoption, BadClaim, CHANGE_TIMEOUT, Cluster, PendingChange, change};
-use crate::collections::{Map, Set};
 use crate::format::backup::Description;
 use crate::io::Founding;
 use crate::model::auth::Auth;
@@ -143,7 +143,7 @@ impl Cluster {
         now: Mono,
         who: &Hello,
         size: ClusterSize,
-        reachable: &Set<NodeId>,
+        reachable: &BTreeSet<NodeId>,
         out: &mut Outbox,
     ) {
         let refuse = |reason: RequestError, out: &mut Outbox| {
@@ -212,7 +212,7 @@ impl Cluster {
 
     /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
     #[must_use]
-    pub fn namesakes(&self, now: Mono) -> Map<String, String> {
+    pub fn namesakes(&self, now: Mono) -> BTreeMap<String, String> {
         self.membership().map(|layout| self.namesakes.recent(now, layout)).unwrap_or_default()
     }
 

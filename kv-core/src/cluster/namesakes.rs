@@ -6,10 +6,9 @@
 //!
 //! Copied options state the member's address too. So that is only a *claim*, until the node has answered there.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Incarnation, NodeId, Replica};
 use crate::model::message::Hello;
@@ -112,8 +111,8 @@ impl Namesakes {
     }
 
     /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
-    pub(super) fn recent(&self, now: Mono, layout: &Layout) -> Map<String, String> {
-        let mut recent = Map::new();
+    pub(super) fn recent(&self, now: Mono, layout: &Layout) -> BTreeMap<String, String> {
+        let mut recent = BTreeMap::new();
         for refusal in self.0.iter().filter(|it| now < it.at + REPORTED_FOR) {
             if let Some(member) = refusal.member(layout) {
                 recent.insert(member.name.clone(), refusal.address.clone());

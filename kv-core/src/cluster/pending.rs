@@ -1,9 +1,9 @@
 //! The changes of the cluster that clients wait for. Each is proposed again until a layout fulfils it.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::CHANGE_TIMEOUT;
-use crate::collections::{Map, Set};
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
 use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
@@ -112,14 +112,14 @@ impl PendingChange {
 pub(super) struct PendingChanges {
     me: NodeId,
     /// Each with its deadline.
-    waiting: Map<RequestId, (PendingChange, Mono)>,
+    waiting: BTreeMap<RequestId, (PendingChange, Mono)>,
     /// Those of them that a layout has contained.
-    begun: Set<RequestId>,
+    begun: BTreeSet<RequestId>,
 }
 
 impl PendingChanges {
     pub(super) fn new(me: NodeId) -> Self {
-        Self { me, waiting: Map::new(), begun: Set::new() }
+        Self { me, waiting: BTreeMap::new(), begun: BTreeSet::new() }
     }
 
     pub(super) fn insert(&mut self, now: Mono, id: RequestId, change: PendingChange) {
@@ -176,7 +176,7 @@ impl PendingChanges {
         at: LogPosition,
         out: &mut Outbox,
     ) {
-        let (mut begun, mut answers) = (Set::new(), Vec::new());
+        let (mut begun, mut answers) = (BTreeSet::new(), Vec::new());
         for (&id, (change, _)) in &self.waiting {
             match change.is_in_force(layout, self.me) {
                 true if change.is_done(layout, self.me, electorate) => {

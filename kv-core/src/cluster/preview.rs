@@ -1,7 +1,8 @@
 //! A preview of a change of members: what each member would store, and have to copy.
 
+use alloc::collections::{BTreeMap};
+
 use super::change;
-use crate::collections::Map;
 use crate::model::error::RequestError;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::message::cluster::ClusterCommand;
@@ -23,10 +24,10 @@ pub struct Share {
 pub fn preview(
     layout: &Layout,
     command: &ClusterCommand,
-) -> Result<(Layout, Map<NodeId, Share>), RequestError> {
+) -> Result<(Layout, BTreeMap<NodeId, Share>), RequestError> {
     let before = Layout { moving: None, ..layout.clone() };
     let after = change::apply(&before, command)?.unwrap_or_else(|| before.clone());
-    let mut shares: Map<NodeId, Share> =
+    let mut shares: BTreeMap<NodeId, Share> =
         after.members.keys().map(|node| (*node, Share::default())).collect();
     for partition in (0..after.ring.partitions()).map(PartitionId) {
         let owners = before.owners(partition);

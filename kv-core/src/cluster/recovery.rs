@@ -4,8 +4,9 @@
 //! one survivor is the only voter. For a shard, the metadata group decides that. For the metadata group itself, an
 //! operator does, on a stopped node.
 
+use alloc::collections::{BTreeSet};
+
 use super::{change, shards};
-use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::{Epoch, Era, Generation, NodeId, Replica, ShardId};
 use crate::model::message::cluster::ClusterCommand;
@@ -22,7 +23,7 @@ const LEAP: u64 = 1_000_000;
 pub fn without_majority(
     before: &Layout,
     me: Replica,
-    keep: &Set<NodeId>,
+    keep: &BTreeSet<NodeId>,
     entropy: u64,
 ) -> Result<Layout, RequestError> {
     let mut layout = before.clone();

@@ -3,9 +3,10 @@
 //! A shard that lacks replicas or has too many is corrected at once. All other improvements wait until the shard
 //! has settled, and then exchange a single replica. So most replicas that a layout names have the data.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::collections::{self, Map, Set};
+use crate::collections;
 use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::ring::layout::{Layout, Shard};
 use crate::model::ring::spread;
@@ -13,7 +14,7 @@ use crate::model::ring::spread;
 /// Brings each shard one step closer to its best placement. `before` is the layout before the current command.
 /// Returns whether any shard must move.
 pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
-    let members: Set<NodeId> = layout.staying().collect();
+    let members: BTreeSet<NodeId> = layout.staying().collect();
     let count = usize::try_from(layout.replicas).unwrap_or(usize::MAX).min(members.len());
     let mut shards = layout.shards.clone();
     let mut loads = Loads { layout, replicas: members.iter().map(|node| (*node, 0)).collect() };
@@ -50,15 +51,15 @@ pub(super) fn place(layout: &mut Layout, before: &Layout) -> bool {
 /// How many replicas each member that stays has.
 struct Loads<'a> {
     layout: &'a Layout,
-    replicas: Map<NodeId, u64>,
+    replicas: BTreeMap<NodeId, u64>,
 }
 
 impl Loads<'_> {
-    fn add(&mut self, nodes: &Set<NodeId>) {
+    fn add(&mut self, nodes: &BTreeSet<NodeId>) {
         nodes.iter().for_each(|node| *self.replicas.entry(*node).or_default() += 1);
     }
 
-    fn remove(&mut self, nodes: &Set<NodeId>) {
+    fn remove(&mut self, nodes: &BTreeSet<NodeId>) {
         nodes.iter().for_each(|node| *self.replicas.entry(*node).or_default() -= 1);
     }
 
@@ -70,7 +71,7 @@ impl Loads<'_> {
     }
 
     /// The number of pairs of these nodes that share a zone.
-    fn crowding(&self, nodes: &Set<NodeId>) -> usize {
+    fn crowding(&self, nodes: &BTreeSet<NodeId>) -> usize {
         let after = |one: &NodeId| {
             nodes
                 .iter()
@@ -81,7 +82,7 @@ impl Loads<'_> {
     }
 
     /// The replicas of a shard with their number corrected. As many of the current ones as possible stay.
-    fn corrected(&self, shard: &Shard, count: usize) -> Set<NodeId> {
+    fn corrected(&self, shard: &Shard, count: usize) -> BTreeSet<NodeId> {
         let mut members: Vec<NodeId> = self.replicas.keys().copied().collect();
         collections::sort_by_key(&mut members, |node| {
             (!shard.replicas.contains(node), self.cost(*node), *node)
@@ -98,8 +99,8 @@ impl Loads<'_> {
     }
 
     /// The replicas of a shard after the best exchange of one of them, if any exchange helps.
-    fn improved(&self, shard: &Shard) -> Set<NodeId> {
-        let rate = |nodes: &Set<NodeId>| {
+    fn improved(&self, shard: &Shard) -> BTreeSet<NodeId> {
+        let rate = |nodes: &BTreeSet<NodeId>| {
             (self.crowding(nodes), nodes.iter().map(|node| self.cost(*node)).sum::<u64>())
         };
         let mut best = (rate(&shard.replicas), shard.replicas.clone());
@@ -214,7 +215,7 @@ mod tests {
         let layout = grown(6, &members);
         for shard in &layout.shards {
             let zone = |node| layout.members[node].placement.zone.as_str();
-            assert_eq!(shard.replicas.iter().map(zone).collect::<Set<_>>().len(), 3);
+            assert_eq!(shard.replicas.iter().map(zone).collect::<BTreeSet<_>>().len(), 3);
         }
         assert_eq!(replicas(&layout), [2; 9]);
     }

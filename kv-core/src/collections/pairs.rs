@@ -1,8 +1,8 @@
 //! A small map: pairs in ascending order, in one vector.
 //!
 //! The clock of an object has a pair for each replica, and there is seldom more than one sibling. Every read
-//! and write of `eventual` decodes and copies both. For three pairs, a [`Map`](super::Map) needs twice as many
-//! allocations and twice as many bytes. Both have the same encoding, but only this one rejects unsorted keys.
+//! and write of `eventual` decodes and copies both. For three pairs, a `BTreeMap` allocates a node
+//! with space for eleven. Both have the same encoding, but only this one rejects unsorted keys.
 //!
 //! Left out: what a large map needs. Every insertion moves all pairs behind it.
 

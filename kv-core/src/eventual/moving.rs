@@ -12,6 +12,7 @@
 //!
 //! What a member no longer owns is removed later ([`super::repair::hints`]). Left out: sending only differences.
 
+use alloc::collections::{BTreeMap};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,7 +25,6 @@ use super::replica::Replica;
 use super::replica::changes::Changes;
 use super::replica::merkle::Summary;
 use super::throttle::Throttle;
-use crate::collections::Map;
 use crate::format::keys::OBJECTS;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
@@ -60,7 +60,7 @@ pub(super) struct HandOff {
     clocks: Vec<(PartitionId, Clock, Bytes)>,
     correlation: CorrelationId,
     /// What each new owner has not confirmed.
-    awaited: Map<NodeId, EventualMessage>,
+    awaited: BTreeMap<NodeId, EventualMessage>,
     /// The size of the objects in the current batch, in bytes.
     bytes: u64,
     throttle: Throttle,
@@ -69,11 +69,11 @@ pub(super) struct HandOff {
     next_send_at: Mono,
     /// Whether the objects could not be read at the last attempt.
     read_failed: bool,
-    sent: Map<NodeId, u64>,
+    sent: BTreeMap<NodeId, u64>,
 }
 
 /// The objects to send to each new owner, with their keys.
-type Batches = Map<NodeId, Vec<(Bytes, Object)>>;
+type Batches = BTreeMap<NodeId, Vec<(Bytes, Object)>>;
 
 impl HandOff {
     /// Starts, restarts or ends this node's part of a move, as the layout requires.
@@ -98,11 +98,11 @@ impl HandOff {
             since: moving.since,
             cursor: is_copying.then(|| OBJECTS.to_vec()),
             correlation: 0,
-            awaited: Map::new(),
+            awaited: BTreeMap::new(),
             after: LogPosition::START,
             next_send_at: env.now.mono,
             read_failed: false,
-            sent: Map::new(),
+            sent: BTreeMap::new(),
         })
     }
 
@@ -311,7 +311,7 @@ pub(super) fn on_clock(
 fn adopt_clock(env: &mut Env<'_>, replica: &mut Replica, versions: Versions) -> Option<()> {
     let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
     let Covered { start, end, .. } = covers?;
-    let theirs: Map<Bytes, Object> = objects.into_iter().collect();
+    let theirs: BTreeMap<Bytes, Object> = objects.into_iter().collect();
     let mut seen = replica.seen(partition);
     seen.merge(&their_seen);
     let mut next = Some(start);

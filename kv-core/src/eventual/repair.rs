@@ -12,6 +12,7 @@ mod schedule;
 mod tombstones;
 pub(super) mod view;
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -27,7 +28,6 @@ use super::Env;
 use super::coordinator::Coordinator;
 use super::replica::Replica;
 use super::replica::merkle::Tree;
-use crate::collections::Set;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::ring::layout::Layout;
@@ -142,7 +142,7 @@ impl Repairs {
         replica: &Replica,
         hints: &Hints,
         layout: &Layout,
-        reachable: &Set<NodeId>,
+        reachable: &BTreeSet<NodeId>,
         now: Mono,
     ) -> RepairView {
         let is_owner = |partition| layout.writers(partition).contains(&replica.id());

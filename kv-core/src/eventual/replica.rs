@@ -13,6 +13,8 @@ pub(super) mod partition_clock;
 pub(super) mod restores;
 mod traffic;
 
+use alloc::collections::{BTreeMap};
+
 use bytes::Bytes;
 
 use self::changes::Changes;
@@ -24,7 +26,6 @@ use self::restores::Restores;
 use self::traffic::Traffic;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
-use crate::collections::Map;
 use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
@@ -172,8 +173,8 @@ impl Replica {
         partition: PartitionId,
         covered: &Covered,
         limit: usize,
-    ) -> Option<(Map<Bytes, Object>, Option<Bytes>)> {
-        let mut objects = Map::new();
+    ) -> Option<(BTreeMap<Bytes, Object>, Option<Bytes>)> {
+        let mut objects = BTreeMap::new();
         let (prefix, start) = (object_key(partition, b""), object_key(partition, &covered.start));
         let mut scan = Objects::new(env.store.scan_prefix(&prefix, &start), OnDamage::Fail);
         let mut examined = 0;

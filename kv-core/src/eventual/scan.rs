@@ -13,6 +13,7 @@
 //!
 //! Pages are read one after the other, so together they are not a snapshot. Left out: read repair.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -23,7 +24,6 @@ use super::objects::OnDamage;
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver};
-use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
@@ -69,10 +69,10 @@ struct Scan {
     /// What the current round asks for.
     range: ScanRange,
     /// The members that were reachable when the round began, except those that cannot read their part.
-    available: Set<NodeId>,
-    answers: Map<NodeId, ScanPart>,
+    available: BTreeSet<NodeId>,
+    answers: BTreeMap<NodeId, ScanPart>,
     /// In a complete scan, what the members hold of this range without owning it.
-    unowned: Option<Map<NodeId, ScanPart>>,
+    unowned: Option<BTreeMap<NodeId, ScanPart>>,
     /// The last key that was looked at. It may have no value.
     examined: Option<Bytes>,
     /// The records of earlier rounds, and their size in bytes.
@@ -145,8 +145,8 @@ impl Scan {
         let nexts =
             self.answers.values().chain(unowned.values()).filter_map(|part| part.next.clone());
         let end = nexts.fold(end, Position::min);
-        let mut found: Map<Position, Map<NodeId, Object>> = Map::new();
-        let mut seen: Map<(PartitionId, NodeId), Clock> = Map::new();
+        let mut found: BTreeMap<Position, BTreeMap<NodeId, Object>> = BTreeMap::new();
+        let mut seen: BTreeMap<(PartitionId, NodeId), Clock> = BTreeMap::new();
         for (node, part) in unowned.into_iter().chain(core::mem::take(&mut self.answers)) {
             for (position, object) in part.objects {
                 if (&self.range.start..&end).contains(&&position) {
@@ -235,8 +235,8 @@ impl Scans {
             deadline: env.now.mono + timeout(env, request.timeout),
             request,
             range,
-            available: Set::new(),
-            answers: Map::new(),
+            available: BTreeSet::new(),
+            answers: BTreeMap::new(),
             unowned: None,
             examined: None,
             records: Vec::new(),
@@ -272,7 +272,7 @@ impl Scans {
         if let Some(cause) = scan.missing(env.layout, |node| !env.reachable.contains(node)) {
             return end_early(env, scan, cause.into());
         }
-        let mut nodes = Set::new();
+        let mut nodes = BTreeSet::new();
         for partition in scan.partitions() {
             let (readers, need) = scan.readers(env.layout, replica.id(), partition);
             let reachable = readers.iter().filter(|node| env.reachable.contains(*node)).count();

@@ -1,12 +1,12 @@
 //! The records about a node and its cluster.
 
+use alloc::collections::{BTreeMap};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::backup::Description;
-use crate::collections::Map;
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::folder::{Mark, Start};
@@ -23,7 +23,7 @@ pub(crate) struct Identity {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Pasts {
     pub(crate) starts: Vec<Start>,
-    pub(crate) marks: Map<NodeId, (Incarnation, Mark)>,
+    pub(crate) marks: BTreeMap<NodeId, (Incarnation, Mark)>,
 }
 
 /// A promise to let one node found the cluster, and nobody else. It is durable before it is sent.

@@ -1,11 +1,11 @@
 //! The records of the `strong` keyspace: the commands in the log of a shard, and the state that they produce.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::collections::Map;
 use crate::model::id::{Index, LeaseId, Revision};
 use crate::model::request::Room;
 use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
@@ -146,7 +146,7 @@ pub(crate) struct Session {
     /// The client has the answers to all writes up to this number.
     pub(crate) floor: u64,
     /// The answers to later writes, by number.
-    pub(crate) replies: Map<u64, StrongReply>,
+    pub(crate) replies: BTreeMap<u64, StrongReply>,
 }
 
 /// Identifies one copy of a shard in the store, which records how much of its state is in tables.

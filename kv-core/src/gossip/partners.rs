@@ -32,17 +32,18 @@ pub(super) fn of(me: NodeId, members: &[NodeId], is_up: impl Fn(NodeId) -> bool)
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::{BTreeSet};
+
     use super::*;
-    use crate::collections::Set;
 
     #[test]
     fn news_reaches_all_members_that_are_up_within_five_hops() {
         for (count, up_every) in [(13, 1), (100, 1), (200, 1), (27, 3), (100, 2), (100, 49)] {
             let members: Vec<NodeId> = (0..count).map(NodeId).collect();
             let is_up = |node: NodeId| node.0.is_multiple_of(up_every);
-            let up: Set<NodeId> = members.iter().copied().filter(|node| is_up(*node)).collect();
+            let up: BTreeSet<NodeId> = members.iter().copied().filter(|node| is_up(*node)).collect();
             for &first in &up {
-                let mut told: Set<NodeId> = [first].into();
+                let mut told: BTreeSet<NodeId> = [first].into();
                 for _ in 0..5 {
                     for sender in told.clone() {
                         told.extend(

@@ -3,6 +3,7 @@
 mod agreement;
 mod member;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use super::observations::Observations;
 use super::quorums::{Quorum, Service};
 use super::words::{by_number, count, listed, span};
 use super::{Availability, Diagnosis, Finding, MemberReport, Presence, Problem};
-use crate::collections::{self, Map, Set};
+use crate::collections;
 use crate::model::settings::Setting;
 
 /// The most observations that a finding lists.
@@ -135,7 +136,7 @@ fn unconfirmed(seen: &Observations<'_>) -> Option<Finding> {
 
 fn links(seen: &Observations<'_>) -> Option<Finding> {
     let pairs: Vec<String> = seen.cuts().map(|(one, other)| seen.names(&[one, other])).collect();
-    let members: Set<u16> = seen.cuts().flat_map(|(one, other)| [one, other]).collect();
+    let members: BTreeSet<u16> = seen.cuts().flat_map(|(one, other)| [one, other]).collect();
     let members: Vec<u16> = members.into_iter().collect();
     Some(Finding {
         problem: Problem::LinkDown,
@@ -162,7 +163,7 @@ fn no_quorum(
     state: &Availability,
     lost: &[Quorum],
 ) -> Option<Finding> {
-    let mut missing = Set::new();
+    let mut missing = BTreeSet::new();
     for quorum in lost.iter().filter(|quorum| quorum.service == service) {
         missing
             .extend(quorum.members().into_iter().filter(|member| !quorum.may_count(seen, *member)));
@@ -259,7 +260,7 @@ fn failures(seen: &Observations<'_>) -> Option<Finding> {
 }
 
 fn namesakes(seen: &Observations<'_>) -> Option<Finding> {
-    let (mut members, mut evidence) = (Set::new(), Vec::new());
+    let (mut members, mut evidence) = (BTreeSet::new(), Vec::new());
     for (_, report) in seen.reports() {
         for (name, address) in report.namesakes.iter().filter(|(it, _)| seen.place(it) < u16::MAX) {
             members.insert(seen.place(name));
@@ -294,7 +295,7 @@ fn missed_writes(seen: &Observations<'_>) -> Option<Finding> {
 }
 
 fn settings(seen: &Observations<'_>) -> Option<Finding> {
-    let mut camps: Map<&str, Vec<u16>> = Map::new();
+    let mut camps: BTreeMap<&str, Vec<u16>> = BTreeMap::new();
     seen.reports().for_each(|(member, report)| {
         camps.entry(&report.settings_digest).or_default().push(member)
     });
@@ -371,9 +372,9 @@ fn shared_zone(seen: &Observations<'_>) -> Option<Finding> {
     let zone = |member: &u16| {
         seen.topology.members.get(usize::from(*member)).map_or("", |it| it.zone.as_str())
     };
-    let (mut zones, mut evidence) = (Set::new(), Vec::new());
+    let (mut zones, mut evidence) = (BTreeSet::new(), Vec::new());
     for (shard, replicas) in seen.topology.strong.iter().enumerate() {
-        for name in replicas.iter().map(zone).filter(|name| !name.is_empty()).collect::<Set<_>>() {
+        for name in replicas.iter().map(zone).filter(|name| !name.is_empty()).collect::<BTreeSet<_>>() {
             let inside = replicas.iter().filter(|member| zone(member) == name).count();
             if inside > 1 && 2 * inside >= replicas.len() {
                 zones.insert(String::from(name));

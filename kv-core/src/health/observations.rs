@@ -1,34 +1,34 @@
 //! The reports of all members side by side: who is there, which links work, and who votes in each group.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{GroupReport, MemberReport, Presence, Topology, words};
-use crate::collections::{Map, Set};
 
 /// Members are positions in the topology.
 pub(super) struct Observations<'a> {
     pub(super) topology: &'a Topology,
-    places: Map<&'a str, u16>,
-    reports: Map<u16, &'a MemberReport>,
+    places: BTreeMap<&'a str, u16>,
+    reports: BTreeMap<u16, &'a MemberReport>,
     /// The first member has no link to the second.
-    unlinked: Set<(u16, u16)>,
+    unlinked: BTreeSet<(u16, u16)>,
     /// The members without a report that some other member still reaches.
-    unconfirmed: Set<u16>,
-    replicas: Map<(Option<u32>, u16), &'a GroupReport>,
+    unconfirmed: BTreeSet<u16>,
+    replicas: BTreeMap<(Option<u32>, u16), &'a GroupReport>,
     /// The best informed report about each group.
-    groups: Map<Option<u32>, &'a GroupReport>,
+    groups: BTreeMap<Option<u32>, &'a GroupReport>,
 }
 
 impl<'a> Observations<'a> {
     pub(super) fn new(topology: &'a Topology, reports: &'a [MemberReport]) -> Self {
-        let places: Map<_, _> =
+        let places: BTreeMap<_, _> =
             topology.members.iter().map(|it| it.name.as_str()).zip(0..u16::MAX).collect();
         let place = |name: &String| places.get(name.as_str()).copied();
-        let reports: Map<_, _> =
+        let reports: BTreeMap<_, _> =
             reports.iter().filter_map(|it| Some((place(&it.name)?, it))).collect();
         let (mut unlinked, mut replicas, mut groups) =
-            (Set::new(), Map::new(), Map::<_, &GroupReport>::new());
+            (BTreeSet::new(), BTreeMap::new(), BTreeMap::<_, &GroupReport>::new());
         for (&member, report) in &reports {
             unlinked.extend(report.unlinked.iter().filter_map(place).map(|other| (member, other)));
             for group in &report.groups {

@@ -3,13 +3,13 @@
 //! Doubt counts in the cautious direction. A member that is catching up, or has not answered, counts when
 //! deciding whether a quorum is lost, but not when deciding whether another member may stop.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::observations::Observations;
 use super::words;
-use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::settings::Setting;
 
@@ -78,7 +78,7 @@ impl Quorum {
         all
     }
 
-    pub(super) fn members(&self) -> Set<u16> {
+    pub(super) fn members(&self) -> BTreeSet<u16> {
         self.needs.iter().flat_map(|(members, _)| members).copied().collect()
     }
 
@@ -143,7 +143,7 @@ impl Quorum {
 }
 
 /// The needs of the partitions of `eventual`, each with the number of partitions that have them.
-fn of_partitions(seen: &Observations<'_>, writes: bool) -> Map<Vec<Need>, u64> {
+fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u64> {
     let topology = seen.topology;
     let need = |members: &Vec<u16>, setting| {
         let need = topology.setting(setting).min(members.len() as u64);
@@ -152,7 +152,7 @@ fn of_partitions(seen: &Observations<'_>, writes: bool) -> Map<Vec<Need>, u64> {
             _ => (seen.members().collect(), need),
         }
     };
-    let mut counts = Map::new();
+    let mut counts = BTreeMap::new();
     for (partition, owners) in topology.owners.iter().enumerate() {
         // A write without a context reads first.
         let mut needs =

@@ -1,12 +1,12 @@
 //! What one member says about itself. While nothing is wrong, only its vitals change.
 
+use alloc::collections::{BTreeMap};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::Map;
 use crate::model::ring::layout::Layout;
 use crate::model::status::Agreement;
 #[cfg(feature = "openapi")]
@@ -34,8 +34,7 @@ pub struct MemberReport {
     /// The members to which it has no link.
     pub unlinked: Vec<String>,
     /// The members that it suspects, each with the milliseconds since its last heartbeat; 0 if there was none.
-    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
-    pub suspected: Map<String, u64>,
+    pub suspected: BTreeMap<String, u64>,
     /// The Raft groups in which it votes.
     pub groups: Vec<GroupReport>,
     /// Its replicas that do not agree with the others of their Raft groups, or did not recently.
@@ -50,8 +49,7 @@ pub struct MemberReport {
     pub outdated: Option<OutdatedFolder>,
     /// The members whose name another machine has tried to use lately, each with the address of that machine.
     #[serde(default)]
-    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, String>))]
-    pub namesakes: Map<String, String>,
+    pub namesakes: BTreeMap<String, String>,
     /// The members that are linked to it with a new data folder, and wait to be admitted again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadmitted: Vec<String>,
@@ -88,8 +86,7 @@ pub struct GroupReport {
     /// How many committed entries this replica is known to lack, if it is catching up.
     pub lag: Option<u64>,
     /// If it leads: the followers that lack many committed entries, and how many.
-    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
-    pub follower_lags: Map<String, u64>,
+    pub follower_lags: BTreeMap<String, u64>,
 }
 
 /// A replica that a comparison has found wrong or doubtful.

@@ -1,12 +1,12 @@
 //! Which members are safe to stop: those that no quorum needs. The verdict holds for one member at a time.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::observations::Observations;
 use super::quorums::{Quorum, Service};
 use super::{MemberHealth, Presence, words};
-use crate::collections::{Map, Set};
 
 pub(super) fn verdicts(
     seen: &Observations<'_>,
@@ -14,9 +14,9 @@ pub(super) fn verdicts(
     lost: &[Quorum],
 ) -> Vec<MemberHealth> {
     // How many quorums of reads and of writes need each member.
-    let mut needs: Map<u16, Map<Service, [u64; 2]>> = Map::new();
+    let mut needs: BTreeMap<u16, BTreeMap<Service, [u64; 2]>> = BTreeMap::new();
     for quorum in existing {
-        for member in quorum.coordinators(seen).collect::<Set<_>>() {
+        for member in quorum.coordinators(seen).collect::<BTreeSet<_>>() {
             if quorum.may_count(seen, member) && !quorum.can_spare(seen, member) {
                 let counts = needs.entry(member).or_default().entry(quorum.service).or_default();
                 counts[usize::from(quorum.writes)] += quorum.count;
@@ -25,7 +25,7 @@ pub(super) fn verdicts(
     }
     let leaders: Vec<u16> =
         (0..seen.topology.strong.len() as u32).filter_map(|it| seen.leader(Some(it))).collect();
-    let waiting: Set<u16> = lost
+    let waiting: BTreeSet<u16> = lost
         .iter()
         .flat_map(|quorum| quorum.members().into_iter().filter(|it| quorum.may_count(seen, *it)))
         .collect();

@@ -1,11 +1,12 @@
 //! Who should store what: the part of a layout that may leave the process.
 
+use alloc::collections::{BTreeMap};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::{self, Map};
+use crate::collections;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, TABLE};
@@ -34,9 +35,8 @@ pub struct Topology {
     /// The replicas of each shard of `causal`. Empty until that keyspace is used.
     pub causal: Vec<Vec<u16>>,
     /// The value of each setting; 0 or 1 for a switch.
-    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
     #[cfg_attr(feature = "typescript", tsify(type = "Record<string, number>"))]
-    pub settings: Map<String, u64>,
+    pub settings: BTreeMap<String, u64>,
     /// Describes the moves and removals in progress, if there are any.
     pub progress: Option<String>,
 }
@@ -70,7 +70,7 @@ impl Topology {
             let name = layout.members[id].name.as_str();
             (name.trim_end_matches(|it: char| it.is_ascii_digit()), name.len(), name)
         });
-        let places: Map<NodeId, u16> = ids.iter().copied().zip(0..).collect();
+        let places: BTreeMap<NodeId, u16> = ids.iter().copied().zip(0..).collect();
         let listed = |nodes: &mut dyn Iterator<Item = &NodeId>| -> Vec<u16> {
             nodes.filter_map(|node| places.get(node).copied()).collect()
         };

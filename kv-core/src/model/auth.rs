@@ -17,7 +17,8 @@ use serde::{Deserialize, Serialize};
 pub use change::{AuthChange, BYTES_MAX, NAME_BYTES};
 pub use range::KeyRange;
 
-use crate::collections::{Map, Set};
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use crate::model::Keyspace;
 
 /// The role that allows everything. It always exists.
@@ -33,9 +34,9 @@ pub struct Auth {
     /// Whether clients must authenticate. If not, everyone may do everything.
     pub enabled: bool,
     /// The users, by name.
-    pub users: Map<String, User>,
+    pub users: BTreeMap<String, User>,
     /// The roles, by name, except for [`ROOT`] and [`VIEW`].
-    pub roles: Map<String, Vec<Grant>>,
+    pub roles: BTreeMap<String, Vec<Grant>>,
 }
 
 /// A person or program that may use the cluster.
@@ -47,7 +48,7 @@ pub struct User {
     /// The key that signs the user's tokens. A new key invalidates all earlier tokens.
     pub key: Hidden<[u8; 32]>,
     /// The roles of the user.
-    pub roles: Set<String>,
+    pub roles: BTreeSet<String>,
 }
 
 /// A secret value, which `Debug` does not print.

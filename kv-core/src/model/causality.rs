@@ -7,10 +7,11 @@
 //! Each generation of the sharding has new actors. Once all replicas have all writes of earlier generations,
 //! a single number replaces their entries: the *floor*.
 
+use alloc::collections::{BTreeMap};
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::collections::Map;
 use crate::collections::pairs::Pairs;
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
@@ -203,7 +204,7 @@ impl Vector {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     first: Vector,
-    later: Map<u16, Vector>,
+    later: BTreeMap<u16, Vector>,
     /// The latest stamp of any delete among them whose tombstone was removed.
     pub forgotten: Stamp,
 }

@@ -49,13 +49,14 @@ impl Scale {
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::{BTreeSet};
+
     use super::*;
-    use crate::collections::Set;
 
     #[test]
     fn seeds_choose_values_from_the_usual_one_to_the_lowest() {
         let limit = Limit { usual: 64, lowest: 5 };
-        let values: Set<u32> = (0..100).map(|seed| Scale::Random(seed).of(limit)).collect();
+        let values: BTreeSet<u32> = (0..100).map(|seed| Scale::Random(seed).of(limit)).collect();
         assert!(values.into_iter().eq([5, 8, 16, 32, 64]));
         assert_eq!([Scale::Full, Scale::Divided(4)].map(|scale| scale.of(limit)), [64, 16]);
     }

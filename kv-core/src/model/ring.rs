@@ -18,9 +18,10 @@ use alloc::vec::Vec;
 
 pub use placement::{Placement, WEIGHT_MAX, spread};
 
+use alloc::collections::{BTreeMap};
+
 use serde::{Deserialize, Serialize};
 
-use crate::collections::Map;
 use crate::hash;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::release::ClusterVersion;
@@ -34,7 +35,7 @@ pub struct Ring {
     claimants: Vec<NodeId>,
     /// The zones of the members that are in one. During a move, the previous ring must still give the same
     /// owners as before, even if members have changed their zone or are gone. So it keeps the zones.
-    zones: Map<NodeId, String>,
+    zones: BTreeMap<NodeId, String>,
 }
 
 impl Ring {
@@ -43,19 +44,19 @@ impl Ring {
     #[must_use]
     pub fn new(partitions: u16, founder: NodeId) -> Self {
         debug_assert!(partitions.is_power_of_two() && PARTITIONS.contains(&partitions));
-        Self { claimants: alloc::vec![founder; usize::from(partitions)], zones: Map::new() }
+        Self { claimants: alloc::vec![founder; usize::from(partitions)], zones: BTreeMap::new() }
     }
 
     /// The ring for other members, or for other weights and zones, that moves as few partitions as possible. Each
     /// member computes it, so all releases must get the same ring for the same cluster version.
     #[must_use]
-    pub fn with_members(&self, members: &Map<NodeId, Placement>, version: ClusterVersion) -> Self {
+    pub fn with_members(&self, members: &BTreeMap<NodeId, Placement>, version: ClusterVersion) -> Self {
         Self::with_claimants(claims::divide(&self.claimants, members, version), members)
     }
 
     /// The ring in which these members claim the partitions, in this order.
     #[must_use]
-    pub fn with_claimants(claimants: Vec<NodeId>, members: &Map<NodeId, Placement>) -> Self {
+    pub fn with_claimants(claimants: Vec<NodeId>, members: &BTreeMap<NodeId, Placement>) -> Self {
         let zones = members.iter().filter(|(_, placement)| !placement.zone.is_empty());
         Self {
             claimants,
@@ -131,17 +132,17 @@ pub fn tag(key: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::{BTreeSet};
     use alloc::format;
     use alloc::string::ToString;
 
     use super::*;
-    use crate::collections::Set;
     use crate::rng::Rng;
 
     const NEWEST: ClusterVersion = ClusterVersion::NEWEST;
 
     /// Members that have stated neither a weight nor a zone.
-    fn members(ids: impl IntoIterator<Item = u64>) -> Map<NodeId, Placement> {
+    fn members(ids: impl IntoIterator<Item = u64>) -> BTreeMap<NodeId, Placement> {
         ids.into_iter().map(|id| (NodeId(id), Placement::default())).collect()
     }
 
@@ -152,7 +153,7 @@ mod tests {
     }
 
     /// Checks the shares of the members, and the owners of each partition.
-    fn check(ring: &Ring, members: &Map<NodeId, Placement>) {
+    fn check(ring: &Ring, members: &BTreeMap<NodeId, Placement>) {
         let partitions = usize::from(ring.partitions());
         let weight = |placement: &Placement| usize::from(placement.weight);
         let total: usize = members.values().map(weight).sum();
@@ -166,11 +167,11 @@ mod tests {
             "" => node.to_string(),
             zone => zone.to_string(),
         };
-        let zones: Set<String> = members.keys().map(zone).collect();
+        let zones: BTreeSet<String> = members.keys().map(zone).collect();
         for partition in (0..ring.partitions()).map(PartitionId) {
             let owners = ring.preference_list(partition, 3);
-            let different: Set<NodeId> = owners.iter().copied().collect();
-            let different_zones: Set<String> = owners.iter().map(zone).collect();
+            let different: BTreeSet<NodeId> = owners.iter().copied().collect();
+            let different_zones: BTreeSet<String> = owners.iter().map(zone).collect();
             assert_eq!((owners.len(), different.len()), (members.len().min(3), owners.len()));
             assert_eq!(different_zones.len(), zones.len().min(3));
         }
@@ -291,7 +292,7 @@ mod tests {
     fn a_member_with_twice_the_weight_stores_twice_as_many_partitions() {
         // The heavy member is the last to join, the first, or in between.
         for heavy in [7, 1, 4] {
-            let (mut ring, mut current) = (Ring::new(64, NodeId(1)), Map::new());
+            let (mut ring, mut current) = (Ring::new(64, NodeId(1)), BTreeMap::new());
             for node in 1..=7 {
                 let weight = if node == heavy { 2 } else { 1 };
                 current.insert(NodeId(node), Placement { weight, ..Placement::default() });

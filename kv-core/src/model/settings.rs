@@ -11,12 +11,12 @@
 
 mod error;
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::collections::Map;
 use crate::hash;
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
@@ -476,7 +476,7 @@ pub struct Choice {
 
 /// The choices made in the whole cluster, as far as one node knows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct SettingsDocument(Map<Setting, Choice>);
+pub struct SettingsDocument(BTreeMap<Setting, Choice>);
 
 impl SettingsDocument {
     /// Records choices made on this node. Each gets a later stamp than the choice that it replaces, even

@@ -20,10 +20,11 @@ pub use self::raft::{Agreement, GroupStatus, RaftRole, ReplicaStatus};
 #[cfg(feature = "openapi")]
 use self::schema_prelude::*;
 pub use self::storage::{
+use alloc::collections::{BTreeMap};
+
     CacheStatus, FilterStatus, LevelStatus, LogOffset, MemtableStatus, SegmentStatus,
     StorageStatus, SuspectStatus, TableStatus, WrittenBytes,
 };
-use crate::collections::Map;
 
 /// What a node knows about itself and its cluster at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -60,8 +61,7 @@ pub struct NodeStatus {
     /// The number of messages and replies that wait for a sync.
     pub outputs_held: u64,
     /// How often each kind of event has happened since the node started.
-    #[cfg_attr(feature = "openapi", schema(value_type = alloc::collections::BTreeMap<String, u64>))]
-    pub events: Map<String, u64>,
+    pub events: BTreeMap<String, u64>,
 }
 
 /// The names of a node, of its data folder and of its program.

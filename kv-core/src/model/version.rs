@@ -21,6 +21,7 @@
 //!
 //! Left out: dropping entries that all replicas have, and automatic resolution of siblings.
 
+use alloc::collections::{BTreeSet};
 use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -31,7 +32,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::hash;
 use crate::model::id::{ClusterId, Incarnation};
@@ -162,7 +162,7 @@ impl Context {
     /// This context, but only with events from a set. A context may also cover writes of other keys in the same
     /// partition, and checkers leave them out.
     #[must_use]
-    pub fn within(&self, events: &Set<Dot>) -> Self {
+    pub fn within(&self, events: &BTreeSet<Dot>) -> Self {
         let mut clock = Clock::default();
         for (actor, entry) in self.clock.entries() {
             let known = Dot { actor, counter: 0 }..=Dot { actor, counter: entry.counter };

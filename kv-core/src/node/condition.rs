@@ -6,7 +6,8 @@
 //!
 //! A node whose disk is merely behind stays at work, but asks the others to hold back new writes for a while.
 
-use crate::collections::Set;
+use alloc::collections::{BTreeSet};
+
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unknown;
 use crate::model::event::EventKind;
@@ -48,7 +49,7 @@ enum Phase {
     #[default]
     Running,
     /// With the members that no longer need this node.
-    Stopping(Set<NodeId>),
+    Stopping(BTreeSet<NodeId>),
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,7 +76,7 @@ impl Condition {
 
     pub(super) fn begin_stop(&mut self, now: Mono) {
         if !self.is_stopping() && !skips_hand_over() {
-            self.phase = Phase::Stopping(Set::new());
+            self.phase = Phase::Stopping(BTreeSet::new());
             self.ask_timer.set(now + ASK_AGAIN);
         }
     }

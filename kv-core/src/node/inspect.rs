@@ -1,13 +1,13 @@
 //! What can be read from a node without changing it: first by any shell, and then by the simulator, the checkers and
 //! kv's own shells. The second block is not part of the API.
 
+use alloc::collections::{BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::metadata::METADATA;
 use super::{Halt, Node, NodeView, NotReady, Queue, REVIEW, condition, queues, readiness, report};
 use crate::causal;
-use crate::collections::Set;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::gossip::HeartbeatView;
 use crate::health::MemberReport;
@@ -273,7 +273,7 @@ impl Node {
 
     /// The shards whose local state is damaged, until a snapshot replaces it.
     #[must_use]
-    pub fn damaged_shards(&self) -> &Set<ShardId> {
+    pub fn damaged_shards(&self) -> &BTreeSet<ShardId> {
         self.strong.damaged()
     }
 

@@ -18,9 +18,9 @@
 #[cfg(test)]
 mod tests;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::id::{Epoch, NodeId, RequestId};
@@ -41,17 +41,17 @@ const READ_AGAIN: Micros = Micros::from_millis(100);
 #[derive(Clone, Debug, Default)]
 pub(super) struct KnownUsers {
     /// The other members. Empty unless this node is a member.
-    others: Set<NodeId>,
+    others: BTreeSet<NodeId>,
     /// The epoch of this node's layout.
     epoch: Epoch,
     /// The nodes that may have a later layout.
-    awaited: Map<NodeId, Awaited>,
+    awaited: BTreeMap<NodeId, Awaited>,
     /// Until when the messages that arrive may be old ones, which have piled up.
     backlog_until: Option<Mono>,
     /// A node that has handled no input by this time was paused.
     runs_until: Mono,
     reads: Reads,
-    checks: Map<RequestId, Check>,
+    checks: BTreeMap<RequestId, Check>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +87,7 @@ impl KnownUsers {
     }
 
     /// Takes in the first layout of a cluster, after a start or a join. Every member may have a later one.
-    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: Set<NodeId>) {
+    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         self.reads.before_doubt = self.reads.begun;
         self.awaited.clear();
         others.iter().for_each(|node| self.await_node(*node, now + SLOW_WAIT));
@@ -95,7 +95,7 @@ impl KnownUsers {
     }
 
     /// Takes in a later layout of the same cluster.
-    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, others: Set<NodeId>) {
+    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         if !self.is_current() {
             let added: Vec<NodeId> =
                 others.iter().copied().filter(|node| !self.others.contains(node)).collect();

@@ -9,13 +9,13 @@
 //!
 //! Left out: switching to a layout, which concerns all protocols. The node does that.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use crate::checks::Checks;
 use crate::cluster::Cluster;
-use crate::collections::Set;
 use crate::format::node::Proposal;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
@@ -73,7 +73,7 @@ pub(super) struct Metadata {
 pub(super) struct Env<'a> {
     pub now: Mono,
     pub settings: &'a Settings,
-    pub reachable: &'a Set<NodeId>,
+    pub reachable: &'a BTreeSet<NodeId>,
     pub cluster: &'a mut Cluster,
     pub groups: &'a mut Groups,
     pub checks: &'a mut Checks,

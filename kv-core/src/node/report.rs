@@ -1,11 +1,11 @@
 //! Builds the report that a node contributes to the [health](crate::health) of its cluster.
 
+use alloc::collections::{BTreeSet};
 use alloc::format;
 
 use super::readiness::is_behind;
 use super::{Node, PeerView};
 use crate::cluster::claims_place;
-use crate::collections::Set;
 use crate::health::{Disagreement, GroupReport, MemberReport};
 use crate::model::id::{Replica, ShardId};
 use crate::model::ring::layout::Layout;
@@ -56,7 +56,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
 
 fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
     let names =
-        |replicas: &Set<Replica>| replicas.iter().map(|it| layout.name_of(it.node)).collect();
+        |replicas: &BTreeSet<Replica>| replicas.iter().map(|it| layout.name_of(it.node)).collect();
     GroupReport {
         shard: ShardId::of_group(view.group).map(|shard| shard.0),
         term: view.term.0,

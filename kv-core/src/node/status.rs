@@ -1,12 +1,13 @@
 //! Builds the status of a node: replaces ids with names, describes keys, and leaves out users and their secrets.
 
+use alloc::collections::{BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::describe::{describe_key, describe_last_key};
 use super::{NodeView, PeerView};
-use crate::collections::{self, Set};
+use crate::collections;
 use crate::eventual::RepairView;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Stage};
@@ -70,7 +71,7 @@ impl NodeView {
     }
 
     fn group(&self, group: &GroupView) -> GroupStatus {
-        let names = |replicas: &Set<Replica>| self.names(replicas.iter().map(|one| one.node));
+        let names = |replicas: &BTreeSet<Replica>| self.names(replicas.iter().map(|one| one.node));
         let replica = |peer: &raft::PeerView| ReplicaStatus {
             name: self.name_of(peer.replica.node),
             matched: peer.matched.0,

@@ -7,6 +7,7 @@
 //! An outdated folder, such as one whose log is cut at its damage, may have lost votes and counters that other nodes rely on. So the node then goes on
 //! as a new incarnation.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use thiserror::Error;
@@ -15,7 +16,6 @@ use super::OpenError;
 use super::metadata::{self, METADATA};
 use super::opening::{check_version, read};
 use crate::cluster::recovery;
-use crate::collections::Set;
 use crate::format::keys::{IDENTITY, LAYOUT};
 use crate::format::node::Identity;
 use crate::model::error::RequestError;
@@ -126,14 +126,14 @@ impl Survivor {
 
     /// Whether these members are a majority of the metadata group.
     #[must_use]
-    pub fn is_majority(&self, nodes: &Set<NodeId>) -> bool {
+    pub fn is_majority(&self, nodes: &BTreeSet<NodeId>) -> bool {
         raft::is_quorum(&self.membership, |voter| {
             nodes.contains(&voter.node) && self.layout.is_member(voter.node, voter.incarnation)
         })
     }
 
     /// The layout that [`Self::recover`] would write.
-    pub fn plan(&self, keep: &Set<NodeId>, entropy: u64) -> Result<Layout, RecoveryError> {
+    pub fn plan(&self, keep: &BTreeSet<NodeId>, entropy: u64) -> Result<Layout, RecoveryError> {
         let incarnation = if self.is_outdated { Incarnation(entropy) } else { self.me.incarnation };
         let layout = recovery::without_majority(
             &self.layout,
@@ -148,7 +148,7 @@ impl Survivor {
     /// `entropy` must be random.
     pub fn recover(
         self,
-        keep: &Set<NodeId>,
+        keep: &BTreeSet<NodeId>,
         entropy: u64,
         disk: &mut dyn JobDisk,
     ) -> Result<(), RecoveryError> {

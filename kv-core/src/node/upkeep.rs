@@ -1,7 +1,8 @@
 //! The background work of the store: when it scrubs, tries a full disk again, and starts jobs. The store itself has no
 //! timers, clients or events.
 
-use crate::collections::Set;
+use alloc::collections::{BTreeSet};
+
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, RequestId};
 use crate::model::request::Reply;
@@ -26,7 +27,7 @@ pub(super) struct Upkeep {
     retry_timer: Timer,
     scrub_timer: Timer,
     /// The requests that wait until the store has reclaimed its space.
-    compactions: Set<RequestId>,
+    compactions: BTreeSet<RequestId>,
 }
 
 impl Upkeep {

@@ -3,11 +3,11 @@
 //! Shells and checkers read a view. It contains the layout with the secrets of users, so it is not
 //! serializable: what leaves the process is [`NodeView::status`].
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Node, NotReady};
-use crate::collections::{Map, Set};
 use crate::eventual::RepairView;
 use crate::model::id::{BootCount, GroupId, Incarnation, NodeId};
 use crate::model::message::gossip::Condition;
@@ -50,11 +50,11 @@ pub struct NodeView {
     /// The number of outputs waiting for a sync.
     pub outputs_held: u64,
     /// How often each kind of event has happened since the node was opened.
-    pub counters: Map<&'static str, u64>,
+    pub counters: BTreeMap<&'static str, u64>,
     /// Its Raft groups.
     pub groups: Vec<GroupView>,
     /// Those in which its replica does not agree with the others, or did not recently.
-    pub disagreements: Map<GroupId, Agreement>,
+    pub disagreements: BTreeMap<GroupId, Agreement>,
     /// Whom it waits for, while it is in no cluster.
     pub waits_for: Option<String>,
     /// Why it has halted, if it has.
@@ -127,7 +127,7 @@ impl NodeView {
 
     /// The members that take requests from this node, including itself.
     #[must_use]
-    pub fn reachable(&self) -> Set<NodeId> {
+    pub fn reachable(&self) -> BTreeSet<NodeId> {
         let peers = self
             .peers
             .iter()

@@ -3,9 +3,10 @@
 //! A pre-vote (dissertation, 9.6) raises nobody's term, so a replica that was cut off does not disturb the
 //! group when it returns. The candidate counts its own vote only once that vote is on its disk.
 
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use super::core::{After, Core};
 use super::quorum::{self, Election};
-use crate::collections::{Map, Set};
 use crate::model::id::{Replica, Term};
 use crate::model::message::raft::RaftBody;
 
@@ -13,7 +14,7 @@ use crate::model::message::raft::RaftBody;
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
     pub(super) stage: Stage,
-    votes: Map<Replica, bool>,
+    votes: BTreeMap<Replica, bool>,
 }
 
 /// The stage of a candidacy.
@@ -28,7 +29,7 @@ pub(super) enum Stage {
 impl Candidate {
     /// Starts a pre-vote for the next term.
     pub(super) fn start_pre_vote(core: &mut Core) -> Self {
-        let votes = Map::from([(core.me, true)]);
+        let votes = BTreeMap::from([(core.me, true)]);
         let body = RaftBody::PreVote { last: core.log.last() };
         let term = core.term.next();
         to_all(core, |core, voter| {
@@ -44,7 +45,7 @@ impl Candidate {
         // The log must be durable first. Otherwise the replica could win with entries that a crash then
         // takes.
         to_all(core, |core, voter| core.send(voter, After::Log, body.clone()));
-        Self { stage: Stage::Election, votes: Map::new() }
+        Self { stage: Stage::Election, votes: BTreeMap::new() }
     }
 
     /// Records a reply. Only the first reply of each voter counts.
@@ -69,7 +70,7 @@ impl Candidate {
     }
 
     /// The voters that have granted their vote so far.
-    pub(super) fn supporters(&self) -> Set<Replica> {
+    pub(super) fn supporters(&self) -> BTreeSet<Replica> {
         self.votes.iter().filter(|(_, granted)| **granted).map(|(voter, _)| *voter).collect()
     }
 }

@@ -4,8 +4,9 @@
 //! these during the transfer, it starts again, and may never end. So the leader lets its log grow for replicas
 //! that still answer.
 
+use alloc::collections::{BTreeSet};
+
 use super::{Group, Role};
-use crate::collections::Set;
 use crate::model::id::{Index, NodeId};
 use crate::model::time::Mono;
 
@@ -26,7 +27,7 @@ impl Group {
         let target = core.log.before(durable, limits.trailing_entries, limits.log_bytes_max / 2);
         let may_grow =
             has_memory || core.log.bytes() < limits.log_bytes_max.saturating_mul(GROWTH_MIN);
-        let upto = if may_grow { self.unneeded(now, target, &Set::new()) } else { target };
+        let upto = if may_grow { self.unneeded(now, target, &BTreeSet::new()) } else { target };
         if upto == target {
             self.core.compacted = durable;
         }
@@ -58,7 +59,7 @@ impl Group {
     /// The last entry up to `upto` that no answering replica needs from this one, except stuck ones on the
     /// `ignored` nodes.
     #[must_use]
-    pub fn unneeded(&self, now: Mono, upto: Index, ignored: &Set<NodeId>) -> Index {
+    pub fn unneeded(&self, now: Mono, upto: Index, ignored: &BTreeSet<NodeId>) -> Index {
         match &self.role {
             Role::Leader(leader) => upto.min(leader.needed_after(&self.core, now, ignored)),
             Role::Follower(_) | Role::Candidate(_) => upto,

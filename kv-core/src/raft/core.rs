@@ -4,7 +4,7 @@
 //! message records what must be durable before it leaves ([`After`]). The owner writes the changes, reports
 //! their position in its log, and then takes the messages, each with the position to wait for.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -13,7 +13,6 @@ use super::log::Log;
 use super::snapshot::Incoming;
 use super::{Limits, RaftEvent, ReadError, ReadId};
 use crate::catch_up::CatchUp;
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{
@@ -129,7 +128,7 @@ pub(super) struct Outgoing {
     pub(super) chunks: VecDeque<(Replica, u64, u32)>,
     pub(super) snapshot_requested: bool,
     pub(super) installed: Option<Manifest>,
-    pub(super) counters: Map<&'static str, u64>,
+    pub(super) counters: BTreeMap<&'static str, u64>,
 }
 
 impl Core {

@@ -3,11 +3,11 @@
 //! Only appending may cut the log, and only at the first entry that conflicts with the leader's log. A late
 //! message with few entries therefore removes nothing.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use super::core::{After, Core};
 use super::{DropReason, RaftEvent, ReadError, ReadId};
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica, Term};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
@@ -17,7 +17,7 @@ use crate::model::time::Mono;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Follower {
     /// Reads sent to the leader, by attempt, with the time at which they were sent.
-    pending_reads: Map<u64, (ReadId, Mono)>,
+    pending_reads: BTreeMap<u64, (ReadId, Mono)>,
     /// The last entry that is known to match the log of this term's leader.
     common: Index,
 }

@@ -4,11 +4,10 @@
 //! go to the node's log as one batch. Messages to the same node that wait for the same log position travel
 //! together. Idle groups cost nothing: they wait in an ordered set of deadlines.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::{Group, Limits, RaftEvent, ReadError, ReadId};
-use crate::collections::{Map, Set};
 use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica};
 use crate::model::message::raft::{Entry, RaftMessage};
 use crate::model::message::{Lane, Message};
@@ -21,20 +20,20 @@ use crate::timers::earliest;
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]
 pub struct Groups {
-    groups: Map<GroupId, Group>,
+    groups: BTreeMap<GroupId, Group>,
     /// When each group must be called next, by time and by group.
-    deadlines: Set<(Mono, GroupId)>,
-    deadline_of: Map<GroupId, Mono>,
+    deadlines: BTreeSet<(Mono, GroupId)>,
+    deadline_of: BTreeMap<GroupId, Mono>,
     /// The groups that this turn has touched.
-    touched: Set<GroupId>,
+    touched: BTreeSet<GroupId>,
     /// The groups that wait for a sync.
-    unsynced: Set<GroupId>,
+    unsynced: BTreeSet<GroupId>,
     /// The groups whose write failed, and when to retry.
-    refused: Set<GroupId>,
+    refused: BTreeSet<GroupId>,
     retry_at: Option<Mono>,
-    committed: Map<GroupId, VecDeque<Entry>>,
+    committed: BTreeMap<GroupId, VecDeque<Entry>>,
     /// The groups that were active since the last call of [`Self::take_active`].
-    active: Set<GroupId>,
+    active: BTreeSet<GroupId>,
     reads: VecDeque<(GroupId, ReadId, Result<Index, ReadError>)>,
     events: VecDeque<(GroupId, RaftEvent)>,
     /// Whether no replica on this node may stand for election.
@@ -110,7 +109,7 @@ impl Groups {
     }
 
     /// If the replicas abstain, hands each group that this node leads over to one of these nodes.
-    pub fn hand_over(&mut self, now: Mono, successors: &Set<NodeId>) {
+    pub fn hand_over(&mut self, now: Mono, successors: &BTreeSet<NodeId>) {
         if !self.abstain {
             return;
         }
@@ -201,7 +200,7 @@ impl Groups {
     }
 
     /// Returns the groups that were active since the last call.
-    pub fn take_active(&mut self) -> Set<GroupId> {
+    pub fn take_active(&mut self) -> BTreeSet<GroupId> {
         core::mem::take(&mut self.active)
     }
 
@@ -259,7 +258,7 @@ impl Groups {
     }
 
     /// Writes the changes of the touched groups as one batch.
-    fn write(&mut self, now: Mono, touched: &Set<GroupId>, store: &mut Store, disk: &mut dyn Disk) {
+    fn write(&mut self, now: Mono, touched: &BTreeSet<GroupId>, store: &mut Store, disk: &mut dyn Disk) {
         let mut batch = Batch::default();
         let mut writers = Vec::new();
         for id in touched {
@@ -334,7 +333,7 @@ const FRAME_BYTES: u64 = 1 << 20;
 
 /// The messages of a turn, by receiver, log position to wait for, and lane.
 #[derive(Debug, Default)]
-struct Frames(Map<(NodeId, LogPosition, Lane), Vec<RaftMessage>>);
+struct Frames(BTreeMap<(NodeId, LogPosition, Lane), Vec<RaftMessage>>);
 
 impl Frames {
     fn add(&mut self, to: NodeId, at: LogPosition, message: RaftMessage) {

@@ -14,12 +14,13 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
 pub(super) use self::change::Change;
+use alloc::collections::{BTreeMap};
+
 use self::reads::Reads;
 use super::core::{After, Core};
 use super::progress::Progress;
 use super::quorum;
 use super::{RaftEvent, TransferError};
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Entry, Manifest, Payload, RaftBody};
@@ -29,7 +30,7 @@ use crate::model::time::Mono;
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
     /// The replicas that it sends to: the other members, and removed ones that have not been told yet.
-    pub(super) peers: Map<Replica, Progress>,
+    pub(super) peers: BTreeMap<Replica, Progress>,
     /// The first entry of its term. Until this is committed, the leader does not know what else is
     /// committed.
     first: Index,
@@ -64,7 +65,7 @@ impl Leader {
     pub(super) fn elected(core: &mut Core, now: Mono) -> Self {
         let first = core.log.last().index.next();
         let mut leader = Self {
-            peers: Map::new(),
+            peers: BTreeMap::new(),
             first,
             uncommitted: VecDeque::new(),
             uncommitted_bytes: 0,

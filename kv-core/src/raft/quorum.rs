@@ -4,7 +4,8 @@
 //! and one of the new (dissertation, 4.3). These are pure functions of the membership and of one value per
 //! voter. They take quadratic time in the number of voters, which is small, and allocate nothing.
 
-use crate::collections::Set;
+use alloc::collections::{BTreeSet};
+
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Replica;
 use crate::model::message::raft::Membership;
@@ -52,7 +53,7 @@ pub(super) fn election(
 }
 
 fn reached_by_majority<T: Ord + Copy + Default>(
-    voters: &Set<Replica>,
+    voters: &BTreeSet<Replica>,
     value: &impl Fn(Replica) -> T,
 ) -> T {
     let has_majority = |min: T| {
@@ -69,7 +70,7 @@ fn reached_by_majority<T: Ord + Copy + Default>(
 
 #[cfg(test)]
 mod tests {
-    use crate::collections::Map;
+    use alloc::collections::{BTreeMap};
     use alloc::vec::Vec;
 
     use super::*;
@@ -84,7 +85,7 @@ mod tests {
         Membership {
             voters: voters.iter().copied().map(replica).collect(),
             outgoing: outgoing.iter().copied().map(replica).collect(),
-            learners: Set::new(),
+            learners: BTreeSet::new(),
         }
     }
 
@@ -125,7 +126,7 @@ mod tests {
     }
 
     /// The reference implementation: sorts the values and takes the one that a majority has reached.
-    fn sorted(voters: &Set<Replica>, indexes: &Map<u64, u64>) -> u64 {
+    fn sorted(voters: &BTreeSet<Replica>, indexes: &BTreeMap<u64, u64>) -> u64 {
         let mut all: Vec<u64> = voters.iter().map(|voter| indexes[&voter.node.0]).collect();
         all.sort_by(|a, b| b.cmp(a));
         all.get(voters.len() / 2).copied().unwrap_or_default()
@@ -140,7 +141,7 @@ mod tests {
             };
             let few = rng.below(9);
             let (voters, outgoing) = (pick(&mut rng, few), pick(&mut rng, few));
-            let indexes: Map<u64, u64> = (0..9).map(|node| (node, rng.below(6))).collect();
+            let indexes: BTreeMap<u64, u64> = (0..9).map(|node| (node, rng.below(6))).collect();
             let membership = membership(&voters, &outgoing);
             let mut expected = sorted(&membership.voters, &indexes);
             if membership.is_joint() {
@@ -157,7 +158,7 @@ mod tests {
                     .iter()
                     .map(|voter| replica(100 - voter.node.0))
                     .collect(),
-                learners: Set::new(),
+                learners: BTreeSet::new(),
             };
             assert_eq!(reached(&renamed, |voter| indexes[&(100 - voter.node.0)]), expected);
         }
@@ -170,7 +171,7 @@ mod tests {
             let voters: Vec<u64> = (0..6).filter(|_| rng.below(2) == 0).collect();
             let outgoing: Vec<u64> = (0..6).filter(|_| rng.below(3) == 0).collect();
             let membership = membership(&voters, &outgoing);
-            let votes: Map<u64, Option<bool>> =
+            let votes: BTreeMap<u64, Option<bool>> =
                 (0..6).map(|node| (node, (rng.below(2) == 0).then(|| rng.below(2) == 0))).collect();
             let with = |rest: bool| {
                 election(&membership, |voter| Some(votes[&voter.node.0].unwrap_or(rest)))

@@ -5,12 +5,12 @@
 //! receiver   to_install ─▶ received_chunk … ─▶ installed ─▶ (the state is durable) ─▶ forget_chunks
 //! ```
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::{Group, Role, snapshot};
-use crate::collections::Set;
 use crate::model::id::{Index, NodeId};
 use crate::model::message::raft::{EntryId, Manifest};
 
@@ -63,7 +63,7 @@ impl Group {
 
     /// Whether all replicas that wait for a snapshot are on these nodes, and have accepted nothing for a long time.
     #[must_use]
-    pub fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
+    pub fn only_stuck_replicas_wait(&self, nodes: &BTreeSet<NodeId>) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.only_stuck_replicas_wait(nodes))
     }
 

@@ -1,10 +1,10 @@
 //! Read-only views of a replica, for people and checkers. No decision of the protocol uses them.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use super::progress::Flow;
 use super::{Group, Role};
-use crate::collections::Set;
 use crate::model::id::{GroupId, Index, Replica, Term};
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::status::RaftRole;
@@ -42,7 +42,7 @@ pub struct GroupView {
     /// The current membership.
     pub membership: Membership,
     /// The replicas that have granted their vote. Empty unless this is a candidate.
-    pub votes: Set<Replica>,
+    pub votes: BTreeSet<Replica>,
     /// Whether this is a leader with a membership change in progress.
     pub changing: bool,
     /// What a leader knows about the other replicas. Empty for other roles.
@@ -107,10 +107,10 @@ impl Group {
         }
     }
 
-    fn votes(&self) -> Set<Replica> {
+    fn votes(&self) -> BTreeSet<Replica> {
         match &self.role {
             Role::Candidate(candidate) => candidate.supporters(),
-            Role::Follower(_) | Role::Leader(_) => Set::new(),
+            Role::Follower(_) | Role::Leader(_) => BTreeSet::new(),
         }
     }
 

@@ -9,7 +9,8 @@
 //! The window is not stored: a connection ends with its process, so a message that was sent to an earlier
 //! process never reaches a later one.
 
-use crate::collections::{Map, Set};
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use crate::model::id::{Incarnation, NodeId};
 use crate::model::message::CorrelationId;
 
@@ -19,7 +20,7 @@ const WINDOW: usize = 1_024;
 
 /// The correlation ids of the latest requests, by the member that forwarded them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ReplayWindow(Map<NodeId, (Incarnation, Set<CorrelationId>)>);
+pub(super) struct ReplayWindow(BTreeMap<NodeId, (Incarnation, BTreeSet<CorrelationId>)>);
 
 impl ReplayWindow {
     /// Records a request from a member with this data folder. Returns whether it is new.
@@ -30,9 +31,9 @@ impl ReplayWindow {
         incarnation: Incarnation,
         correlation: CorrelationId,
     ) -> bool {
-        let (known, correlations) = self.0.entry(from).or_insert_with(|| (incarnation, Set::new()));
+        let (known, correlations) = self.0.entry(from).or_insert_with(|| (incarnation, BTreeSet::new()));
         if *known != incarnation {
-            (*known, *correlations) = (incarnation, Set::new());
+            (*known, *correlations) = (incarnation, BTreeSet::new());
         }
         let is_full = correlations.len() >= WINDOW;
         if is_full && correlations.first().is_some_and(|oldest| correlation < *oldest) {

@@ -8,13 +8,13 @@
 mod dump;
 mod verify;
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use super::recovery::{self, Cut, OpenError, Reading};
 use super::root::{self, Root, Slot, Suspect};
 use super::store::TableView;
 use super::table::reader::Table;
-use crate::collections::Map;
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 
@@ -33,7 +33,7 @@ pub struct Inspection {
     /// The log, or the reason why it cannot be read.
     pub log: Result<LogView, OpenError>,
     /// For each stream of unlogged batches, the position that the tables cover.
-    pub stream_positions: Map<u64, u64>,
+    pub stream_positions: BTreeMap<u64, u64>,
     /// Ranges of suspect keys.
     pub suspects: Vec<Suspect>,
     /// Damaged files that are kept for investigation.

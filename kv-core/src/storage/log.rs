@@ -1,12 +1,11 @@
 //! The writing end of the log: appends batches, and tracks which of them are durable.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::fmt;
 
 use super::batch::Batch;
 use super::record::{FORMAT, SegmentStart, Writer};
-use crate::collections::Map;
 use crate::model::id::{FileId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 
@@ -46,7 +45,7 @@ impl core::error::Error for StoreError {}
 #[derive(Clone, Debug, Default)]
 pub(super) struct Log {
     /// All segments that are still needed.
-    pub(super) segments: Map<FileId, Segment>,
+    pub(super) segments: BTreeMap<FileId, Segment>,
     /// Whether the last segment may grow. If not, the next batch starts a new one.
     pub(super) appendable: bool,
     /// The number of the next segment. Numbers are never reused, even if creating the file failed.

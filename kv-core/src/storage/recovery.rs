@@ -1,6 +1,7 @@
 //! Recovery: reads the log when a store is opened, and distinguishes a torn end from damage to durable
 //! data.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -10,7 +11,6 @@ use super::memtable::Memtable;
 use super::reader::{Item, RawBatch, Reader};
 use super::record::{self, BLOCK, FORMAT, SegmentStart};
 use super::root::Root;
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
@@ -150,7 +150,7 @@ pub(super) struct Recovered {
     /// The newest serial number.
     pub(super) serial: u64,
     pub(super) recovery: Recovery,
-    pub(super) segments: Map<FileId, Segment>,
+    pub(super) segments: BTreeMap<FileId, Segment>,
     pub(super) end: LogPosition,
     /// Whether the last segment may grow. After a cut it may not: the next segment then records where the
     /// log was cut, so anything that reappears on the disk after that point is ignored.
@@ -381,7 +381,7 @@ struct Replay {
     serial: u64,
     /// Batches up to this one are already in tables.
     flushed_seq: u64,
-    segments: Map<FileId, Segment>,
+    segments: BTreeMap<FileId, Segment>,
     records: u64,
     /// The end of the last valid record before any fault.
     end: LogPosition,
@@ -430,7 +430,7 @@ impl Replay {
             memtable: Memtable::default(),
             serial: root.serial,
             flushed_seq: root.flushed_seq,
-            segments: Map::new(),
+            segments: BTreeMap::new(),
             records: 0,
             end: LogPosition::START,
             last_seq: before,

@@ -12,6 +12,7 @@
 //! Left out: a list of edits. A root lists a few thousand tables at most, and each background change
 //! rewrites it completely.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -21,7 +22,6 @@ use super::recovery::OpenError;
 use super::table::TableMeta;
 use super::table::section::checksum;
 use crate::codec;
-use crate::collections::Map;
 use crate::model::id::{FileId, FileKind};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 
@@ -41,7 +41,7 @@ pub(super) struct Root {
     /// The newest serial number in any table.
     pub(super) serial: u64,
     /// For each stream of [`super::Store::apply_unlogged`], the position that the tables cover.
-    pub(super) stream_positions: Map<u64, u64>,
+    pub(super) stream_positions: BTreeMap<u64, u64>,
     /// Ranges of suspect keys.
     pub(super) suspects: Vec<Suspect>,
     /// Damaged files that are kept for investigation.
@@ -96,7 +96,7 @@ pub(super) struct Flushed {
     pub(super) log_start: (FileId, u64),
     pub(super) seq: u64,
     pub(super) serial: u64,
-    pub(super) stream_positions: Map<u64, u64>,
+    pub(super) stream_positions: BTreeMap<u64, u64>,
 }
 
 pub(super) const LEVELS: usize = 7;

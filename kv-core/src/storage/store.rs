@@ -21,7 +21,7 @@ pub use scheduler::Outcome;
 pub use view::{LevelView, Probe, StoreView, TableView};
 pub use write_stalls::{LEVEL_0_MAX, MEMTABLES_HARD_LIMIT};
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -35,7 +35,6 @@ use super::memtable::Memtable;
 use super::options::StoreOptions;
 use super::recovery::{self, OpenError, Recovery};
 use super::root::{self, Flushed};
-use crate::collections::Map;
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 
@@ -51,7 +50,7 @@ pub struct Store {
     /// The serial number of the newest change.
     serial: u64,
     /// For each stream of unlogged batches, the position that the active memtable has reached.
-    stream_positions: Map<u64, u64>,
+    stream_positions: BTreeMap<u64, u64>,
     /// The serial numbers of all snapshots that are still held, ascending. Snapshots at the same serial
     /// number each count.
     snapshots: Vec<u64>,
@@ -328,7 +327,7 @@ impl Store {
             reclaim: Reclaim::new(has_tables),
             tables: Tables::open(root, disk),
             serial,
-            stream_positions: Map::new(),
+            stream_positions: BTreeMap::new(),
             snapshots: Vec::new(),
             cache: Cache::new(options.cache_bytes),
             counts: Counts::default(),

@@ -13,6 +13,7 @@
 //! log, it does not wait for stuck ones, and they get a snapshot instead. A follower deletes its outdated state if
 //! that makes room for the snapshot.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use super::Env;
@@ -21,7 +22,6 @@ use super::shard::leaders::transfer_leadership;
 use super::shard::proposals::NotProposed;
 use super::shard::records;
 use super::shard::snapshot::CHUNK_BYTES;
-use crate::collections::Map;
 use crate::hash;
 use crate::model::id::{NodeId, ShardId, Term};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
@@ -40,7 +40,7 @@ const RETURN_WINDOW: Micros = Micros::from_millis(5_000);
 #[derive(Clone, Debug, Default)]
 pub(super) struct SpaceGuard {
     /// A shard stays here when it leaves this node, because this is about the disk.
-    transferred: Map<ShardId, Transferred>,
+    transferred: BTreeMap<ShardId, Transferred>,
 }
 
 /// The latest attempt to pass on the leadership of a shard for lack of space.

@@ -8,13 +8,13 @@
 pub(super) mod era;
 pub(super) mod limits;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use self::era::is_outdated;
 use super::Env;
 use super::requests::Operations;
 use super::shard::{Shards, commits, records};
-use crate::collections::{Map, Set};
 use crate::format;
 use crate::format::keys::PROMISES;
 use crate::model::error::ReadFault;
@@ -40,11 +40,11 @@ pub struct NewShard {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placement {
     /// For the shards that this node has left, what their replicas had promised.
-    promises: Map<ShardId, Promises>,
+    promises: BTreeMap<ShardId, Promises>,
     /// Whether the leaders of shards must review who votes in their groups.
     review_due: bool,
     /// The shards whose Raft groups have removed this node, according to other replicas.
-    dismissed: Set<ShardId>,
+    dismissed: BTreeSet<ShardId>,
 }
 
 impl Placement {
@@ -326,8 +326,8 @@ fn open_group(env: &mut Env<'_>, opened: Opened) -> Group {
     Group::open(opened, limits, env.rng.any(), env.now.mono)
 }
 
-fn read_promises(store: &Store, disk: &dyn Disk) -> Result<Map<ShardId, Promises>, OpenError> {
-    let (mut all, mut scan) = (Map::new(), store.scan_prefix(PROMISES.0, &[]));
+fn read_promises(store: &Store, disk: &dyn Disk) -> Result<BTreeMap<ShardId, Promises>, OpenError> {
+    let (mut all, mut scan) = (BTreeMap::new(), store.scan_prefix(PROMISES.0, &[]));
     while let Some(item) = scan.next(disk)? {
         let shard = item.key[PROMISES.0.len()..].try_into().map(u32::from_be_bytes);
         let (Ok(shard), Ok(promises)) = (shard, format::decode(item.value)) else {

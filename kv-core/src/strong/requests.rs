@@ -11,6 +11,7 @@ mod outgoing;
 mod reader;
 mod validation;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -18,7 +19,6 @@ use self::operation::{Operation, Phase, unknown_outcome};
 use self::outgoing::Outgoing;
 use super::Env;
 use super::shard::Shards;
-use crate::collections::{Map, Set};
 use crate::model::error::{ReadFault, RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
@@ -46,9 +46,9 @@ pub(super) struct Operations {
     /// How many of the operations are watches.
     watches: usize,
     /// When each waiting operation is tried again.
-    retries: Set<(Mono, CorrelationId)>,
+    retries: BTreeSet<(Mono, CorrelationId)>,
     /// The requests sent to other nodes, each with the operation that it is for.
-    attempts: Map<CorrelationId, CorrelationId>,
+    attempts: BTreeMap<CorrelationId, CorrelationId>,
     pub(super) outgoing: Outgoing,
 }
 
@@ -58,8 +58,8 @@ impl Operations {
             me,
             open: Requests::new(incarnation, boot),
             watches: 0,
-            retries: Set::new(),
-            attempts: Map::new(),
+            retries: BTreeSet::new(),
+            attempts: BTreeMap::new(),
             outgoing: Outgoing::default(),
         }
     }

@@ -9,10 +9,10 @@
 //!
 //! Left out: sessions across clusters.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::command::WriteId;
-use crate::collections::{Map, Set};
 use crate::format::strong::Session;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError};
@@ -29,10 +29,10 @@ const IDLE_MIN: Micros = Micros::from_millis(60_000);
 /// The sessions of a shard.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
-    all: Map<Index, Session>,
+    all: BTreeMap<Index, Session>,
     /// The same sessions in the order in which they are replaced: those without answers first, and the
     /// longest idle first within each kind.
-    idle: Set<(bool, LogTime, Index)>,
+    idle: BTreeSet<(bool, LogTime, Index)>,
 }
 
 /// What to do with a numbered write.

@@ -25,6 +25,7 @@ mod ticks;
 mod upkeep;
 mod watches;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -35,7 +36,6 @@ use super::Env;
 use super::command::{Change, Command};
 use super::full_disk::is_out_of_space;
 use super::state::{NotApplied, State};
-use crate::collections::{Map, Set};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
 use crate::model::memory;
@@ -53,13 +53,13 @@ const TURN_BYTES: u64 = 16 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shards {
-    replicas: Map<ShardId, ShardReplica>,
+    replicas: BTreeMap<ShardId, ShardReplica>,
     /// The shards for which reads or writes have gathered in this turn.
-    gathered: Set<ShardId>,
+    gathered: BTreeSet<ShardId>,
     /// The shards that need ticks, because something expires or history should go.
-    ticking: Set<ShardId>,
+    ticking: BTreeSet<ShardId>,
     /// The shards whose snapshot is being made or installed, chunk by chunk.
-    transferring: Set<ShardId>,
+    transferring: BTreeSet<ShardId>,
     pub(super) damage: Damage,
     last_round: u64,
     /// When the next tick is due.

@@ -3,9 +3,9 @@
 //! Saving marks makes the log grow. If that raised this node's own mark, the others would save in turn, for ever. So
 //! the batches that only save marks are never announced.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::format::keys::PAST;
 use crate::format::node::Pasts;
 use crate::model::id::{Incarnation, NodeId, Replica};
@@ -22,7 +22,7 @@ pub struct Record {
     starts: Vec<Start>,
     /// For each name, the folders in the order in which they were met. Only the first is stored, so that a namesake
     /// cannot erase the mark of a member.
-    marks: Map<NodeId, Vec<(Incarnation, Mark)>>,
+    marks: BTreeMap<NodeId, Vec<(Incarnation, Mark)>>,
     is_saved: bool,
     /// The sequence number of the last batch that saved this record, and that of the last other change before it.
     last_save: (u64, u64),

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use kv_core::collections::Set;
 use kv_core::model::id::{Epoch, PartitionId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition};
@@ -50,7 +49,8 @@ fn an_owner_that_has_never_restarted_covers_all_others() {
 #[test]
 fn a_watch_ends_after_the_only_owner_has_left() {
     let cursor = begun(&layout(3));
-    let resumes = |replicas| cursor.is_complete(&Layout { replicas, ..layout(2) }, &Set::new());
+    let resumes =
+        |replicas| cursor.is_complete(&Layout { replicas, ..layout(2) }, &BTreeSet::new());
     assert_eq!([1, 2].map(resumes), [false, true]);
     let goes_on =
         |replicas| answer(&mut cursor.clone(), &Layout { replicas, ..layout(2) }, 0, false);
@@ -150,7 +150,7 @@ fn answer(cursor: &mut Cursor, layout: &Layout, member: usize, gap: bool) -> boo
     let upto = FeedPosition::default();
     cursor.advance(id(member), &ChangedKeys { keys: Vec::new(), upto, gap, is_last: true });
     cursor.forget_covered_gaps(layout);
-    cursor.is_complete(layout, &Set::new())
+    cursor.is_complete(layout, &BTreeSet::new())
 }
 
 fn begun(layout: &Layout) -> Cursor {
@@ -172,6 +172,7 @@ fn with_move(before: Layout) -> [Layout; 3] {
     let since = Epoch(before.epoch.0 + 1);
     let after = Layout { replicas: 3, ring_epoch: since, ..before.clone() };
     let Layout { ring, replicas, ring_epoch, .. } = before.clone();
-    let moving = Move { ring, replicas, ring_epoch, stage: Stage::Copy, since, done: Set::new() };
+    let moving =
+        Move { ring, replicas, ring_epoch, stage: Stage::Copy, since, done: BTreeSet::new() };
     [before, Layout { moving: Some(moving), ..after.clone() }, after]
 }

@@ -1,6 +1,7 @@
 //! Membership changes.
 
-use kv_core::collections::Set;
+use std::collections::BTreeSet;
+
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::time::Micros;
 use kv_core::raft::RaftEvent;
@@ -9,7 +10,7 @@ use super::harness::{Cluster, Config};
 
 const GROUP: GroupId = GroupId(1);
 
-fn replicas<const N: usize>(cluster: &Cluster, numbers: [u64; N]) -> Set<Replica> {
+fn replicas<const N: usize>(cluster: &Cluster, numbers: [u64; N]) -> BTreeSet<Replica> {
     numbers.into_iter().map(|number| cluster.replica(number)).collect()
 }
 
@@ -46,7 +47,7 @@ fn all_members_are_replaced_at_once() {
     let mut cluster = six_hosts();
     let voters = replicas(&cluster, [4, 5, 6]);
     cluster.write(1, GROUP, 0).unwrap();
-    cluster.change(1, GROUP, voters.clone(), Set::new()).unwrap();
+    cluster.change(1, GROUP, voters.clone(), BTreeSet::new()).unwrap();
     cluster.run_for(Micros::from_millis(3_000));
     assert_eq!(completed_by(&cluster), [1]);
     for number in 1..=3 {

@@ -2,11 +2,11 @@
 
 mod copy;
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use kv_core::collections::Set;
 use kv_core::model::id::{NodeId, PartitionId, ShardId};
 use kv_core::model::release::Release;
 use kv_core::model::ring::layout::Layout;
@@ -120,7 +120,7 @@ fn check_owner(folder: &Path, disk: &dyn Disk) -> Result<(), Exit> {
     }
 }
 
-fn members_named(layout: &Layout, wanted: &[String]) -> Result<Set<NodeId>, Exit> {
+fn members_named(layout: &Layout, wanted: &[String]) -> Result<BTreeSet<NodeId>, Exit> {
     let find = |name: &String| {
         Some(NodeId::of_name(name)).filter(|node| layout.members.contains_key(node)).ok_or_else(
             || {
@@ -143,12 +143,12 @@ fn names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
 }
 
 /// Refuses a recovery that is not needed, would split the cluster, or could lose more than its plan says.
-fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
+fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit> {
     let (layout, me) = (&survivor.layout, survivor.me.node);
     let others = layout.members.iter().filter(|(node, _)| **node != me);
     let mut found = probe::members_at(others.map(|(_, member)| member.address.as_str()));
     found.retain(|it| layout.members.contains_key(&NodeId::of_name(&it.name)));
-    let running: Set<NodeId> = found.iter().map(|it| NodeId::of_name(&it.name)).collect();
+    let running: BTreeSet<NodeId> = found.iter().map(|it| NodeId::of_name(&it.name)).collect();
     let usable = running.iter().copied().chain((!survivor.is_outdated()).then_some(me)).collect();
     let listed = |is_wanted: &dyn Fn(NodeId) -> bool| {
         names(layout, |node| running.contains(&node) && is_wanted(node)).join(",")
@@ -199,7 +199,7 @@ fn check_others(survivor: &Survivor, keep: &Set<NodeId>) -> Result<(), Exit> {
 }
 
 /// What the recovery does and may lose, for people.
-fn losses(survivor: &Survivor, keep: &Set<NodeId>, lost: &[String]) -> Vec<String> {
+fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<String> {
     let layout = &survivor.layout;
     let name = layout.name_of(survivor.me.node);
     let mut lines = vec![format!(

@@ -2,7 +2,8 @@
 
 mod plan;
 
-use kv_core::collections::Map;
+use std::collections::BTreeMap;
+
 use kv_core::model::error::{Code, RequestError};
 use kv_core::model::id::{GroupId, NodeId, ShardId};
 use kv_core::model::release::ClusterVersion;
@@ -75,7 +76,7 @@ impl Cluster<'_> {
     /// Lets those of these shards that have lost their majority go on without it, and returns them.
     pub(crate) async fn recover_shards(
         self,
-        shards: Map<ShardId, Option<NodeId>>,
+        shards: BTreeMap<ShardId, Option<NodeId>>,
     ) -> Result<Vec<LostShard>, Error> {
         self.0.users().confirm_administrator().await?;
         self.request_shards(AdminRequest::RecoverShards(shards)).await

@@ -1,10 +1,10 @@
 //! Checks the `causal` keyspace after an attack: no write is lost, and replicas agree.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
 use kv_core::model::error::RequestError;
@@ -22,7 +22,7 @@ pub(crate) fn check(world: &Testbed, history: &History) -> Option<Violation> {
     if !layout.causal.is_settled() {
         return broken(Guarantee::Recovery, "the causal shards have not settled".into());
     }
-    let mut winners = Map::new();
+    let mut winners = BTreeMap::new();
     for key in history.keys(Keyspace::Causal) {
         let replicas: Vec<_> = layout.causal.replicas(partition_of(&key)).collect();
         let is_replica = |node: u16| replicas.contains(&world.node_id(node));

@@ -27,13 +27,14 @@ mod property;
 pub use history::{Answer, End, Kind, Operation, Outcome, Versions, overlapping};
 pub use property::{Property, quorums_overlap};
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map};
+use kv_core::collections;
 use kv_core::model::time::Mono;
 
 /// The result of a checker.
@@ -182,8 +183,8 @@ impl fmt::Display for Guarantee {
 }
 
 /// Groups the operations by key, in the order in which they were called.
-fn by_key(history: &[Operation]) -> Map<&Bytes, Vec<&Operation>> {
-    let mut keys: Map<&Bytes, Vec<&Operation>> = Map::new();
+fn by_key(history: &[Operation]) -> BTreeMap<&Bytes, Vec<&Operation>> {
+    let mut keys: BTreeMap<&Bytes, Vec<&Operation>> = BTreeMap::new();
     for operation in history {
         keys.entry(&operation.key).or_default().push(operation);
     }

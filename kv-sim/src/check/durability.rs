@@ -23,11 +23,11 @@
 
 mod raft;
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
@@ -47,9 +47,9 @@ use raft::Sent;
 pub(crate) struct DurabilityChecker {
     partitions: u16,
     /// The unanswered requests between nodes, by receiver, sender and correlation id.
-    requests: Map<(u16, u16, CorrelationId), OpenRequest>,
+    requests: BTreeMap<(u16, u16, CorrelationId), OpenRequest>,
     sent: Sent,
-    images: Map<u16, Image>,
+    images: BTreeMap<u16, Image>,
     violation: Option<Violation>,
 }
 
@@ -72,9 +72,9 @@ impl DurabilityChecker {
     pub(crate) fn new(partitions: u16) -> Self {
         Self {
             partitions,
-            requests: Map::new(),
+            requests: BTreeMap::new(),
             sent: Sent::default(),
-            images: Map::new(),
+            images: BTreeMap::new(),
             violation: None,
         }
     }
@@ -302,7 +302,7 @@ fn written_key(request: &EventualRequest) -> Option<&Bytes> {
 }
 
 /// The durable part of a sender's disk. It is only read again if it has changed.
-fn image<'a>(images: &'a mut Map<u16, Image>, from: Sender<'_>) -> &'a Image {
+fn image<'a>(images: &'a mut BTreeMap<u16, Image>, from: Sender<'_>) -> &'a Image {
     let disk = &from.machine.disk;
     let image = images.entry(from.node).or_insert_with(|| Image::of(disk));
     image.update(disk);

@@ -1,11 +1,11 @@
 //! Checks the state of all nodes after an attack. Every error names the problem and the node.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::id::{Index, ShardId};
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, Queue};
@@ -119,7 +119,7 @@ fn settled(view: &NodeView) -> Result<(), String> {
 
 /// Checks that replicas of a shard that have applied the same entries have the same state.
 pub(crate) fn equal_shards(world: &Testbed) -> Result<(), String> {
-    let mut known: Map<(ShardId, Index), (u16, u64)> = Map::new();
+    let mut known: BTreeMap<(ShardId, Index), (u16, u64)> = BTreeMap::new();
     for node in 0..world.nodes() {
         for (shard, applied, digest) in world.shards(node) {
             let (first, expected) = *known.entry((shard, applied)).or_insert((node, digest));

@@ -4,11 +4,11 @@
 //! acknowledged write must be there, unless a later one has replaced it. If a write began after all others
 //! of its key had ended, none of them can have replaced it.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
@@ -21,7 +21,7 @@ use crate::testbed::action::Verb;
 
 /// Compares the last write of each key with the final reads.
 pub(super) fn check(&Evidence { history, final_reads, .. }: &Evidence<'_>) -> Option<Violation> {
-    let mut last: Map<&Bytes, &OperationRecord> = Map::new();
+    let mut last: BTreeMap<&Bytes, &OperationRecord> = BTreeMap::new();
     for record in history.records().filter(|record| is_write(record)) {
         let latest = last.entry(record.operation.key()).or_insert(record);
         if latest.called <= record.called {

@@ -1,9 +1,9 @@
 //! Brings the operations of a history into the form that [`super::consistency`] takes.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{Map, Set};
 use kv_core::hash;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, Incarnation};
@@ -26,7 +26,7 @@ impl History {
         let mut operations: Vec<Operation> =
             self.covered_in(property.keyspace()).flat_map(operations_of).collect();
         // A lost delete may turn up again, and a read that finds no tombstone does not show which delete it has seen.
-        let covered: Set<u64> = operations.iter().map(|operation| operation.number).collect();
+        let covered: BTreeSet<u64> = operations.iter().map(|operation| operation.number).collect();
         let all = self.records().filter(|it| it.operation.keyspace() == property.keyspace());
         let lost = all.filter(|it| !covered.contains(&it.number));
         let deletes = lost.map(Operation::from).filter(|operation| operation.kind == Kind::Delete);
@@ -41,7 +41,7 @@ impl History {
 
 /// Leaves only writes of its own key in the context of each answer. Contexts may also cover others.
 fn limit_contexts(mut operations: Vec<Operation>) -> Vec<Operation> {
-    let mut writes: Map<Bytes, Set<Dot>> = Map::new();
+    let mut writes: BTreeMap<Bytes, BTreeSet<Dot>> = BTreeMap::new();
     for operation in &mut operations {
         let key = operation.key.clone();
         if let Some(versions) = versions_of(operation) {

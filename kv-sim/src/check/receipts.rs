@@ -1,8 +1,8 @@
 //! Checks the receipts of the `eventual` keyspace: that quorums were real, and that read repair ends.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 
-use kv_core::collections::Set;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
@@ -24,7 +24,7 @@ pub(super) fn check_quorums(run: &Evidence<'_>) -> Option<Violation> {
         };
         // Only an owner can tell that a key was never written.
         let counts = |node: &NodeId| !found_nothing || !receipt.stand_ins.contains(node);
-        let nodes: Set<NodeId> = receipt.acknowledged.iter().copied().filter(counts).collect();
+        let nodes: BTreeSet<NodeId> = receipt.acknowledged.iter().copied().filter(counts).collect();
         let (counted, needed) = (nodes.len() as u64, receipt.needed);
         (counted < needed).then(|| {
             let (number, operation) = (record.number, &record.operation);
@@ -44,7 +44,7 @@ pub(crate) fn has_asked_fewer(history: &History, final_reads: u64, nodes: u64) -
 
 /// Checks that the second of the final reads of each key has nothing left to repair.
 pub(crate) fn check_repairs_end(history: &History, final_reads: u64) -> Option<Violation> {
-    let mut read = Set::new();
+    let mut read = BTreeSet::new();
     history.records().filter(|record| record.number >= final_reads).find_map(|record| {
         let (at, Ok(Reply::Eventual(EventualReply::Read { receipt, .. }))) =
             record.outcome.as_ref()?

@@ -3,11 +3,11 @@
 //! A scan must list every key whose write was acknowledged before it began, and none whose delete was. It must always
 //! advance, and once all copies are equal, it finds all keys of a batch or none.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{Map, Set};
 use kv_core::model::Keyspace;
 use kv_core::model::request::causal::{Access, CausalRequest, Cursor};
 use kv_core::model::request::eventual::EventualRequest;
@@ -31,7 +31,7 @@ pub(crate) struct Write<'a> {
 
 /// The writes of the mixed clients in a keyspace.
 pub(crate) fn writes(history: &History, keyspace: Keyspace) -> Vec<Write<'_>> {
-    let (mut writes, mut deletes) = (Vec::new(), Map::new());
+    let (mut writes, mut deletes) = (Vec::new(), BTreeMap::new());
     // Backwards, so that a delete is known before its put.
     for exchange in history.exchanges().iter().rev().map(|it| &**it) {
         let (keys, is_put, ttl) = match (&exchange.request, keyspace) {
@@ -68,7 +68,7 @@ struct Scan<'a> {
     coverage: Coverage,
     began: Mono,
     next: Cursor,
-    found: Set<&'a Bytes>,
+    found: BTreeSet<&'a Bytes>,
 }
 
 pub(super) fn check(run: &Evidence<'_>, keyspace: Keyspace) -> Option<Violation> {
@@ -81,7 +81,7 @@ pub(super) fn check(run: &Evidence<'_>, keyspace: Keyspace) -> Option<Violation>
             }
             _ => return None,
         };
-        let (began, next, found) = (exchange.called, Cursor::default(), Set::new());
+        let (began, next, found) = (exchange.called, Cursor::default(), BTreeSet::new());
         let scan = current.get_or_insert(Scan { keyspace, coverage, began, next, found });
         let (keys, next) = page(&exchange.outcome)?;
         if next.as_ref() == Some(&scan.next) || !keys.into_iter().all(|it| scan.found.insert(it)) {

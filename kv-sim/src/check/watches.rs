@@ -3,10 +3,10 @@
 //!
 //! Left out: what the watches of `strong` report ([`super::strong`]).
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::model::Keyspace;
 use kv_core::model::request::eventual::watch::WatchRequest;
 use kv_core::model::request::eventual::{EventualReply, EventualRequest};
@@ -25,7 +25,7 @@ pub(crate) fn check(run: &Evidence<'_>) -> Option<Violation> {
     // Only the next request tells whether an answer has ended the watch.
     let goes_on = requests.pop().is_some_and(|(request, _)| request.after.is_some());
     let first = requests.iter().rposition(|(request, _)| request.after.is_none()).unwrap_or(0);
-    let (mut reported, mut read) = (Set::new(), Set::new());
+    let (mut reported, mut read) = (BTreeSet::new(), BTreeSet::new());
     for (request, exchange) in &requests[first..] {
         if let Ok(Reply::Eventual(EventualReply::Changed(changed))) = &exchange.outcome {
             reported.extend(&changed.keys);

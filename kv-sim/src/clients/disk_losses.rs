@@ -3,10 +3,10 @@
 //! A causal write is acknowledged when it is on one disk. If that disk is lost first, so is the write, and no
 //! guarantee covers it. The world therefore notes what the other disks held at each such moment.
 
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::model::causality::{CausalDot, Seen};
 use kv_core::model::id::NodeId;
 use kv_core::model::time::Mono;
@@ -47,7 +47,7 @@ impl DiskLosses {
     pub(super) fn lost_writes<'a>(
         &self,
         records: impl Iterator<Item = &'a OperationRecord>,
-    ) -> Set<CausalDot> {
+    ) -> BTreeSet<CausalDot> {
         let lost = |record: &OperationRecord| {
             let (version, replica) = record.causal_version()?;
             let has_it = |seen: &Seen| seen.covers(record.operation.key(), version.dot);

@@ -3,11 +3,11 @@
 //! A read or write of one key by a generated client or a script is an *operation*. Any request of a mixed client or a
 //! drill is an *exchange*. A world keeps only the latest operations. A [`History`] that follows the world keeps all.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{Map, Set};
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::Revision;
@@ -27,7 +27,7 @@ pub(crate) const NEVER: Mono = Mono(u64::MAX);
 /// All operations and exchanges of a run.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    records: Map<u64, OperationRecord>,
+    records: BTreeMap<u64, OperationRecord>,
     /// The number of the first operation that has not ended yet.
     open: u64,
     exchanges: Vec<Arc<Exchange>>,
@@ -80,7 +80,7 @@ impl History {
     pub(crate) fn keys(&self, keyspace: Keyspace) -> Vec<Bytes> {
         let records = self.records().map(|record| &record.operation);
         let some = records.filter(|operation| operation.keyspace() == keyspace);
-        let keys: Set<Bytes> = some.map(|operation| operation.key().clone()).collect();
+        let keys: BTreeSet<Bytes> = some.map(|operation| operation.key().clone()).collect();
         keys.into_iter().collect()
     }
 

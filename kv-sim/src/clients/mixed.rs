@@ -8,8 +8,8 @@ pub(crate) mod transactions;
 mod unique_keys;
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 
-use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::rng::Rng;
 
@@ -34,7 +34,7 @@ pub(super) const CLIENTS: &[(u64, Create)] = &[
 ];
 
 /// How many requests of each kind have succeeded. Empty if there were none.
-pub(crate) fn successes(history: &History) -> Map<&'static str, u64> {
+pub(crate) fn successes(history: &History) -> BTreeMap<&'static str, u64> {
     let kinds = CLIENTS.iter().flat_map(|(_, create)| create().kinds());
     let count = |kind| history.of_kind(kind).filter(|it| it.outcome.is_ok()).count() as u64;
     kinds.filter(|_| !history.exchanges().is_empty()).map(|kind| (*kind, count(kind))).collect()

@@ -1,7 +1,8 @@
 //! Single reads and writes: their requests, their records, and the contexts that clients keep between them.
 
+use alloc::collections::BTreeMap;
+
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{CausalContext, Version};
 use kv_core::model::id::NodeId;
@@ -56,13 +57,17 @@ impl OperationRecord {
 pub(crate) struct Operations {
     records: RecentLog<OperationRecord>,
     /// The key of each client's last write in the `eventual` keyspace, and the latest context that it has for it.
-    contexts: Map<u16, (Bytes, Context)>,
-    causal: Map<u16, CausalClient>,
+    contexts: BTreeMap<u16, (Bytes, Context)>,
+    causal: BTreeMap<u16, CausalClient>,
 }
 
 impl Operations {
     pub(super) fn new() -> Self {
-        Self { records: RecentLog::keeping(RECORDS), contexts: Map::new(), causal: Map::new() }
+        Self {
+            records: RecentLog::keeping(RECORDS),
+            contexts: BTreeMap::new(),
+            causal: BTreeMap::new(),
+        }
     }
 
     /// The operations from this number on, as far as they are still kept.

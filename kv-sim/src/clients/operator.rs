@@ -1,8 +1,8 @@
 //! The client that changes settings, members and shards, and what it has learned from the answers.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::request::Reply;
@@ -15,14 +15,14 @@ pub(crate) struct Operator {
     /// Whether [`SimConfig::settings`] wait for the first node to found or join a cluster.
     awaits_cluster: bool,
     /// Nodes whose removal was confirmed and which have not been wiped since.
-    removed: Set<u16>,
+    removed: BTreeSet<u16>,
     errors: Vec<RequestError>,
 }
 
 impl Operator {
     pub(super) fn new(config: &SimConfig) -> Self {
         let awaits_cluster = !config.settings.is_empty();
-        Self { awaits_cluster, removed: Set::new(), errors: Vec::new() }
+        Self { awaits_cluster, removed: BTreeSet::new(), errors: Vec::new() }
     }
 
     pub(crate) fn has_removed(&self, node: u16) -> bool {

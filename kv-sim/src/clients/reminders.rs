@@ -1,6 +1,7 @@
 //! What clients will do later. The testbed knows only when, so that it can order these steps among its own events.
 
-use kv_core::collections::Map;
+use alloc::collections::BTreeMap;
+
 use kv_core::model::id::RequestId;
 use kv_core::model::time::Mono;
 
@@ -21,7 +22,7 @@ pub(crate) enum Due {
 
 /// Has one entry for each reminder in the queue of the testbed, in the same order.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Reminders(Map<Ticket, Due>);
+pub(super) struct Reminders(BTreeMap<Ticket, Due>);
 
 impl Reminders {
     pub(super) fn set(&mut self, testbed: &mut Testbed, at: Mono, due: Due) -> Ticket {

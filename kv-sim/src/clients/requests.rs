@@ -5,9 +5,9 @@
 //! [`RequestError::Unknown`].
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::collections::Map;
 use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{RequestId, ShardId};
@@ -76,7 +76,7 @@ struct Open {
 
 #[derive(Clone, Debug)]
 pub(super) struct Requests {
-    open: Map<RequestId, Open>,
+    open: BTreeMap<RequestId, Open>,
     last_id: u64,
     /// Whether a request waits for a busy node, as on a server: for half of its timeout.
     waits_while_busy: bool,
@@ -84,7 +84,7 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) fn new() -> Self {
-        Self { open: Map::new(), last_id: 0, waits_while_busy: true }
+        Self { open: BTreeMap::new(), last_id: 0, waits_while_busy: true }
     }
 
     pub(super) fn fail_while_busy(&mut self) {

@@ -4,9 +4,9 @@
 //! A client opens a session in each shard, one after the other, and uses them once all are open. If one has
 //! expired, the client opens all of them again.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::collections::Map;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ShardId;
 use kv_core::model::request::Reply;
@@ -16,7 +16,7 @@ use crate::clients::requests::Outcome;
 
 /// The sessions of all clients.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sessions(Map<u16, ClientSessions>);
+pub(crate) struct Sessions(BTreeMap<u16, ClientSessions>);
 
 /// The sessions of one client.
 #[derive(Clone, Debug, Default)]

@@ -86,7 +86,8 @@ fn is_used(testbed: &Testbed, index: u16) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use kv_core::collections::Set;
+    use alloc::collections::BTreeSet;
+
     use kv_core::model::request::Reply;
     use kv_core::model::time::Mono;
 
@@ -109,7 +110,7 @@ mod tests {
     #[test]
     fn generated_operations_match_the_workload() {
         let testbed = Testbed::new(SimConfig::default(), 1, false).unwrap();
-        let (mut writes, mut values) = (0, Set::new());
+        let (mut writes, mut values) = (0, BTreeSet::new());
         for number in 0..3 {
             let (mut client, mut pauses) = (client(1, number), 0);
             client.set_pace(Mono(0), longest_pause(WORKLOAD, number));

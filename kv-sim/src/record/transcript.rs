@@ -3,11 +3,12 @@
 //! Node ids and incarnations depend on the seed, so transcripts contain names instead, such as n1 for both.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::collections::{self, Map};
+use kv_core::collections;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
@@ -23,7 +24,7 @@ use crate::world::World;
 
 /// The names of nodes by their ids and incarnations.
 #[derive(Clone, Debug, Default)]
-pub struct Names(Map<String, String>);
+pub struct Names(BTreeMap<String, String>);
 
 impl Names {
     /// Adds the current ids and incarnations of all nodes. Earlier ones are kept.

@@ -9,9 +9,9 @@ mod network;
 mod operator;
 mod rollback;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::collections::Map;
 use kv_core::model::id::Incarnation;
 use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
@@ -91,7 +91,7 @@ pub(super) struct Memory {
     /// The node whose tables are damaged, once there is one.
     damaged_node: Option<u16>,
     /// The incarnation that each node had when it last lost its disk.
-    wiped: Map<u16, Incarnation>,
+    wiped: BTreeMap<u16, Incarnation>,
     /// For how long nothing more may happen.
     pub(super) calm: Option<Micros>,
 }
@@ -112,7 +112,7 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// How often each fault has occurred so far.
-pub(super) fn count(world: &World) -> Map<&'static str, u64> {
+pub(super) fn count(world: &World) -> BTreeMap<&'static str, u64> {
     let counts = FAULTS.iter().flat_map(|fault| fault.counts);
     counts.map(|(name, count)| (*name, count(world))).collect()
 }
@@ -152,7 +152,7 @@ mod tests {
             world.act(Action::parse(&world, line).unwrap()).unwrap();
         }
         let damage = world.disk(0).unwrap().crash_damage();
-        let mut expected: Map<_, _> = names().map(|name| (name, 0)).collect();
+        let mut expected: BTreeMap<_, _> = names().map(|name| (name, 0)).collect();
         assert_eq!(expected.len(), names().count(), "a name is used twice");
         expected.extend([
             ("crash", 1),

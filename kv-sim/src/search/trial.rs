@@ -12,11 +12,11 @@
 mod full_disk;
 mod recovery;
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::answers::ANSWER_LIMIT;
@@ -64,9 +64,9 @@ pub struct Report {
     /// The operations of the generated clients, as actions.
     pub(crate) generated: Vec<TimedAction>,
     /// How often each fault occurred in the first phase. Those that did not occur have 0.
-    pub faults: Map<&'static str, u64>,
+    pub faults: BTreeMap<&'static str, u64>,
     /// How many requests of each kind the mixed clients sent with success. Empty if the run had none of them.
-    pub requests: Map<&'static str, u64>,
+    pub requests: BTreeMap<&'static str, u64>,
 }
 
 /// How long the cluster may take to recover after all faults have ended.

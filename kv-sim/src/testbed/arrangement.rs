@@ -4,9 +4,9 @@
 //! simulator stops all nodes, and writes the layout into the folder of the first, as a recovery does. No data moves
 //! with it, so this must happen before any is written.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use kv_core::collections::{Map, Set};
 use kv_core::model::id::{Epoch, NodeId};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::ring::sharding::ShardingChange;
@@ -30,7 +30,7 @@ impl Arrangement {
     /// The layout with this arrangement, if it fits the cluster.
     pub(super) fn applied_to(&self, mut layout: Layout, ids: &[NodeId]) -> Option<Layout> {
         let id = |node: &u16| ids.get(usize::from(*node)).copied();
-        let sets = |lists: &[Vec<u16>]| -> Option<Vec<Set<NodeId>>> {
+        let sets = |lists: &[Vec<u16>]| -> Option<Vec<BTreeSet<NodeId>>> {
             lists.iter().map(|it| it.iter().map(id).collect()).collect()
         };
         let sizes =
@@ -40,7 +40,7 @@ impl Arrangement {
         {
             return None;
         }
-        let placements: Map<NodeId, Placement> =
+        let placements: BTreeMap<NodeId, Placement> =
             ids.iter().copied().zip(self.placements.clone()).collect();
         for (node, placement) in &placements {
             let is_plain =

@@ -20,12 +20,12 @@ mod direction;
 mod in_flight;
 
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use kv_core::codec;
-use kv_core::collections::{Map, Set};
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::time::Mono;
 
@@ -92,8 +92,8 @@ pub(crate) struct Network {
     /// Indexed by [`place_of`].
     directions: Vec<Option<Direction>>,
     /// The connections between running nodes. The lower index comes first.
-    connections: Map<(u16, u16), u64>,
-    cuts: Set<(u16, u16)>,
+    connections: BTreeMap<(u16, u16), u64>,
+    cuts: BTreeSet<(u16, u16)>,
     /// The group of each node; empty unless the network is partitioned.
     groups: Vec<u8>,
     flights: Flights,
@@ -113,8 +113,8 @@ impl Network {
             seed,
             config,
             directions: Vec::new(),
-            connections: Map::new(),
-            cuts: Set::new(),
+            connections: BTreeMap::new(),
+            cuts: BTreeSet::new(),
             groups: Vec::new(),
             flights: Flights::default(),
             numbers: 0,

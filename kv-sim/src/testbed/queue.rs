@@ -4,9 +4,9 @@
 //! withdrawn, because a crash cancels what a node was waiting for. The next entry is the last one of the map,
 //! so taking it does not move any others.
 
+use alloc::collections::BTreeMap;
 use core::cmp::Reverse;
 
-use kv_core::collections::Map;
 use kv_core::model::time::Mono;
 
 /// Identifies an entry. Tickets are ordered like their entries.
@@ -25,13 +25,13 @@ impl Ticket {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Queue<T> {
-    entries: Map<Reverse<Ticket>, T>,
+    entries: BTreeMap<Reverse<Ticket>, T>,
     entered: u64,
 }
 
 impl<T> Default for Queue<T> {
     fn default() -> Self {
-        Self { entries: Map::new(), entered: 0 }
+        Self { entries: BTreeMap::new(), entered: 0 }
     }
 }
 

@@ -29,8 +29,8 @@ impl Loader {
         owners = if owners.is_empty() { cluster.nodes().collect() } else { owners };
         owners.retain(|it| cluster.is_awake(*it) && wanted.is_none_or(|node| node == *it));
         let node = *owners.first()?;
-let value = format!("{item:0bytes$}").into();
-let operation = ClientOperation::put(cluster.setup.keyspace, key.into(), value);
+        let value = format!("{item:0bytes$}").into();
+        let operation = ClientOperation::put(cluster.setup.keyspace, key.into(), value);
         Some(Action::Client { client: None, node, operation })
     }
 

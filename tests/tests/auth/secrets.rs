@@ -1,9 +1,9 @@
 //! Status and metrics reveal no secrets.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::sync::Arc;
 
-use kv_core::collections::Set;
 use kv_core::model::auth::{Hidden, User};
 use kv_core::model::time::Mono;
 use kv_sim::{SimConfig, World};
@@ -35,7 +35,7 @@ fn the_status_does_not_depend_on_users_or_their_keys() {
     let mut view = world.view(0).unwrap();
     let without_users = view.status();
     let password = Some(Hidden("hash".to_owned()));
-    let user = User { password, key: Hidden([7; 32]), roles: Set::new() };
+    let user = User { password, key: Hidden([7; 32]), roles: BTreeSet::new() };
     Arc::make_mut(&mut view.layout.as_mut().unwrap().auth).users.insert("ann".into(), user);
     assert_eq!(view.status(), without_users);
 }

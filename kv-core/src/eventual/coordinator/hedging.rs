@@ -7,10 +7,11 @@
 //!
 //! After Dean and Barroso, "The Tail at Scale" (2013).
 
+use alloc::collections::{BTreeMap};
+
 use super::plan::{Plan, QuorumSizes, ReadRepair};
 use super::quorum::Quorum;
 use super::readers::Spare;
-use crate::collections::Map;
 use crate::eventual::Env;
 use crate::model::id::NodeId;
 use crate::model::limit::Limit;
@@ -40,7 +41,7 @@ const SMOOTHING: u64 = 8;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Hedging {
     /// How long each member usually takes to answer a read.
-    answer_times: Map<NodeId, Micros>,
+    answer_times: BTreeMap<NodeId, Micros>,
     busy_until: Mono,
     /// No read is late before this time.
     search_at: Option<Mono>,

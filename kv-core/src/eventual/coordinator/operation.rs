@@ -3,6 +3,7 @@
 //! A write may begin as a read, which finds out what it replaces. It is a draft until it is in the log of this node,
 //! or has been forwarded.
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -12,7 +13,6 @@ use super::batch;
 use super::plan::{Plan, ReadRepair};
 use super::readers::{BlockingRepair, Readers};
 use super::writers::Write;
-use crate::collections::Set;
 use crate::eventual::Env;
 use crate::eventual::copies::Copy;
 use crate::eventual::replica::Replica;
@@ -149,7 +149,7 @@ impl Call {
     }
 
     /// Whether readers that have not answered may still do so, and turn out to be stale.
-    pub(super) fn awaits_readers(&self, reachable: &Set<NodeId>) -> bool {
+    pub(super) fn awaits_readers(&self, reachable: &BTreeSet<NodeId>) -> bool {
         self.plan.repair != ReadRepair::Off && self.readers.expects_more(reachable)
     }
 

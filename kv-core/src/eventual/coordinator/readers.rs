@@ -3,11 +3,11 @@
 //! While a partition moves, one read may count the old owners and the next one the new owners. So both
 //! are asked, and a quorum of each must hold what is returned.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use super::plan::Plan;
 use super::quorum::{Quorum, StandIns};
-use crate::collections::Set;
 use crate::collections::pairs::Pairs;
 use crate::eventual::Env;
 use crate::eventual::copies::Copy;
@@ -77,7 +77,7 @@ impl Readers {
     /// Refuses a read that cannot reach its quorums.
     pub(super) fn check_reachable(
         &self,
-        reachable: &Set<NodeId>,
+        reachable: &BTreeSet<NodeId>,
         owner_reads: u64,
     ) -> Result<(), Unavailable> {
         let shortfall = self.shortfall(owner_reads, |node| reachable.contains(node));
@@ -196,7 +196,7 @@ impl Readers {
     }
 
     /// Whether some have answered, and others still may.
-    pub(super) fn expects_more(&self, reachable: &Set<NodeId>) -> bool {
+    pub(super) fn expects_more(&self, reachable: &BTreeSet<NodeId>) -> bool {
         let may_answer = |node: &NodeId| {
             !self.has_answered(*node) && !self.is_spare(*node) && reachable.contains(node)
         };
@@ -244,7 +244,7 @@ impl Readers {
         seen: Clock,
         stale: &[NodeId],
     ) -> BlockingRepair {
-        let mut holders = Set::new();
+        let mut holders = BTreeSet::new();
         holders.extend(self.answers.keys().filter(|node| !stale.contains(node)));
         let quorums = [&self.quorum].into_iter().chain(&self.others).cloned().collect();
         BlockingRepair { merged, seen, holders, quorums }
@@ -266,7 +266,7 @@ pub(super) struct BlockingRepair {
     merged: Object,
     /// What the client knows of the key once it has the answer.
     seen: Clock,
-    holders: Set<NodeId>,
+    holders: BTreeSet<NodeId>,
     /// The readers and, while the partition moves, the other owners, each with how many must hold the
     /// object.
     quorums: Vec<Quorum>,

@@ -3,13 +3,13 @@
 //! A message that was sent may still be lost: the link may break, or the owner may crash or refuse it. So the
 //! coordinator keeps waiting, and turns each copy that is not confirmed in time into a [hint](Hints).
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::plan::Plan;
 use super::writers::Write;
-use crate::collections::Map;
 use crate::eventual::Env;
 use crate::eventual::repair::hints::Hints;
 use crate::injected_bugs::{Bug, is_injected};
@@ -23,7 +23,7 @@ const COPIES_MAX: usize = 50_000;
 
 /// The copies that one coordinator waits for, the oldest write first.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Unconfirmed(Map<(CorrelationId, NodeId), Awaited>);
+pub(super) struct Unconfirmed(BTreeMap<(CorrelationId, NodeId), Awaited>);
 
 #[derive(Clone, Debug)]
 struct Awaited {

@@ -1,5 +1,6 @@
 //! The writers of one write: which of them must confirm it, and whether enough have, or still can.
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
@@ -8,7 +9,6 @@ use bytes::Bytes;
 use super::operation::Call;
 use super::plan::{Plan, QuorumSizes};
 use super::quorum::{Quorum, StandIns};
-use crate::collections::Set;
 use crate::eventual::replica::changes::Written;
 use crate::eventual::{Env, Outcome};
 use crate::injected_bugs::{Bug, is_injected};
@@ -25,7 +25,7 @@ pub(super) struct Write {
     written: Written,
     /// The owners and, while the partition moves, the old owners, each with how many must confirm.
     quorums: Vec<Quorum>,
-    refused: Set<NodeId>,
+    refused: BTreeSet<NodeId>,
     receipt: Receipt,
 }
 
@@ -34,7 +34,7 @@ impl Write {
     pub(super) fn new(written: Written, quorums: Vec<Quorum>, mut receipt: Receipt) -> Self {
         receipt.asked = [receipt.coordinator].into();
         receipt.acknowledged = [receipt.coordinator].into();
-        Self { written, quorums, refused: Set::new(), receipt }
+        Self { written, quorums, refused: BTreeSet::new(), receipt }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {

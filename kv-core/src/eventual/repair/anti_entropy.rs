@@ -12,13 +12,12 @@
 //!
 //! A partition that this node cannot read completely is recovered first ([`super::recovery`]).
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::view::{ComparisonView, RepairView};
-use crate::collections::Map;
 use crate::eventual::replica::{Replica, STEP_OBJECTS, merkle};
 use crate::eventual::{Env, UNAWAITED};
 use crate::model::event::EventKind;
@@ -47,12 +46,12 @@ const COMPARISONS_MAX: usize = 16;
 pub(super) struct Comparisons {
     last_peer: NodeId,
     /// The differences that were found once.
-    unconfirmed: Map<(NodeId, PartitionId), Difference>,
+    unconfirmed: BTreeMap<(NodeId, PartitionId), Difference>,
     /// The partitions of which another owner holds different values. A write under way counts, too.
-    differences: Map<(NodeId, PartitionId), KnownDifference>,
+    differences: BTreeMap<(NodeId, PartitionId), KnownDifference>,
     listings: VecDeque<Listing>,
     /// The partition of each member from which on differences are looked into next, so that all get their turn.
-    next_difference: Map<NodeId, PartitionId>,
+    next_difference: BTreeMap<NodeId, PartitionId>,
 }
 
 /// The buckets of a partition that differ.
@@ -164,7 +163,7 @@ impl Comparisons {
 
     /// Compares partitions again in which a difference was found.
     pub(super) fn compare_again(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let mut due: Map<NodeId, Vec<PartitionId>> = Map::new();
+        let mut due: BTreeMap<NodeId, Vec<PartitionId>> = BTreeMap::new();
         for (&(peer, partition), difference) in self.unconfirmed.iter_mut() {
             if difference.compare_at.is_some_and(|at| at <= env.now.mono) {
                 difference.compare_at = None;

@@ -1,10 +1,10 @@
 //! The exchange that hints and anti-entropy share: one node lists its versions, and each sends what the other lacks.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::{Map, Set};
 use crate::eventual::objects::load;
 use crate::eventual::replica::{Replica, merkle};
 use crate::eventual::{Env, UNAWAITED};
@@ -22,7 +22,7 @@ const COMPARED_MAX: usize = 4_096;
 const SENT_MAX: usize = 1 << 20;
 
 /// Objects by their keys and, if there are more, where they end.
-type Page = (Map<Bytes, Object>, Option<Bytes>);
+type Page = (BTreeMap<Bytes, Object>, Option<Bytes>);
 
 /// Compares the versions of another node with those of this one. Sends what the other one lacks, and asks
 /// for what this one lacks. Fails with a key that must be restored first.
@@ -35,11 +35,11 @@ pub(super) fn on_versions(
     let Some((mine, end)) = counterparts(env, replica, &versions)? else { return Ok(()) };
     let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
     let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
-    let theirs: Map<Bytes, Object> =
+    let theirs: BTreeMap<Bytes, Object> =
         objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
     let seen = replica.seen(partition);
     let (mut missing, mut sent, mut bytes) = (Vec::new(), Vec::new(), 0);
-    let keys: Set<&Bytes> = mine.keys().chain(theirs.keys()).collect();
+    let keys: BTreeSet<&Bytes> = mine.keys().chain(theirs.keys()).collect();
     for key in keys {
         // Whoever has seen a write but does not hold it knows that it was replaced.
         let my_copy = mine.get(key).cloned().unwrap_or_default();
@@ -104,7 +104,7 @@ fn counterparts(
         let read = || replica.read_range(env, partition, covered, COMPARED_MAX);
         return Ok(is_valid.then(read).flatten());
     }
-    let mut held = Map::new();
+    let mut held = BTreeMap::new();
     for key in keys {
         let found = load(env, partition, key).map_err(|_| key.clone())?;
         held.extend(found.map(|(object, _)| (key.clone(), object)));

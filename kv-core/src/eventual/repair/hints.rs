@@ -10,11 +10,11 @@
 //!
 //! After DeCandia et al., "Dynamo" (2007), section 4.6.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::{Map, Set};
 use crate::eventual::Env;
 use crate::eventual::objects::load;
 use crate::eventual::replica::changes::{Changes, Loss};
@@ -39,9 +39,9 @@ const ATTEMPTS: u32 = 5;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Hints {
     /// The keys of writes that each owner has missed.
-    missed: Map<NodeId, Set<(PartitionId, Bytes)>>,
+    missed: BTreeMap<NodeId, BTreeSet<(PartitionId, Bytes)>>,
     /// The partitions that this node does not own but stores something of, each with the next key to deliver.
-    unowned: Map<PartitionId, Bytes>,
+    unowned: BTreeMap<PartitionId, Bytes>,
     delivery: Option<Delivery>,
 }
 
@@ -55,7 +55,7 @@ struct Delivery {
     /// The owners that get them.
     owners: Vec<NodeId>,
     /// The owners that have not answered.
-    awaited: Set<NodeId>,
+    awaited: BTreeSet<NodeId>,
     /// Whether all answers so far say that the owner lacks nothing.
     complete: bool,
     attempts: u32,
@@ -90,7 +90,7 @@ impl Delivery {
             partition,
             objects,
             owners,
-            awaited: Set::new(),
+            awaited: BTreeSet::new(),
             complete: true,
             attempts: 0,
             expires: Mono(0),
@@ -121,7 +121,7 @@ impl Hints {
     }
 
     /// Whether anything can be delivered now.
-    pub(super) fn are_due(&self, reachable: &Set<NodeId>) -> bool {
+    pub(super) fn are_due(&self, reachable: &BTreeSet<NodeId>) -> bool {
         let can_receive = |node: &NodeId| reachable.contains(node);
         self.delivery.is_none() && (!self.unowned.is_empty() || self.missed.keys().any(can_receive))
     }
@@ -148,7 +148,7 @@ impl Hints {
         keys: &[Bytes],
     ) {
         let has_space =
-            self.missed.values().map(Set::len).sum::<usize>() < env.settings.share(memory::HINTS);
+            self.missed.values().map(BTreeSet::len).sum::<usize>() < env.settings.share(memory::HINTS);
         let is_wanted =
             env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
         if !has_space || !is_wanted {

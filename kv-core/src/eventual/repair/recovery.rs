@@ -7,11 +7,11 @@
 //!
 //! A single key that is needed at once is restored by itself ([`crate::eventual::replica::restores`]).
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::{Map, Set};
 use crate::eventual::copies::{Copy, merge_all};
 use crate::eventual::objects::{Objects, OnDamage, object_key, range_of};
 use crate::eventual::replica::Replica;
@@ -38,7 +38,7 @@ const PAGE_OBJECTS: Limit = Limit { usual: 500, lowest: 8 };
 /// The partitions to recover, and the recovery in progress.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recoveries {
-    damaged: Set<PartitionId>,
+    damaged: BTreeSet<PartitionId>,
     current: Option<Recovery>,
 }
 
@@ -49,7 +49,7 @@ struct Recovery {
     /// The first key of the current page.
     start: Bytes,
     correlation: CorrelationId,
-    awaited: Set<NodeId>,
+    awaited: BTreeSet<NodeId>,
     parts: Vec<ScanPart>,
     /// When to give up.
     expires: Mono,
@@ -227,7 +227,7 @@ fn write_page(
     replica: &mut Replica,
     partition: PartitionId,
     (start, end): &(Vec<u8>, Vec<u8>),
-    objects: &Map<Bytes, Object>,
+    objects: &BTreeMap<Bytes, Object>,
     is_first: bool,
     seen: Option<Clock>,
 ) -> bool {
@@ -248,11 +248,11 @@ fn write_page(
 
 /// The keys that do not have the same values in both pages.
 fn changed_keys<'a>(
-    before: &'a Map<Bytes, Object>,
-    after: &'a Map<Bytes, Object>,
+    before: &'a BTreeMap<Bytes, Object>,
+    after: &'a BTreeMap<Bytes, Object>,
 ) -> impl Iterator<Item = &'a Bytes> {
     let values =
-        |page: &'a Map<Bytes, Object>, key| page.get(key).into_iter().flat_map(Object::live);
+        |page: &'a BTreeMap<Bytes, Object>, key| page.get(key).into_iter().flat_map(Object::live);
     let keys = before.keys().chain(after.keys().filter(|key| !before.contains_key(*key)));
     keys.filter(move |key| !values(before, *key).eq(values(after, *key)))
 }
@@ -262,8 +262,8 @@ fn read(
     env: &Env<'_>,
     (start, end): &(Vec<u8>, Vec<u8>),
     on_damage: OnDamage,
-) -> Result<Map<Bytes, Object>, ReadFault> {
-    let mut objects = Map::new();
+) -> Result<BTreeMap<Bytes, Object>, ReadFault> {
+    let mut objects = BTreeMap::new();
     let mut scan = Objects::new(env.store.scan(start, Some(end), Direction::Forward), on_damage);
     while let Some(stored) = scan.next(&*env.disk)? {
         if let Some(object) = stored.decode()? {
@@ -276,10 +276,10 @@ fn read(
 /// Merges this node's objects with those of the other owners, up to but not including `end`. Each owner's clock
 /// says what it has seen of the partition.
 fn merge(
-    mine: (Map<Bytes, Object>, Clock),
+    mine: (BTreeMap<Bytes, Object>, Clock),
     parts: Vec<ScanPart>,
     end: Option<&Bytes>,
-) -> Map<Bytes, Object> {
+) -> BTreeMap<Bytes, Object> {
     let mut copies = Vec::from([mine]);
     for ScanPart { objects, seen, .. } in parts {
         let objects = objects.into_iter().map(|(position, object)| (position.key, object));
@@ -287,9 +287,9 @@ fn merge(
         let seen = seen.into_iter().next().map(|(_, clock)| clock).unwrap_or_default();
         copies.push((objects.collect(), seen));
     }
-    let keys: Set<Bytes> = copies.iter().flat_map(|(objects, _)| objects.keys()).cloned().collect();
+    let keys: BTreeSet<Bytes> = copies.iter().flat_map(|(objects, _)| objects.keys()).cloned().collect();
     let merged = keys.iter().map(|key| {
-        let copy = |(objects, seen): &(Map<Bytes, Object>, Clock)| Copy {
+        let copy = |(objects, seen): &(BTreeMap<Bytes, Object>, Clock)| Copy {
             object: objects.get(key).cloned(),
             seen: seen.clone(),
         };

@@ -16,9 +16,9 @@
 //!   same values as each other owner ([`Counters::claimed`]).
 //! - If it must write before all members have checked its folder, it does so as a new actor ([`Counters::retire`]).
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::collections::{Map, Set};
 use crate::format::{self, keys::RESERVATIONS, node};
 use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
@@ -33,8 +33,8 @@ const RESERVED: u64 = 1_024;
 /// The counters of one node, by partition.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    reservations: Map<PartitionId, Reservation>,
-    unclaimed: Map<PartitionId, Unclaimed>,
+    reservations: BTreeMap<PartitionId, Reservation>,
+    unclaimed: BTreeMap<PartitionId, Unclaimed>,
     /// Whether the folder was opened before, so that even a partition without a reservation may have lost writes.
     has_past: bool,
 }
@@ -43,7 +43,7 @@ pub struct Counters {
 #[derive(Clone, Debug, Default)]
 struct Unclaimed {
     /// The owners that have held the same values as this node since its start.
-    equal: Set<NodeId>,
+    equal: BTreeSet<NodeId>,
     /// The last dot of the actor that it has retired since then, if any.
     retired: Option<Dot>,
 }

@@ -5,12 +5,11 @@
 //! has arrived, it pauses until one does.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::Map;
 use crate::eventual::{Env, Outcome, deliver};
 use crate::hash;
 use crate::model::error::{RequestError, Unavailable};
@@ -47,7 +46,7 @@ pub(crate) struct Feed {
     /// The keys of the changes right before `end`.
     keys: VecDeque<Bytes>,
     /// The positions of the keys that are in the feed because of a repair, by the hash of key and version.
-    repaired: Map<u64, u64>,
+    repaired: BTreeMap<u64, u64>,
     /// Whether the feed began when the data folder was created.
     is_first: bool,
     state: State,
@@ -91,7 +90,7 @@ impl Feed {
         Self {
             end,
             keys: VecDeque::new(),
-            repaired: Map::new(),
+            repaired: BTreeMap::new(),
             is_first: boot == BootCount(1),
             state: State::Unwatched,
             watches: Requests::default(),

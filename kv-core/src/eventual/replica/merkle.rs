@@ -10,13 +10,13 @@
 //! After a start, the trees are built from the store, partition by partition. A write to a partition that is
 //! being built counts if the construction has already passed its key.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::{Map, Set};
 use crate::hash::{self, Rolling};
 use crate::model::id::PartitionId;
 use crate::model::time::Wall;
@@ -91,12 +91,12 @@ pub(crate) struct Tree {
     leaves: Arc<Vec<u64>>,
     root: u64,
     /// The keys of tombstones that are still stored.
-    tombstones: Set<Bytes>,
+    tombstones: BTreeSet<Bytes>,
     /// Whether there were too many tombstones to remember all of them.
     more_tombstones: bool,
     live: u64,
     /// The keys whose values expire, by the time when they do.
-    expiring: Set<(Wall, Bytes)>,
+    expiring: BTreeSet<(Wall, Bytes)>,
     /// The earliest end among those that were left out, because there were too many to remember all.
     forgotten_end: Option<Wall>,
 }
@@ -108,7 +108,7 @@ impl Tree {
     }
 
     /// The keys of tombstones that are still stored, up to a limit.
-    pub(crate) fn tombstones(&self) -> &Set<Bytes> {
+    pub(crate) fn tombstones(&self) -> &BTreeSet<Bytes> {
         &self.tombstones
     }
 
@@ -199,9 +199,9 @@ fn leaf_of(key: &[u8], partitions: u16) -> usize {
 #[derive(Clone, Debug)]
 pub(crate) struct Trees {
     partitions: u16,
-    complete: Map<PartitionId, Tree>,
+    complete: BTreeMap<PartitionId, Tree>,
     /// The partitions whose trees must be built, or built again.
-    due: Set<PartitionId>,
+    due: BTreeSet<PartitionId>,
     building: Option<Building>,
 }
 
@@ -218,7 +218,7 @@ impl Trees {
     /// The trees of a node that has just been opened. All of them must be built.
     pub(super) fn new(partitions: u16) -> Self {
         let due = (0..partitions).map(PartitionId).collect();
-        Self { partitions, complete: Map::new(), due, building: None }
+        Self { partitions, complete: BTreeMap::new(), due, building: None }
     }
 
     pub(crate) fn partitions(&self) -> u16 {
@@ -313,7 +313,7 @@ mod tests {
         Bytes::from(alloc::format!("key {number}"))
     }
 
-    fn build(objects: &Map<Bytes, Object>, partition: PartitionId) -> Tree {
+    fn build(objects: &BTreeMap<Bytes, Object>, partition: PartitionId) -> Tree {
         let mut building = Building { partition, next: Bytes::new(), tree: Tree::default() };
         for (key, object) in objects {
             if crate::model::ring::partition_of(key, PARTITIONS) == partition.0 {
@@ -328,7 +328,7 @@ mod tests {
     fn a_tree_that_follows_each_write_equals_one_built_from_all_objects() {
         let mut rng = Rng::new(3);
         let mut trees = Trees::new(PARTITIONS);
-        let mut objects: Map<Bytes, Object> = Map::new();
+        let mut objects: BTreeMap<Bytes, Object> = BTreeMap::new();
         for counter in 1..4_000 {
             let key = key(rng.below(300));
             let partition = PartitionId(crate::model::ring::partition_of(&key, PARTITIONS));
@@ -378,7 +378,7 @@ mod tests {
             object.write(&Context::default(), Dot { actor: Incarnation(1), counter }, sibling);
             object
         };
-        let mut objects: Map<Bytes, Object> = (0..500).map(|at| (key(at), value(at))).collect();
+        let mut objects: BTreeMap<Bytes, Object> = (0..500).map(|at| (key(at), value(at))).collect();
         let changed = key(77);
         let partition = PartitionId(crate::model::ring::partition_of(&changed, PARTITIONS));
         let before = build(&objects, partition);

@@ -10,9 +10,9 @@
 //! has seen. Only what was learned is stored here. What a node has seen stays true, because its copies only
 //! gain writes. If it loses some, it forgets the clock.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::format;
 use crate::format::keys::CLOCKS;
 use crate::model::id::{LogPosition, PartitionId};
@@ -22,7 +22,7 @@ use crate::storage::{Batch, Store};
 
 /// What one node has learned about each partition.
 #[derive(Clone, Debug, Default)]
-pub struct PartitionClocks(Map<PartitionId, Learned>);
+pub struct PartitionClocks(BTreeMap<PartitionId, Learned>);
 
 #[derive(Clone, Debug)]
 struct Learned {

@@ -8,12 +8,12 @@
 //!
 //! Meanwhile, the whole partition is examined and recovered in the background ([`crate::eventual::repair::recovery`]).
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::answers::Sender;
-use crate::collections::Map;
 use crate::model::message::CorrelationId;
 
 /// The maximum number of keys that are restored at a time.
@@ -24,7 +24,7 @@ const WAITING_MAX: usize = 64;
 
 /// The keys that are being restored.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Restores(Map<Bytes, Restore>);
+pub(crate) struct Restores(BTreeMap<Bytes, Restore>);
 
 #[derive(Clone, Debug)]
 struct Restore {

@@ -1,10 +1,10 @@
 //! The findings about replicas of Raft groups that do not have what the others have.
 
+use alloc::collections::{BTreeMap};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::health::observations::Observations;
 use crate::health::words::by_number;
 use crate::health::{Finding, Problem};
@@ -12,7 +12,7 @@ use crate::model::status::Agreement;
 
 /// One finding for each group and each kind of disagreement.
 pub(super) fn findings(seen: &Observations<'_>) -> Vec<Finding> {
-    let mut found: Map<(Agreement, Option<u32>), Vec<u16>> = Map::new();
+    let mut found: BTreeMap<(Agreement, Option<u32>), Vec<u16>> = BTreeMap::new();
     for (member, report) in seen.reports() {
         for replica in &report.disagreements {
             found.entry((replica.agreement, replica.shard)).or_default().push(member);

@@ -1,5 +1,6 @@
 //! Changes of users and roles, as pure functions.
 
+use alloc::collections::{BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -7,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{Auth, Grant, Hidden, ROOT, User, VIEW};
 use crate::codec;
-use crate::collections::Set;
 use crate::model::error::{Conflict, Invalid, RequestError};
 
 /// The range for the length of the name of a user or role, in bytes.
@@ -29,7 +29,7 @@ pub enum AuthChange {
         /// The key that signs the tokens, if the user is new or gets a new password.
         key: Hidden<[u8; 32]>,
         /// All roles of the user. `None` keeps the current ones.
-        roles: Option<Set<String>>,
+        roles: Option<BTreeSet<String>>,
         /// Whether the user may be created. If not, a change that arrives after the removal of the user is
         /// refused.
         is_new: bool,
@@ -77,7 +77,7 @@ impl Auth {
                 let user = after.users.entry(name.clone()).or_insert_with(|| User {
                     password: None,
                     key: key.clone(),
-                    roles: Set::new(),
+                    roles: BTreeSet::new(),
                 });
                 if password.is_some() && user.password != *password {
                     (user.password, user.key) = (password.clone(), key.clone());

@@ -91,8 +91,9 @@ impl KeyRange {
 
 #[cfg(test)]
 mod tests {
+    use alloc::collections::{BTreeSet};
+
     use super::*;
-    use crate::collections::Set;
     use crate::rng::Rng;
 
     #[test]
@@ -125,7 +126,7 @@ mod tests {
         // ranges as the last of these keys before it.
         let letters = [&b""[..], b"\0", b"a", b"b"];
         let keys = letters.iter().flat_map(|one| letters.map(|other| [*one, other].concat()));
-        let keys: Set<Vec<u8>> = keys.collect();
+        let keys: BTreeSet<Vec<u8>> = keys.collect();
         let mut rng = Rng::new(1);
         let mut covered = 0;
         for _ in 0..20_000 {

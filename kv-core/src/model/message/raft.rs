@@ -16,6 +16,7 @@
 //! Each message names the Raft group, the sender's term, and the incarnation of the receiver. A message for
 //! a lost data folder therefore reaches nobody.
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
@@ -24,7 +25,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::collections::Set;
 use crate::hash;
 use crate::model::id::{Era, GroupId, Incarnation, Index, Replica, Term};
 
@@ -248,11 +248,11 @@ impl Payload {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Membership {
     /// The replicas that count in elections and commits.
-    pub voters: Set<Replica>,
+    pub voters: BTreeSet<Replica>,
     /// The voters before the change. Empty if no change is in progress.
-    pub outgoing: Set<Replica>,
+    pub outgoing: BTreeSet<Replica>,
     /// The replicas that store entries but have no vote.
-    pub learners: Set<Replica>,
+    pub learners: BTreeSet<Replica>,
 }
 
 impl Membership {

@@ -1,10 +1,10 @@
 //! The requests that change the cluster itself: its settings, members, users and roles, or a node's disk.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::collections::Map;
 use crate::model::auth::AuthChange;
 use crate::model::id::{GroupId, NodeId, Replica, ShardId};
 use crate::model::settings::Setting;
@@ -38,7 +38,7 @@ pub enum AdminRequest {
     /// Lets those of these shards that have lost their majority go on with their most advanced replica. Writes that only
     /// the others had are lost. Refused unless each shard still has the given [source](LostShard::source). Answered with
     /// the shards that were recovered.
-    RecoverShards(Map<ShardId, Option<NodeId>>),
+    RecoverShards(BTreeMap<ShardId, Option<NodeId>>),
     /// Lets a Raft group in which no majority has the same state go on with that of the node that gets the request. The
     /// replicas that differ from it are rebuilt.
     TrustReplica(GroupId),

@@ -4,11 +4,12 @@
 //! up to their new share. Partitions of the same member should lie apart, so that neighbours on the ring,
 //! which store each other's keys, are different members. The same is true for members of the same zone.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Placement, spread};
-use crate::collections::{self, Map};
+use crate::collections;
 use crate::model::id::NodeId;
 use crate::model::release::ClusterVersion;
 use crate::rng::Rng;
@@ -22,7 +23,7 @@ const ATTEMPTS: usize = 512;
 /// Divides the partitions among these members. `before` contains the previous claimant of each partition.
 pub(super) fn divide(
     before: &[NodeId],
-    members: &Map<NodeId, Placement>,
+    members: &BTreeMap<NodeId, Placement>,
     version: ClusterVersion,
 ) -> Vec<NodeId> {
     let staying = |claimant: &NodeId| members.contains_key(claimant).then_some(*claimant);
@@ -47,7 +48,7 @@ pub(super) fn divide(
 /// Whether members of equal weight would store shares that differ by more than one claim is worth. That happens above
 /// all when several join at once, because the last one gets the partitions that the others have left.
 fn is_uneven(claimants: &[NodeId], members: usize) -> bool {
-    let mut stored: Map<NodeId, usize> = Map::new();
+    let mut stored: BTreeMap<NodeId, usize> = BTreeMap::new();
     for at in 0..claimants.len() {
         let ring = claimants[at..].iter().chain(&claimants[..at]).copied();
         for owner in spread(&ring, SPREAD.min(members), |_, _| false) {
@@ -63,7 +64,7 @@ fn is_uneven(claimants: &[NodeId], members: usize) -> bool {
 /// A member stores the keys of the partitions that it claims and of those just before them. Where its claims lie
 /// close together, these overlap, and it stores less than its share. The heavier a member is, the more that matters.
 /// The search is random, but its seed is fixed. After Minton et al., "Minimizing Conflicts" (1992).
-fn separate(claimants: &mut [NodeId], before: &[NodeId], members: &Map<NodeId, Placement>) {
+fn separate(claimants: &mut [NodeId], before: &[NodeId], members: &BTreeMap<NodeId, Placement>) {
     let count = claimants.len();
     let mut moved: Vec<usize> = (0..count).filter(|&at| claimants[at] != before[at]).collect();
     let zone = |node| members.get(&node).map(|it| &it.zone).filter(|zone| !zone.is_empty());
@@ -100,7 +101,7 @@ fn separate(claimants: &mut [NodeId], before: &[NodeId], members: &Map<NodeId, P
 
 /// The state of a division.
 struct Claims<'a> {
-    members: &'a Map<NodeId, Placement>,
+    members: &'a BTreeMap<NodeId, Placement>,
     /// The claimant of each partition, or `None` if it is free.
     claimants: Vec<Option<NodeId>>,
 }
@@ -109,14 +110,14 @@ impl Claims<'_> {
     /// How many partitions each member should claim: its exact share by weight, rounded down or up. Members
     /// that would otherwise give up one more partition are rounded up first, then those with the largest
     /// remainders.
-    fn shares(&self) -> Map<NodeId, usize> {
+    fn shares(&self) -> BTreeMap<NodeId, usize> {
         let weight = |placement: &Placement| usize::from(placement.weight.max(1));
         let weights = self.members.iter().map(|(node, placement)| (weight(placement), *node));
         let mut members: Vec<(usize, NodeId)> = weights.collect();
         collections::sort(&mut members);
         let mut total: usize = members.iter().map(|(weight, _)| *weight).sum();
         let mut partitions = self.claimants.len();
-        let mut shares = Map::new();
+        let mut shares = BTreeMap::new();
         if members.len() <= partitions {
             // Even the smallest member gets a partition: with too few claimants, keys would lack replicas.
             members.retain(|&(weight, node)| {

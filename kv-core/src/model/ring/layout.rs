@@ -12,6 +12,7 @@
 //! Writes always reach the owners that reads count one epoch earlier or later, so nodes that are one epoch
 //! apart never miss each other's quorums. A replica refuses messages from an epoch before its own.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use super::sharding::{Progress, Sharding, ShardingChange};
 use super::{PARTITIONS, Placement, Ring, position_of};
-use crate::collections::{self, Map, Set};
+use crate::collections;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Auth;
 use crate::model::error::RequestError;
@@ -78,7 +79,7 @@ pub struct Move {
     /// The epoch in which this stage began. Members name it in their reports.
     pub since: Epoch,
     /// The members that have done their part of this stage.
-    pub done: Set<NodeId>,
+    pub done: BTreeSet<NodeId>,
 }
 
 /// The members of a cluster and what each of them owns, as of one epoch.
@@ -94,7 +95,7 @@ pub struct Layout {
     /// The node that founded the cluster. It has no special rights.
     pub founder: NodeId,
     /// All members, including those that are being removed.
-    pub members: Map<NodeId, Member>,
+    pub members: BTreeMap<NodeId, Member>,
     /// N: how many nodes store each key.
     pub replicas: u64,
     /// The member that claims each partition.
@@ -123,7 +124,7 @@ pub struct Layout {
 pub struct Shard {
     /// The members that are assigned the shard, and should vote in its group. The leader changes the group
     /// accordingly.
-    pub replicas: Set<NodeId>,
+    pub replicas: BTreeSet<NodeId>,
     /// The epoch in which this placement was decided.
     pub since: Epoch,
     /// Whether the leader has reported that exactly these members vote. Until then, the shard may still
@@ -320,7 +321,7 @@ impl Layout {
     #[must_use]
     pub fn preferred_leaders(&self) -> Vec<Option<NodeId>> {
         // For each member: how many shards it leads so far, and of how many more it is a replica.
-        let mut counts: Map<NodeId, (u64, u64)> = Map::new();
+        let mut counts: BTreeMap<NodeId, (u64, u64)> = BTreeMap::new();
         for node in self.shards.iter().flat_map(|shard| &shard.replicas) {
             counts.entry(*node).or_default().1 += 1;
         }
@@ -342,7 +343,7 @@ impl Layout {
     /// What would be lost if a member vanished now and only these nodes could be reached: the number of
     /// partitions that nobody could read, of `strong` shards without a majority, and of `causal` shards without a copy.
     #[must_use]
-    pub fn lost_without(&self, node: NodeId, reachable: &Set<NodeId>) -> (u64, u64, u64) {
+    pub fn lost_without(&self, node: NodeId, reachable: &BTreeSet<NodeId>) -> (u64, u64, u64) {
         let is_available = |other: &NodeId| *other != node && reachable.contains(other);
         let partitions = (0..self.ring.partitions()).map(PartitionId).filter(|partition| {
             let readers = self.readers(*partition);
@@ -383,10 +384,10 @@ impl Layout {
         // The holders change only where an earlier or a current shard begins or ends.
         let earlier = causal.settled_spans.values().flat_map(|span| [span.start, span.end]);
         let current = (0..causal.shards.len()).map(|shard| causal.span(shard).start);
-        let bounds: Set<u16> = earlier.chain(current).collect();
+        let bounds: BTreeSet<u16> = earlier.chain(current).collect();
         let shards =
             bounds.into_iter().filter(|at| condition(&holders(*at))).map(|at| causal.shard_at(at));
-        shards.filter(|shard| *shard < causal.shards.len()).collect::<Set<_>>().len() as u64
+        shards.filter(|shard| *shard < causal.shards.len()).collect::<BTreeSet<_>>().len() as u64
     }
 
     /// Whether all partitions and shards have reached their place, so that every key has its full number
@@ -421,7 +422,7 @@ impl Layout {
     /// The view: the members that stay, are up, and were not deleted from it. Those that were listed come
     /// first, then the others in the order of their admission.
     #[must_use]
-    pub fn view(&self, up: &Set<NodeId>) -> Vec<NodeId> {
+    pub fn view(&self, up: &BTreeSet<NodeId>) -> Vec<NodeId> {
         let listed = &self.causal.view;
         let mut view = Vec::new();
         for (&node, member) in &self.members {
@@ -456,7 +457,7 @@ impl Layout {
 
     /// Like [`Self::holders`], with the data folder of each member.
     #[must_use]
-    pub fn replicas_of(&self, shard: ShardId) -> Set<Replica> {
+    pub fn replicas_of(&self, shard: ShardId) -> BTreeSet<Replica> {
         let replica = |node: NodeId| {
             let member = self.members.get(&node)?;
             Some(Replica { node, incarnation: member.incarnation })

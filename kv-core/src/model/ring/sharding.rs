@@ -4,6 +4,7 @@
 //! then copies its partitions from all members, and reports its [`Progress`]. When all are complete, the
 //! generation is *settled*: contexts drop the writes before it, and nodes drop the partitions they have lost.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -11,7 +12,7 @@ use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use super::spread;
-use crate::collections::{self, Map, Set};
+use crate::collections;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Hidden;
 use crate::model::causality::{Actor, PARTITIONS, Span};
@@ -32,16 +33,16 @@ pub struct Sharding {
     /// The latest generation that has settled.
     pub settled: Generation,
     /// The partitions that each replica had in that generation.
-    pub settled_spans: Map<NodeId, Span>,
+    pub settled_spans: BTreeMap<NodeId, Span>,
     /// The replicas of each shard. A node is in one shard at most. The first shards may name nodes that have
     /// not joined yet.
-    pub shards: Vec<Set<NodeId>>,
+    pub shards: Vec<BTreeSet<NodeId>>,
     /// Whether somebody has chosen the shards. Until then, all members form one shard.
     pub chosen: bool,
     /// Whether the first shards are still to be spread over the zones, which are known only once all nodes have joined.
     pub awaits_zones: bool,
     /// What the replicas have reported in this generation.
-    pub progress: Map<NodeId, Progress>,
+    pub progress: BTreeMap<NodeId, Progress>,
     /// The addresses that somebody has added to the view (true) or deleted from it (false), in order.
     pub view: Vec<(String, bool)>,
     /// The key that signs contexts if the cluster has no secret. The founder chooses it.
@@ -68,12 +69,12 @@ pub enum ShardingChange {
     /// Chooses the first shards and the order of the view, unless shards have been chosen before.
     Begin {
         /// The replicas of each shard.
-        shards: Vec<Set<NodeId>>,
+        shards: Vec<BTreeSet<NodeId>>,
         /// The addresses of these nodes.
         view: Vec<String>,
     },
     /// Replaces the shards.
-    Assign(Vec<Set<NodeId>>),
+    Assign(Vec<BTreeSet<NodeId>>),
     /// Moves a member into a shard.
     AddReplica {
         /// The number of the shard.
@@ -97,7 +98,7 @@ impl Sharding {
     pub fn after(
         &self,
         change: &ShardingChange,
-        members: &Set<NodeId>,
+        members: &BTreeSet<NodeId>,
     ) -> Result<Self, RequestError> {
         let mut next = self.clone();
         match change {
@@ -193,7 +194,7 @@ impl Sharding {
     /// The same change must have begun a generation.
     pub fn follow_zones(
         &mut self,
-        members: &Set<NodeId>,
+        members: &BTreeSet<NodeId>,
         share_zone: impl Fn(NodeId, NodeId) -> bool,
     ) {
         if !self.awaits_zones || !self.shards.iter().all(|shard| shard.is_subset(members)) {
@@ -207,7 +208,7 @@ impl Sharding {
     /// Whether a member cannot leave, because its shard would keep too few replicas while other members do not
     /// have its keys. `members` are those that stay.
     #[must_use]
-    pub fn needs(&self, node: NodeId, members: &Set<NodeId>) -> bool {
+    pub fn needs(&self, node: NodeId, members: &BTreeSet<NodeId>) -> bool {
         let is_small = |shard: usize| self.shards[shard].len() <= SHARD_NODES_MIN;
         self.shards.len() > 1
             && self.shard_of(node).is_some_and(is_small)
@@ -216,7 +217,7 @@ impl Sharding {
     }
 
     /// The largest shard, if it can spare a replica.
-    fn donor(&self) -> Option<&Set<NodeId>> {
+    fn donor(&self) -> Option<&BTreeSet<NodeId>> {
         self.shards
             .iter()
             .max_by_key(|shard| shard.len())
@@ -231,7 +232,7 @@ impl Sharding {
         nodes: &[NodeId],
         count: usize,
         share_zone: impl Fn(NodeId, NodeId) -> bool,
-    ) -> Vec<Set<NodeId>> {
+    ) -> Vec<BTreeSet<NodeId>> {
         let bound = |shard: usize| (shard * nodes.len()).div_ceil(count);
         let mut left: Vec<(usize, NodeId)> = nodes.iter().copied().enumerate().collect();
         let take = |shard: usize| {
@@ -298,10 +299,10 @@ impl Sharding {
 
     fn assign(
         &mut self,
-        shards: Vec<Set<NodeId>>,
-        members: &Set<NodeId>,
+        shards: Vec<BTreeSet<NodeId>>,
+        members: &BTreeSet<NodeId>,
     ) -> Result<(), RequestError> {
-        let nodes: Set<NodeId> = shards.iter().flatten().copied().collect();
+        let nodes: BTreeSet<NodeId> = shards.iter().flatten().copied().collect();
         let is_valid = (1..=usize::from(PARTITIONS)).contains(&shards.len())
             && shards.iter().all(|shard| !shard.is_empty())
             && shards.iter().flatten().count() == nodes.len();
@@ -314,7 +315,7 @@ impl Sharding {
         Ok(())
     }
 
-    fn begin_generation(&mut self, members: &Set<NodeId>) {
+    fn begin_generation(&mut self, members: &BTreeSet<NodeId>) {
         if !self.chosen {
             self.shards = [members.clone()].into();
         }

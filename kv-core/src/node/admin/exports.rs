@@ -1,9 +1,9 @@
 //! The pages of a backup. They are read on the member that has the [pin](crate::pins), so clients may have to wait.
 
+use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
 
 use super::Env;
-use crate::collections::Map;
 use crate::model::error::Unavailable;
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::export::ExportMessage;
@@ -16,7 +16,7 @@ use crate::pins;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Exports {
-    waiting: Map<CorrelationId, Waiting>,
+    waiting: BTreeMap<CorrelationId, Waiting>,
 }
 
 #[derive(Clone, Debug)]

@@ -3,11 +3,11 @@
 //! The layout cannot tell: it says who should vote in a shard, not who does. So a node asks all members what their
 //! replicas know. It does without the answer of a member only once that is suspected.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::{Env, removal};
 use crate::cluster::PendingChange;
-use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
@@ -28,7 +28,7 @@ const TIMEOUT: Micros = Micros::from_millis(10_000);
 /// The surveys of this node that wait for answers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Surveys {
-    open: Map<CorrelationId, Survey>,
+    open: BTreeMap<CorrelationId, Survey>,
 }
 
 #[derive(Clone, Debug)]
@@ -39,7 +39,7 @@ struct Survey {
 }
 
 /// What each member has said about its replicas.
-type Reports = Map<Replica, Vec<ReplicaReport>>;
+type Reports = BTreeMap<Replica, Vec<ReplicaReport>>;
 
 /// What becomes of the result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(super) enum Purpose {
     /// A client gets the list.
     Find(RequestId),
     /// Those of these shards that are on the list are recovered, if they still have these survivors.
-    Recover(RequestId, Map<ShardId, Option<NodeId>>),
+    Recover(RequestId, BTreeMap<ShardId, Option<NodeId>>),
     /// A member is removed by force, unless a shard on the list is waiting for it.
     Remove(RequestId, NodeId),
     /// All shards on the list are recovered, because the metadata group was. Every member must answer.
@@ -184,7 +184,7 @@ fn end(env: &mut Env<'_>, purpose: Purpose, result: Result<Vec<LostShard>, Reque
 }
 
 /// Whether only a survey can show that all shards have a majority.
-pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &Set<NodeId>) -> bool {
+pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &BTreeSet<NodeId>) -> bool {
     let is_healthy = |shard: &Shard| {
         let up = shard.replicas.iter().filter(|node| reachable.contains(node));
         shard.settled && up.count() > shard.replicas.len() / 2
@@ -203,7 +203,7 @@ fn lost_shards(layout: &Layout, reports: &Reports) -> Vec<LostShard> {
         reports.iter().filter(|(replica, _)| layout.is_member(replica.node, replica.incarnation))
     };
     let answering: Vec<Replica> = members().map(|(replica, _)| *replica).collect();
-    let mut replicas: Map<ShardId, Map<Replica, &ReplicaReport>> = Map::new();
+    let mut replicas: BTreeMap<ShardId, BTreeMap<Replica, &ReplicaReport>> = BTreeMap::new();
     for (replica, reports) in members() {
         for report in reports {
             replicas.entry(report.shard).or_default().insert(*replica, report);
@@ -221,7 +221,7 @@ fn lost_shards(layout: &Layout, reports: &Reports) -> Vec<LostShard> {
 fn lost(
     id: ShardId,
     shard: &Shard,
-    replicas: &Map<Replica, &ReplicaReport>,
+    replicas: &BTreeMap<Replica, &ReplicaReport>,
     answering: &[Replica],
 ) -> Option<LostShard> {
     let candidates = || replicas.iter().filter(|(_, report)| report.has_state);
@@ -254,7 +254,7 @@ fn lost(
     let is_missing = |node: &NodeId| {
         !candidates().any(|(replica, report)| replica.node == *node && is_covered(report))
     };
-    let missing: Set<NodeId> = voters.filter(is_missing).collect();
+    let missing: BTreeSet<NodeId> = voters.filter(is_missing).collect();
     let any = answering.iter().max_by_key(|replica| shard.replicas.contains(&replica.node));
     let survivor = *best.map(|(replica, _)| replica).or(any)?;
     Some(LostShard {

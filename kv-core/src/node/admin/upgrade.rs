@@ -1,7 +1,8 @@
 //! Upgrades: to which version a cluster may be raised.
 
+use alloc::collections::{BTreeSet};
+
 use crate::cluster::Cluster;
-use crate::collections::Set;
 use crate::model::error::{Conflict, RequestError, Unavailable};
 use crate::model::id::NodeId;
 use crate::model::release::ClusterVersion;
@@ -10,7 +11,7 @@ use crate::model::release::ClusterVersion;
 /// than the links do, so both must agree.
 pub(super) fn version_to_finalize(
     cluster: &Cluster,
-    reachable: &Set<NodeId>,
+    reachable: &BTreeSet<NodeId>,
 ) -> Result<ClusterVersion, RequestError> {
     let layout = cluster.membership().ok_or(Unavailable::NotMember)?;
     let me = cluster.hello();

@@ -11,10 +11,10 @@
 //! is not among the new voters stays until the new membership is committed, and then tells the most
 //! advanced voter to take over.
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 
 use super::{Leader, Leadership};
-use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Membership, Payload, RaftBody};
@@ -25,8 +25,8 @@ use crate::raft::{ChangeError, RaftEvent};
 /// A requested membership change.
 #[derive(Clone, Debug)]
 pub(in crate::raft) struct Change {
-    voters: Set<Replica>,
-    learners: Set<Replica>,
+    voters: BTreeSet<Replica>,
+    learners: BTreeSet<Replica>,
     stage: Stage,
 }
 
@@ -57,11 +57,11 @@ impl Leader {
         &mut self,
         core: &mut Core,
         now: Mono,
-        voters: Set<Replica>,
-        learners: Set<Replica>,
+        voters: BTreeSet<Replica>,
+        learners: BTreeSet<Replica>,
     ) -> Result<(), ChangeError> {
         let (at, current) = core.log.membership();
-        let requested = Membership { voters, outgoing: Set::new(), learners };
+        let requested = Membership { voters, outgoing: BTreeSet::new(), learners };
         if !requested.is_valid() {
             return Err(ChangeError::NoVoter);
         }
@@ -82,7 +82,7 @@ impl Leader {
         // No vote has changed while newcomers catch up, so another change may replace this one.
         self.change = None;
         let current = core.log.membership().1;
-        let newcomers: Set<Replica> =
+        let newcomers: BTreeSet<Replica> =
             requested.voters.iter().copied().filter(|voter| !current.is_voter(*voter)).collect();
         let mut learning = (**current).clone();
         learning.learners.extend(newcomers.iter().chain(&requested.learners).copied());

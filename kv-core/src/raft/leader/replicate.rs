@@ -1,5 +1,6 @@
 //! Replication: sending entries and snapshots to the other replicas, and handling their replies.
 
+use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,7 +8,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Leader, Leadership};
-use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, NodeId, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, Manifest, RaftBody};
@@ -175,7 +175,7 @@ impl Leader {
     }
 
     /// Whether replicas wait for a snapshot, and all of them are stuck and on these nodes.
-    pub(in crate::raft) fn only_stuck_replicas_wait(&self, nodes: &Set<NodeId>) -> bool {
+    pub(in crate::raft) fn only_stuck_replicas_wait(&self, nodes: &BTreeSet<NodeId>) -> bool {
         let mut waiting = self
             .peers
             .iter()
@@ -272,7 +272,7 @@ impl Leader {
         &self,
         core: &Core,
         now: Mono,
-        ignored: &Set<NodeId>,
+        ignored: &BTreeSet<NodeId>,
     ) -> Index {
         let since = Mono(now.0.saturating_sub(core.limits.election_timeout.0));
         let counted = self.peers.iter().filter(|(peer, progress)| {

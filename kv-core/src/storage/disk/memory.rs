@@ -10,13 +10,13 @@
 mod content;
 mod file;
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cell::Cell;
 
 use content::Content;
 use file::{File, SECTOR};
 
-use crate::collections::{Map, Set};
 use crate::hash::Rolling;
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::rng::Rng;
@@ -25,9 +25,9 @@ use crate::storage::disk::{Disk, DiskError, JobDisk};
 /// The files of one simulated node, and the faults of its disk.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
-    files: Map<FileId, File>,
+    files: BTreeMap<FileId, File>,
     /// Files that were removed, but may come back after a crash because the removal is not durable.
-    removed: Map<FileId, Content>,
+    removed: BTreeMap<FileId, Content>,
     /// The total size of all files, in bytes.
     used: u64,
     faults: Faults,
@@ -72,7 +72,7 @@ struct Faults {
     /// Whether any bit was ever flipped, or a table has lost bytes.
     flipped: bool,
     /// Sectors that cannot be read, by file and sector number.
-    unreadable: Set<(FileId, u64)>,
+    unreadable: BTreeSet<(FileId, u64)>,
 }
 
 impl MemoryDisk {
@@ -197,7 +197,7 @@ impl MemoryDisk {
 
     /// Durably returns one file, or all, to an earlier clone of the disk. Files that did not exist then are removed.
     pub fn revert(&mut self, only: Option<FileId>, image: &Self) {
-        let all: Set<FileId> = self.files.keys().chain(image.files.keys()).copied().collect();
+        let all: BTreeSet<FileId> = self.files.keys().chain(image.files.keys()).copied().collect();
         let flipped = self.faults.flipped || image.faults.flipped;
         for file in all.into_iter().filter(|file| only.is_none_or(|only| only == *file)) {
             self.replace(file, image.files.get(&file).map(|file| file.now().clone()));

@@ -3,6 +3,7 @@
 //! Damage means the same here as when the store is opened or read. A torn end of the log is not damage,
 //! because nobody had been told that it was durable. Neither are orphan files.
 
+use alloc::collections::{BTreeSet};
 use core::fmt;
 
 use super::super::reader::{Item, Reader};
@@ -10,7 +11,6 @@ use super::super::recovery::{self, Cut, Damage, OpenError};
 use super::super::root::{self, Root, Slot};
 use super::super::table::reader::{Table, Unreadable};
 use super::LogView;
-use crate::collections::Set;
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 
@@ -140,7 +140,7 @@ fn check_log(
     disk: &dyn Disk,
     add: &mut impl FnMut(FileId, Checked),
 ) -> Result<(), DiskError> {
-    let mut files: Set<FileId> = super::files(disk, FileKind::Log)?.into_iter().collect();
+    let mut files: BTreeSet<FileId> = super::files(disk, FileKind::Log)?.into_iter().collect();
     let recovered = recovery::read(root, disk);
     let flaw = match &recovered {
         Ok(_) => None,
@@ -203,7 +203,7 @@ fn check_tables(
     add: &mut impl FnMut(FileId, Checked),
 ) -> Result<(), DiskError> {
     let present = super::files(disk, FileKind::Table)?;
-    let mut files: Set<FileId> = present.iter().copied().collect();
+    let mut files: BTreeSet<FileId> = present.iter().copied().collect();
     files.extend(root.tables().map(|(_, table)| table.file));
     for file in files {
         let listed = root.tables().find(|(_, table)| table.file == file);

@@ -1,11 +1,11 @@
 //! Reading and changing a store while no node runs on it. The caller waits for the disk.
 
+use alloc::collections::{BTreeMap};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::scheduler::Work;
 use super::{Store, orphans};
-use crate::collections::Map;
 use crate::model::id::{FileId, FileKind};
 use crate::storage::batch::Changes;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
@@ -125,7 +125,7 @@ impl Store {
         )?;
         let log_start = (FileId::log(self.log.next_segment), seq + 1);
         let flushed =
-            Some(Flushed { log_start, seq, serial: self.serial, stream_positions: Map::new() });
+            Some(Flushed { log_start, seq, serial: self.serial, stream_positions: BTreeMap::new() });
         let add = table.into_iter().map(|table| (0, table)).collect();
         // The old segments are removed when the store is opened.
         root.apply(Edit { add, flushed, ..Edit::default() }, &mut Vec::new());

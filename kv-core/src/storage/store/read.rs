@@ -1,6 +1,6 @@
 //! Point lookups: first in the memtables, then in tables, from the newest to the oldest.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -12,7 +12,6 @@ use super::super::memtable::Memtable;
 use super::super::root::{Root, Suspect};
 use super::super::table::reader::{Found, Table, Unreadable};
 use super::{Frozen, Snapshot, Store};
-use crate::collections::Map;
 use crate::model::id::{FileId, LogPosition};
 use crate::storage::disk::Disk;
 
@@ -153,7 +152,7 @@ impl Tables {
 
     /// Opens the tables of another root, and reuses those that are already open.
     pub(super) fn replaced(&self, root: Root, disk: &dyn Disk) -> Self {
-        let mut open: Map<FileId, &Arc<Table>> = Map::new();
+        let mut open: BTreeMap<FileId, &Arc<Table>> = BTreeMap::new();
         open.extend(self.levels.iter().flat_map(|level| level.iter()).map(|t| (t.meta.file, t)));
         let levels = root.levels.iter().map(|level| {
             let tables = level.iter().map(|meta| match open.get(&meta.file) {

@@ -9,7 +9,7 @@
 //! At most one job of each kind runs at a time. An edit takes effect when both slots of the root are
 //! durable. Until then, all data is read from where it was before.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use super::super::compaction::{self, Compaction, Pick};
@@ -19,7 +19,6 @@ use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
 use super::shortages::{Shortages, Space};
 use super::{FlushState, Store};
-use crate::collections::Map;
 use crate::model::id::{FileId, JobId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 
@@ -27,7 +26,7 @@ use crate::storage::disk::{Disk, DiskError};
 #[derive(Clone, Debug)]
 pub(super) struct Work {
     jobs: u64,
-    running: Map<JobId, Running>,
+    running: BTreeMap<JobId, Running>,
     pending: VecDeque<Pending>,
     /// Whether a compaction is in progress: from the moment it is chosen until the root lists its output.
     compacting: bool,
@@ -542,7 +541,7 @@ impl Work {
     pub(super) fn new(root: &Root, slots_agree: bool, orphans: Vec<FileId>) -> Self {
         Self {
             jobs: 0,
-            running: Map::new(),
+            running: BTreeMap::new(),
             pending: VecDeque::new(),
             compacting: false,
             garbage: Vec::new(),

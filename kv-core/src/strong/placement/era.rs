@@ -6,12 +6,12 @@
 //! All other replicas are *outdated*. They serve nothing and get no messages, so they can never form a majority again.
 //! Each is deleted only when the new era has proved to exist, because a second recovery may need it until then.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::{FIRST, Placement};
-use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
@@ -132,7 +132,7 @@ fn has_state(shards: &Shards, shard: ShardId, group: &Group) -> bool {
 pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
     let doubtful =
         survivor.into_iter().flat_map(Group::uncommitted).flat_map(|it| Command::decode(it));
-    let keys: Set<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();
+    let keys: BTreeSet<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();
     let resume = Some(Change::Resume(now)).filter(|_| !is_injected(Bug::RevisionsReused));
     let rewrites =
         keys.into_iter().filter(|_| !is_injected(Bug::DoubtfulRevisionsKept)).map(rewrite);

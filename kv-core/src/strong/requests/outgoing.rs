@@ -1,9 +1,9 @@
 //! The requests and answers for other nodes. They wait for the end of the turn, so that they can travel together.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use super::operation::bytes_of;
-use crate::collections::Map;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::Message;
 use crate::model::message::strong::StrongMessage;
@@ -17,7 +17,7 @@ const MESSAGE_HEAD: u64 = 32;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outgoing {
-    queues: Map<NodeId, Vec<StrongMessage>>,
+    queues: BTreeMap<NodeId, Vec<StrongMessage>>,
     awaits_turn_end: bool,
 }
 

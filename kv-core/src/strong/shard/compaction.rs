@@ -1,6 +1,7 @@
 //! Removes log entries and received snapshot chunks once the state that they produce is in tables.
 
-use crate::collections::Set;
+use alloc::collections::{BTreeSet};
+
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Index;
 use crate::model::memory;
@@ -73,7 +74,7 @@ impl Compaction {
             group.compact(env.now.mono, in_tables, has_memory);
             // Request only one flush for each position at which compaction is held up.
             let needs_flush = in_tables < state.applied()
-                && group.unneeded(env.now.mono, in_tables, &Set::new()) == in_tables
+                && group.unneeded(env.now.mono, in_tables, &BTreeSet::new()) == in_tables
                 && self.flush_requested_at.replace(in_tables) != Some(in_tables);
             if needs_flush && group.log_is_long() {
                 env.store.flush();

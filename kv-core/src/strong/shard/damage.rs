@@ -1,6 +1,7 @@
 //! Which shards of this node are damaged, and wait for their [recovery](crate::strong::recovery).
 
-use crate::collections::{Map, Set};
+use alloc::collections::{BTreeMap, BTreeSet};
+
 use crate::model::error::ReadFault;
 use crate::model::id::ShardId;
 use crate::outbox::Outbox;
@@ -8,13 +9,13 @@ use crate::outbox::Outbox;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Damage {
     /// The shards with data that could not be read in this turn.
-    unreadable: Map<ShardId, ReadFault>,
+    unreadable: BTreeMap<ShardId, ReadFault>,
     /// The shards whose state is damaged or missing, until a snapshot replaces it.
-    damaged: Set<ShardId>,
+    damaged: BTreeSet<ShardId>,
 }
 
 impl Damage {
-    pub(crate) fn shards(&self) -> &Set<ShardId> {
+    pub(crate) fn shards(&self) -> &BTreeSet<ShardId> {
         &self.damaged
     }
 

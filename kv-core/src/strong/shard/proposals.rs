@@ -1,9 +1,8 @@
 //! The writes that wait on the leader of a shard: first for the end of the turn, then for the commit of their entries.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, NodeId, Term};
 use crate::model::message::CorrelationId;
@@ -13,7 +12,7 @@ use crate::model::message::raft::EntryId;
 pub(crate) struct Proposals {
     queued: VecDeque<CorrelationId>,
     /// Each with the term in which it was proposed.
-    in_log: Map<Index, (Term, CorrelationId)>,
+    in_log: BTreeMap<Index, (Term, CorrelationId)>,
 }
 
 /// Why a command was not appended to a log. Nothing changed.

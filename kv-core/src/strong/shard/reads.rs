@@ -4,10 +4,9 @@
 //! (Ongaro's dissertation, 6.4). Reads that arrive in the same turn share a *round*, which asks the leader for
 //! that entry.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::collections::Map;
 use crate::model::id::Index;
 use crate::model::message::CorrelationId;
 
@@ -18,7 +17,7 @@ const ROUNDS_MAX: usize = 4;
 pub(crate) struct Reads {
     /// The reads that wait for the next round.
     queued: Vec<CorrelationId>,
-    rounds: Map<u64, Vec<CorrelationId>>,
+    rounds: BTreeMap<u64, Vec<CorrelationId>>,
     /// The confirmed rounds, each with the entry that must be applied first.
     confirmed: VecDeque<(Index, Vec<CorrelationId>)>,
 }

@@ -2,6 +2,7 @@
 //!
 //! Only this file changes the state. It knows operations by their ids alone, and returns those that can go on.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use super::clock::Clock;
@@ -14,7 +15,6 @@ use super::reads::Reads;
 use super::snapshot::Transfer;
 use super::ticks::Ticks;
 use super::watches::Watches;
-use crate::collections::Set;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{Index, NodeId, Revision, ShardId};
@@ -55,7 +55,7 @@ pub(crate) struct Woken {
     pub(crate) write: Option<(CorrelationId, Option<Result<StrongReply, RequestError>>)>,
     pub(crate) reads: Vec<CorrelationId>,
     /// The watches that it may concern. No change up to the revision `before` did.
-    pub(crate) watches: Set<CorrelationId>,
+    pub(crate) watches: BTreeSet<CorrelationId>,
     pub(crate) before: Revision,
 }
 

@@ -7,11 +7,11 @@
 //!
 //! Both sides handle one chunk at a time, so that a large shard does not delay other work.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::Set;
 use crate::format::Entry;
 use crate::format::strong::Chunk;
 use crate::injected_bugs::{Bug, is_injected};
@@ -153,7 +153,7 @@ impl Transfer {
         &mut self,
         now: Mono,
         group: &mut Group,
-        full: &Set<NodeId>,
+        full: &BTreeSet<NodeId>,
         store: &mut Store,
     ) -> bool {
         if !group.only_stuck_replicas_wait(full) {

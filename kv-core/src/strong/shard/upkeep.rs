@@ -1,10 +1,10 @@
 //! The work on the shards that no client asks for. This file picks the shards whose turn it is, and the parts of
 //! their replicas do the work.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use super::{Shards, records};
-use crate::collections::Set;
 use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono, Now};
@@ -94,7 +94,7 @@ impl Shards {
         }
     }
 
-    pub(crate) fn transferring(&self) -> &Set<ShardId> {
+    pub(crate) fn transferring(&self) -> &BTreeSet<ShardId> {
         &self.transferring
     }
 

@@ -4,17 +4,17 @@
 //! out. The changes that were applied while a watch waited did not match it. The watch can therefore
 //! continue after them, here or on another replica, even if they have been compacted.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::collections::Set;
 use crate::model::message::CorrelationId;
 use crate::model::request::strong::KeyChange;
 
 /// The waiting watches of one shard, sorted by prefix.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Watches(Set<(Bytes, CorrelationId)>);
+pub(crate) struct Watches(BTreeSet<(Bytes, CorrelationId)>);
 
 impl Watches {
     pub(crate) fn insert(&mut self, prefix: &Bytes, correlation: CorrelationId) {
@@ -35,8 +35,8 @@ impl Watches {
     }
 
     /// Removes and returns the watches that match any of these changes.
-    pub(crate) fn take(&mut self, changes: &[KeyChange]) -> Set<CorrelationId> {
-        let mut matching = Set::new();
+    pub(crate) fn take(&mut self, changes: &[KeyChange]) -> BTreeSet<CorrelationId> {
+        let mut matching = BTreeSet::new();
         if self.0.is_empty() {
             return matching;
         }
@@ -110,7 +110,7 @@ mod tests {
             let prefixes: Vec<Bytes> = (0..20).map(|_| Bytes::from(random_key())).collect();
             let key = Bytes::from(random_key());
             let mut all = Watches::default();
-            let mut expected = Set::new();
+            let mut expected = BTreeSet::new();
             for (correlation, prefix) in (1..).zip(&prefixes) {
                 all.insert(prefix, correlation);
                 if key.starts_with(prefix) {

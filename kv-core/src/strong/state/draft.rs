@@ -1,12 +1,12 @@
 //! The effects of an entry before the store has accepted them. Every change of a key passes through here, and brings
 //! the history, the expiry index and the leases along.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::{Failure, Info, View};
-use crate::collections::Map;
 use crate::format::strong::{Event, Session, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, LeaseId, ShardId};
@@ -31,9 +31,9 @@ pub(super) struct Draft {
     position: u32,
     pub(super) changes: Vec<KeyChange>,
     /// The encoded record of each changed key; `None` if it was deleted.
-    pub(super) written: Map<Bytes, Option<Vec<u8>>>,
+    pub(super) written: BTreeMap<Bytes, Option<Vec<u8>>>,
     /// The leases that were changed; `None` if one has ended.
-    pub(super) leases: Map<LeaseId, Option<StoredLease>>,
+    pub(super) leases: BTreeMap<LeaseId, Option<StoredLease>>,
     pub(super) ended_sessions: Vec<Index>,
     pub(super) session: Option<(Index, Session)>,
     /// The earliest expiry that it has added or seen, and whether no other can be earlier.
@@ -59,8 +59,8 @@ impl Draft {
             keeps_history,
             position: 0,
             changes: Vec::new(),
-            written: Map::new(),
-            leases: Map::new(),
+            written: BTreeMap::new(),
+            leases: BTreeMap::new(),
             ended_sessions,
             session: None,
             next_expiry: None,

@@ -1,8 +1,7 @@
 //! A cluster of hosts in simulated time, with its network and clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kv_core::collections::Set;
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::{EntryId, Membership, RaftMessage};
 use kv_core::model::time::{Micros, Mono};
@@ -98,7 +97,7 @@ impl Cluster {
             timers: BTreeMap::new(),
             steps_at_once: 0,
         };
-        let founders: Set<Replica> =
+        let founders: BTreeSet<Replica> =
             (1..=config.founders).map(|number| cluster.replica(number)).collect();
         for number in cluster.numbers() {
             cluster.start(number);
@@ -242,8 +241,8 @@ impl Cluster {
         &mut self,
         number: u64,
         group: GroupId,
-        voters: Set<Replica>,
-        learners: Set<Replica>,
+        voters: BTreeSet<Replica>,
+        learners: BTreeSet<Replica>,
     ) -> Result<(), ChangeError> {
         let changed =
             self.with_group(number, group, |group, now| group.change(now, voters, learners));

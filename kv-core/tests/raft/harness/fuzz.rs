@@ -14,10 +14,9 @@ mod actions;
 mod profile;
 mod recovery;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::catch_unwind;
 
-use kv_core::collections::Set;
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::{Membership, Payload};
 use kv_core::model::time::Micros;
@@ -65,7 +64,7 @@ struct Nemesis {
     cluster: Cluster,
     profile: Profile,
     /// Replicas whose disks were lost or damaged.
-    lost: Set<Replica>,
+    lost: BTreeSet<Replica>,
     /// The leader that was isolated last. It may not know yet that it lost leadership.
     isolated_leader: Option<u64>,
     counts: BTreeMap<&'static str, u64>,
@@ -95,7 +94,7 @@ impl Nemesis {
         }
         let counts = BTreeMap::from([(profile.name(), 1)]);
         let mut nemesis =
-            Self { rng, cluster, profile, lost: Set::new(), isolated_leader: None, counts };
+            Self { rng, cluster, profile, lost: BTreeSet::new(), isolated_leader: None, counts };
         if profile != Profile::Balanced {
             nemesis.degrade_network();
         }
@@ -189,14 +188,14 @@ impl Nemesis {
 }
 
 /// The voter sets of every membership in a log.
-fn voter_sets_of(log: &Log) -> Vec<Set<Replica>> {
+fn voter_sets_of(log: &Log) -> Vec<BTreeSet<Replica>> {
     let base = Membership::clone(log.membership_at(log.base().index).1);
     let entries = log.from(log.base().index.next()).flat_map(|entry| voter_sets(&entry.payload));
     [base.voters, base.outgoing].into_iter().chain(entries).collect()
 }
 
 /// The voter sets of an entry: two if it contains a membership, otherwise none.
-fn voter_sets(payload: &Payload) -> Vec<Set<Replica>> {
+fn voter_sets(payload: &Payload) -> Vec<BTreeSet<Replica>> {
     match payload {
         Payload::Membership(membership) => {
             vec![membership.voters.clone(), membership.outgoing.clone()]

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 
 use goldenscript::{Command, Context, Runner};
-use kv_core::collections::Set;
 use kv_core::model::id::Era;
 use kv_core::model::id::{Incarnation, Index, NodeId, Replica, Term};
 use kv_core::model::message::raft::{EntryId, RaftBody, RaftMessage};
@@ -128,8 +127,8 @@ impl ScriptRunner {
     }
 
     /// Parses a list of replicas: `n1` is the current replica of a host, and `n1.2` that of its second disk.
-    fn replicas(&self, list: Option<&&str>) -> Result<Set<Replica>, Box<dyn Error>> {
-        let Some(list) = list.filter(|list| !list.is_empty()) else { return Ok(Set::new()) };
+    fn replicas(&self, list: Option<&&str>) -> Result<BTreeSet<Replica>, Box<dyn Error>> {
+        let Some(list) = list.filter(|list| !list.is_empty()) else { return Ok(BTreeSet::new()) };
         let cluster = self.cluster()?;
         let replica = |word: &str| match word.split_once('.') {
             Some((name, disk)) => {

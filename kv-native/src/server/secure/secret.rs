@@ -202,7 +202,9 @@ fn parse_secrets(text: &str) -> Result<Vec<&str>, String> {
              characters; create a better one with kv secret",
             at + 1
         )),
-        (SECRETS_MAX.., _) => Err(format!("has more than {SECRETS_MAX} secrets; remove old ones")),
+        (count, _) if count > SECRETS_MAX => {
+            Err(format!("has more than {SECRETS_MAX} secrets; remove old ones"))
+        }
         _ => Ok(secrets),
     }
 }
@@ -396,6 +398,8 @@ mod tests {
         assert!(error("hunter2", 0o600).contains("can be guessed"));
         assert!(error(OLD, 0o644).contains("chmod 600"));
         assert!(error(&format!("{OLD}\n").repeat(17), 0o600).contains("more than"));
+        fs::write(&path, format!("{OLD}\n").repeat(16)).unwrap();
+        assert!(KeyRing::read(&path).is_ok());
         fs::remove_file(&path).unwrap();
         assert!(KeyRing::read(&path).err().unwrap().contains("kv secret"));
     }

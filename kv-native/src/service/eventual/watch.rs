@@ -13,7 +13,6 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use kv_core::collections::Set;
 use kv_core::hash;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::NodeId;
@@ -56,7 +55,7 @@ pub(crate) struct EventualWatch {
     /// Those of them that were asked before the latest gap or move was found.
     asked_before_gap: BTreeSet<NodeId>,
     /// The members whose last request has failed.
-    silent: Set<NodeId>,
+    silent: BTreeSet<NodeId>,
     requests: FuturesUnordered<BoxFuture<'static, Answered>>,
     /// The answer whose keys are being read.
     current: Option<(NodeId, ChangedKeys)>,
@@ -103,7 +102,7 @@ impl Eventual<'_> {
             cursor: Cursor::default(),
             asked: BTreeSet::new(),
             asked_before_gap: BTreeSet::new(),
-            silent: Set::new(),
+            silent: BTreeSet::new(),
             requests: FuturesUnordered::new(),
             current: None,
             sent: BTreeMap::new(),

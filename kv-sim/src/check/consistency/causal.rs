@@ -9,11 +9,12 @@
 //! A value names its write, so each may be written only once to a key. A delete is named by its dot. Without
 //! one, any delete that was not overwritten in the reader's past may explain an absent key.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map};
+use kv_core::collections;
 use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
 
@@ -55,7 +56,7 @@ pub fn check(history: &[Operation]) -> Verdict {
 
 /// A set of writes: a length for each *chain*, in which every write has the previous one in its past. A chain is
 /// named by its first write. A client begins a new one if its last write has not been acknowledged.
-type Past = Map<usize, usize>;
+type Past = BTreeMap<usize, usize>;
 
 /// Operations are named by their index in the history.
 #[derive(Default)]
@@ -63,10 +64,10 @@ struct Checker<'a> {
     history: &'a [Operation],
     nodes: Vec<Node>,
     /// The writes of each key and value.
-    writes: Map<(&'a Bytes, Option<&'a Bytes>), Vec<usize>>,
+    writes: BTreeMap<(&'a Bytes, Option<&'a Bytes>), Vec<usize>>,
     /// The writes of each key in each chain, in order.
-    chains: Map<&'a Bytes, Map<usize, Vec<usize>>>,
-    clients: Map<u64, Client>,
+    chains: BTreeMap<&'a Bytes, BTreeMap<usize, Vec<usize>>>,
+    clients: BTreeMap<u64, Client>,
 }
 
 #[derive(Clone, Default)]
@@ -129,7 +130,7 @@ impl Checker<'_> {
             let known = writes.partition_point(|write| self.nodes[*write].is_in(&past));
             writes[..known].last().copied()
         };
-        let chains = self.chains.get(&read.key).into_iter().flat_map(Map::values);
+        let chains = self.chains.get(&read.key).into_iter().flat_map(BTreeMap::values);
         let known: Vec<usize> = chains.filter_map(last_known).collect();
         if known.is_empty() && read.found().is_empty() && dot(read).is_none() {
             return Ok(None);

@@ -3,13 +3,14 @@
 //! All keyspaces use the same types. The strong keyspace has one value per key, so a read returns at most
 //! one value, and no versions. The eventual keyspace may return several siblings, each with its dot.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map};
+use kv_core::collections;
 use kv_core::model::id::Epoch;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
@@ -185,8 +186,8 @@ pub fn overlapping(history: &[Operation]) -> Option<(&Operation, &Operation)> {
 /// Groups the operations by client, in the order in which they were called.
 pub(super) fn sessions<'a>(
     history: impl IntoIterator<Item = &'a Operation>,
-) -> Map<u64, Vec<&'a Operation>> {
-    let mut sessions: Map<u64, Vec<&Operation>> = Map::new();
+) -> BTreeMap<u64, Vec<&'a Operation>> {
+    let mut sessions: BTreeMap<u64, Vec<&Operation>> = BTreeMap::new();
     for operation in history {
         sessions.entry(operation.client).or_default().push(operation);
     }

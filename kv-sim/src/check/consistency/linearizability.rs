@@ -18,11 +18,11 @@ mod placed;
 mod rings;
 mod search;
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::time::Mono;
 
 use self::item::{Item, Value};
@@ -109,7 +109,7 @@ impl<'a> Task<'a> {
 /// Assigns small numbers to the values of a key.
 #[derive(Default)]
 struct Values<'a> {
-    known: Map<&'a Bytes, Value>,
+    known: BTreeMap<&'a Bytes, Value>,
     last: Value,
 }
 

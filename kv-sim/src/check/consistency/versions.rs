@@ -8,13 +8,14 @@
 //! Left out: limits on the number of siblings, and the convergence of replicas. Both concern the state of
 //! nodes, not their answers.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map, Set};
+use kv_core::collections;
 use kv_core::model::id::Incarnation;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
@@ -54,7 +55,7 @@ fn refused(key: &Bytes, operations: &[&Operation]) -> Option<Violation> {
 }
 
 fn two_values_of_a_dot(key: &Bytes, operations: &[&Operation]) -> Option<Violation> {
-    let mut known: Map<Dot, (Option<&Bytes>, &Operation)> = Map::new();
+    let mut known: BTreeMap<Dot, (Option<&Bytes>, &Operation)> = BTreeMap::new();
     for (at, versions, operation) in ended(operations) {
         let values: Vec<Option<&Bytes>> = match operation.written() {
             Some(value) => vec![value],
@@ -90,7 +91,7 @@ fn ended<'a>(operations: &[&'a Operation]) -> Vec<(Mono, &'a Versions, &'a Opera
 /// Finds a read that returned a value which only failed writes contained. The violation is complete when
 /// the value was read and all of these writes had failed.
 fn effect_of_failed(key: &Bytes, operations: &[&Operation]) -> Option<Violation> {
-    let mut writes_of: Map<&Bytes, Writes<'_>> = Map::new();
+    let mut writes_of: BTreeMap<&Bytes, Writes<'_>> = BTreeMap::new();
     for operation in operations {
         if let Some(Some(value)) = operation.written() {
             writes_of.entry(value).or_default().add(operation);
@@ -174,14 +175,14 @@ struct Past<'a> {
     by_writes: Frontier<'a>,
     by_reads: Frontier<'a>,
     /// Dots of values that no read has shown to be replaced.
-    current: Set<Dot>,
+    current: BTreeSet<Dot>,
     /// Dots of values that a read has shown to be replaced, each with that read.
-    replaced: Map<Dot, &'a Operation>,
+    replaced: BTreeMap<Dot, &'a Operation>,
 }
 
 /// The latest known write of each incarnation, and the operation that revealed it.
 #[derive(Default)]
-struct Frontier<'a>(Map<Incarnation, (u64, &'a Operation)>);
+struct Frontier<'a>(BTreeMap<Incarnation, (u64, &'a Operation)>);
 
 impl<'a> Frontier<'a> {
     fn add(&mut self, context: &Context, operation: &'a Operation) {

@@ -1,10 +1,10 @@
 //! Checks the durability that the replicas of a Raft group promise each other. [`kv_core::raft`] lists the
 //! promises.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
-use kv_core::collections::Map;
 use kv_core::model::id::{GroupId, Index, NodeId, Replica, Term};
 use kv_core::model::message::Envelope;
 use kv_core::model::message::raft::{Appended, EntryId, RaftBody, RaftMessage};
@@ -18,9 +18,9 @@ use crate::testbed::durable_disk::Image;
 pub(super) struct Sent {
     /// The term of the last entry in a message, by the receiving replica, the group, the leader's term and
     /// the index of the entry.
-    entries: Map<(Replica, GroupId, Term, Index), Term>,
+    entries: BTreeMap<(Replica, GroupId, Term, Index), Term>,
     /// The latest term that each replica was found to have on disk since it started.
-    terms: Map<(NodeId, GroupId), Term>,
+    terms: BTreeMap<(NodeId, GroupId), Term>,
 }
 
 /// The most entries to remember. At this limit all are forgotten, and later confirmations are checked less

@@ -1,10 +1,10 @@
 //! What transactions, batches and ranges mean, as simply as possible: every revision is a whole map of records.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{
@@ -14,7 +14,7 @@ use kv_core::model::request::strong::{
 use kv_core::model::time::Micros;
 
 /// The records of one revision. A time to live is zero, because the model has no clock.
-pub(super) type Records = Map<Bytes, Record>;
+pub(super) type Records = BTreeMap<Bytes, Record>;
 
 /// A transaction in progress.
 pub(super) struct Run<'a> {

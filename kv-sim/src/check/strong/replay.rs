@@ -1,11 +1,12 @@
 //! Rebuilds the records of each revision from a watch, and requires a cause for every change: a transaction or a batch
 //! that makes exactly these changes in the model, or the end of a lease or of a time to live.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map};
+use kv_core::collections;
 use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{
@@ -25,10 +26,10 @@ pub(super) struct Replay<'a> {
     /// When the highest revision in any answer has grown, and to what.
     reached: Vec<(Mono, Revision)>,
     /// The records from a revision on, with the last revision at which they are known to be the same.
-    states: Map<Revision, (Records, Revision)>,
-    changes: Map<Revision, Vec<KeyChange>>,
+    states: BTreeMap<Revision, (Records, Revision)>,
+    changes: BTreeMap<Revision, Vec<KeyChange>>,
     /// The position in `calls` of the request that has put the values of a revision.
-    authors: Map<Revision, usize>,
+    authors: BTreeMap<Revision, usize>,
 }
 
 impl<'a> Replay<'a> {

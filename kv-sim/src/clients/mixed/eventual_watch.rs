@@ -2,9 +2,9 @@
 //!
 //! A watch ends if it may have missed a change, and then a new one begins.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::watch::{Cursor, WatchRequest};
@@ -25,7 +25,7 @@ pub(super) struct Watcher {
     layout: Option<Layout>,
     /// The members that are still to be asked in this round. The last one has the open request.
     round: Vec<NodeId>,
-    silent: Set<NodeId>,
+    silent: BTreeSet<NodeId>,
 }
 
 impl Client for Watcher {

@@ -1,13 +1,13 @@
 //! Agreement: a replica with other data than the rest is found, stopped and rebuilt, and without a majority nobody
 //! guesses which one is right.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Set;
 use kv_core::format::keys::LAYOUT;
 use kv_core::health::Problem;
 use kv_core::model::Keyspace;
@@ -152,8 +152,9 @@ fn require_finding(cluster: &Cluster, problem: Problem, nodes: &[u16]) -> Verdic
     let diagnosis = cluster.world.diagnosis(nodes[0]).ok_or("there is no diagnosis")?;
     let found = diagnosis.findings.iter().filter(|finding| finding.problem == problem);
     let named = found.flat_map(|finding| &finding.members);
-    let named: Set<_> = named.map(|it| diagnosis.members[usize::from(*it)].name.clone()).collect();
-    let expected: Set<_> = nodes.iter().map(|node| format!("n{}", node + 1)).collect();
+    let named: BTreeSet<_> =
+        named.map(|it| diagnosis.members[usize::from(*it)].name.clone()).collect();
+    let expected: BTreeSet<_> = nodes.iter().map(|node| format!("n{}", node + 1)).collect();
     require!(named == expected, "the finding {problem:?} names {named:?}, not {expected:?}");
     Ok(())
 }

@@ -1,11 +1,11 @@
 //! Backups: each shard is saved at one instant, and a restored cluster accepts nothing that clients got from the old one.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use bytes::Bytes;
 use kv_core::backup::{Loader, Position, Progress};
-use kv_core::collections::Map;
 use kv_core::format::backup::{Page, Part};
 use kv_core::model::Keyspace;
 use kv_core::model::causality::partition_of;
@@ -25,7 +25,7 @@ use crate::testbed::action::Action;
 const KEYS: u64 = 24;
 
 /// The value of each key.
-type Values = Map<Bytes, Bytes>;
+type Values = BTreeMap<Bytes, Bytes>;
 
 /// A cluster is saved while its keys change and a replica crashes. Then it loses all disks, and is restored.
 pub(super) fn restore(cluster: &mut Cluster) -> Verdict {

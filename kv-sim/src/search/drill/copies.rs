@@ -1,8 +1,8 @@
 //! Copies: everything has its full number of replicas, in as many zones as possible, without anybody reading it.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::io::Input;
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
@@ -33,7 +33,7 @@ pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {
     cluster.replace(old)?;
     let after = cluster.layout()?;
     let sizes = |layout: &Layout| {
-        let causal = layout.causal.shards.iter().map(Set::len);
+        let causal = layout.causal.shards.iter().map(BTreeSet::len);
         causal.chain(layout.shards.iter().map(|shard| shard.replicas.len())).collect::<Vec<_>>()
     };
     let (had, have) = (sizes(&before), sizes(&after));
@@ -143,7 +143,7 @@ fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
     let causal = layout.causal.shards.iter().map(|shard| (shard.iter().copied().collect(), 2));
     for (nodes, wanted) in groups.into_iter().map(|nodes| (nodes, 3)).chain(causal) {
         let members = nodes.iter().filter_map(|node| layout.members.get(node));
-        let zones = members.map(|it| &it.placement.zone).collect::<Set<_>>().len();
+        let zones = members.map(|it| &it.placement.zone).collect::<BTreeSet<_>>().len();
         let names: Vec<_> = nodes.iter().map(|node| layout.name_of(*node)).collect();
         let is_spread = !cluster.shape.zoned || zones >= wanted;
         require!(is_spread, "the replicas {names:?} are in only {zones} zones");

@@ -1,10 +1,10 @@
 //! The same requests in each of the three keyspaces, so that a drill can check a promise in all of them.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Set;
 use kv_core::model::Keyspace;
 use kv_core::model::auth::AuthChange;
 use kv_core::model::causality::partition_of;
@@ -143,8 +143,8 @@ impl Cluster {
         node: u16,
         keyspace: Keyspace,
         coverage: Coverage,
-    ) -> Verdict<Result<Set<Bytes>, RequestError>> {
-        let (mut found, mut position) = (Set::new(), Some(Cursor::default()));
+    ) -> Verdict<Result<BTreeSet<Bytes>, RequestError>> {
+        let (mut found, mut position) = (BTreeSet::new(), Some(Cursor::default()));
         while let Some(start) = position {
             let scan = ScanRequest { limit: PAGE, coverage, ..ScanRequest::default() };
             let outcome = self.call(node, page_request(keyspace, start.clone(), scan))?;

@@ -1,10 +1,10 @@
 //! Recovery: a cluster goes on with what its survivors have, and nothing from before is taken for current.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Set;
 use kv_core::model::Keyspace;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{Code, Conflict, RequestError};
@@ -110,7 +110,7 @@ pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
     let is_refused = cluster.world.outdated_files(node).is_some();
     cluster.act(Action::Crash { node })?;
     cluster.world.testbed_mut().put_back(node);
-    recover(cluster, node, &Set::new())?;
+    recover(cluster, node, &BTreeSet::new())?;
     let is_renewed = cluster.world.view(node).map(|view| view.incarnation) != incarnation;
     require!(
         is_renewed || !(is_damaged && is_refused),
@@ -253,7 +253,7 @@ fn recover_metadata(cluster: &mut Cluster) -> Verdict {
 }
 
 /// Recovers a stopped node despite power failures, and starts it. It crashes once more while it recovers the shards.
-fn recover(cluster: &mut Cluster, node: u16, keep: &Set<NodeId>) -> Verdict {
+fn recover(cluster: &mut Cluster, node: u16, keep: &BTreeSet<NodeId>) -> Verdict {
     let release = cluster.world.machines()[usize::from(node)].release.clone();
     cluster.with_power_failures(node, |disk, entropy| {
         Survivor::read(StoreOptions::SIMULATED, &release, &*disk)?.recover(keep, entropy, disk)
@@ -300,7 +300,7 @@ pub(super) fn require_service(cluster: &mut Cluster) -> Verdict {
         |cluster| {
             let replicas: Vec<_> =
                 cluster.running().into_iter().flat_map(|node| cluster.world.shards(node)).collect();
-            let states: Set<_> =
+            let states: BTreeSet<_> =
                 replicas.iter().map(|(shard, _, digest)| (*shard, *digest)).collect();
             states.len() == layout.shards.len()
                 && replicas.len() == layout.shards.iter().map(|it| it.replicas.len()).sum::<usize>()

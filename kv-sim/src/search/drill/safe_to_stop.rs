@@ -1,9 +1,9 @@
 //! Compares the diagnosis with the truth: a member is safe to stop exactly if clients lose nothing when it stops.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::{Map, Set};
 use kv_core::health::Presence;
 use kv_core::model::Keyspace;
 use kv_core::model::causality::partition_of;
@@ -78,9 +78,9 @@ fn break_something(cluster: &mut Cluster) -> Verdict<u16> {
 }
 
 /// Lets the cluster notice its faults. Returns the parts that then serve a request through some node.
-fn working(cluster: &mut Cluster) -> Verdict<Set<Part>> {
+fn working(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
     cluster.run_for(cluster.span(20_000, 60));
-    let (mut requests, mut working) = (Map::new(), Set::new());
+    let (mut requests, mut working) = (BTreeMap::new(), BTreeSet::new());
     let Ok(layout) = cluster.layout() else { return Ok(working) };
     for key in (0..400).map(key) {
         let causal = layout

@@ -1,8 +1,8 @@
 //! Faults of the network: cuts, partitions, latency, loss and limited bandwidth.
 
+use alloc::collections::BTreeSet;
 use alloc::{vec, vec::Vec};
 
-use kv_core::collections::Set;
 use kv_core::model::time::Micros;
 use kv_core::rng::Ratio;
 
@@ -37,7 +37,7 @@ fn partition(round: &mut Round<'_>) -> Vec<Action> {
 
 /// Counts the cuts whose opposite direction was already cut, or the others.
 fn cuts(world: &World, both_ways: bool) -> u64 {
-    let (mut cuts, mut count) = (Set::new(), 0);
+    let (mut cuts, mut count) = (BTreeSet::new(), 0);
     for timed in world.actions() {
         match timed.action {
             Action::Cut { from, to } => {

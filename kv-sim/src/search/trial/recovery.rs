@@ -1,11 +1,11 @@
 //! The second phase of a trial: all faults end, the cluster must recover, and every check is applied.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::Keyspace;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::{Micros, Mono};
@@ -128,9 +128,8 @@ impl Trial {
 
     fn eventual_keys(&self) -> Vec<Bytes> {
         let mut keys = self.history.keys(Keyspace::Eventual);
-        keys.extend(
-            self.world.clients().mixed().into_iter().flat_map(|mixed| mixed.eventual_keys()),
-        );
+        let mixed = scans::writes(&self.history, Keyspace::Eventual);
+        keys.extend(mixed.into_iter().flat_map(|write| write.keys).cloned());
         keys
     }
 
@@ -152,9 +151,7 @@ impl Trial {
     /// Waits until all owners of each key hold the same values, although nobody reads the keys.
     fn converge(&mut self) {
         const TIMES: u64 = 40;
-        let mut keys = self.history.keys(Keyspace::Eventual);
-        let mixed = scans::writes(&self.history, Keyspace::Eventual);
-        keys.extend(mixed.into_iter().flat_map(|write| write.keys).cloned());
+        let keys = self.eventual_keys();
         if end_state::is_damaged(&self.world) {
             return; // Partitions with unreadable keys are compared when these have been restored.
         }
@@ -175,7 +172,8 @@ impl Trial {
     fn check_shards_are_independent(&mut self) {
         let replicas = |key: &Bytes| self.world.replicas(Keyspace::Causal, key).first().copied();
         let keys = self.history.keys(Keyspace::Causal).into_iter();
-        let key_on: Map<u16, Bytes> = keys.filter_map(|key| Some((replicas(&key)?, key))).collect();
+        let key_on: BTreeMap<u16, Bytes> =
+            keys.filter_map(|key| Some((replicas(&key)?, key))).collect();
         let mut shards = key_on.into_iter();
         let (Some(written), Some(read)) = (shards.next(), shards.next()) else { return };
         // Otherwise, the write below could hide that an earlier one was lost.
@@ -201,7 +199,7 @@ impl Trial {
     /// Lets every client read once more with its context, which no replica may keep waiting now.
     fn read_with_contexts(&mut self) {
         let records = self.history.covered_in(Keyspace::Causal);
-        let last: Map<u16, Bytes> =
+        let last: BTreeMap<u16, Bytes> =
             records.filter_map(|it| Some((it.client?, it.operation.key().clone()))).collect();
         for (client, key) in last {
             let (node, operation) =

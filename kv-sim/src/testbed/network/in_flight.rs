@@ -5,9 +5,8 @@
 //! few that are still under way after [`SPAN`] later numbers move to a separate map.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 
-use kv_core::collections::Map;
 use kv_core::model::message::Envelope;
 
 use super::InFlight;
@@ -31,7 +30,7 @@ const SPAN: usize = 16_384;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Flights {
     /// Messages with numbers below `first`.
-    late: Map<u64, Flight>,
+    late: BTreeMap<u64, Flight>,
     /// Messages by number, beginning with `first`. The first slot is never empty.
     slots: VecDeque<Option<Flight>>,
     /// The number of the first slot.

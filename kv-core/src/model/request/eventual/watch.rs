@@ -9,6 +9,7 @@
 //! last owner. It then appears in two feeds: the sender's and the receiver's. So from then on, a watch survives one gap
 //! at a time. During a move it survives none, because only the receiver records a key then.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -18,7 +19,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::codec;
-use crate::collections::{Map, Set};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::model::release::ClusterVersion;
@@ -63,10 +63,10 @@ pub struct FeedPosition {
 /// How far a client has followed the feed of each member, and whether it has found a gap there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cursor {
-    feeds: Map<NodeId, (FeedPosition, Coverage)>,
+    feeds: BTreeMap<NodeId, (FeedPosition, Coverage)>,
     /// The members whose feeds were read to their ends after the latest gap was found.
     #[serde(skip)]
-    read: Set<NodeId>,
+    read: BTreeSet<NodeId>,
     /// The [`settled_ring`] under which they were read.
     #[serde(skip)]
     ring: Option<Epoch>,
@@ -102,7 +102,7 @@ impl Cursor {
     /// in the answers to later requests, so the caller must clear it in the others.
     pub fn advance(&mut self, member: NodeId, answer: &ChangedKeys) {
         if self.needs_cover(member, answer) {
-            self.read = Set::new();
+            self.read = BTreeSet::new();
         }
         let coverage = if answer.gap { Some(Coverage::Gap) } else { self.coverage(member) };
         self.feeds.insert(member, (answer.upto, coverage.unwrap_or(Coverage::Joined)));
@@ -139,7 +139,7 @@ impl Cursor {
     /// Forgets the members that have left, and the gaps, once other members have covered all of them.
     pub fn forget_covered_gaps(&mut self, layout: &Layout) {
         if self.is_behind(layout) {
-            (self.ring, self.read) = (settled_ring(layout), Set::new());
+            (self.ring, self.read) = (settled_ring(layout), BTreeSet::new());
         }
         if self.has_lost_former_owners(layout) {
             return;
@@ -168,7 +168,7 @@ impl Cursor {
     /// Whether no change can have been missed: each partition has an owner that can cover the gaps of the others. An
     /// owner that does not answer, or has just joined, cannot.
     #[must_use]
-    pub fn is_complete(&self, layout: &Layout, silent: &Set<NodeId>) -> bool {
+    pub fn is_complete(&self, layout: &Layout, silent: &BTreeSet<NodeId>) -> bool {
         let lost = self.lost_feeds(layout);
         if self.has_lost_former_owners(layout) {
             return false;

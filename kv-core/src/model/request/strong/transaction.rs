@@ -6,6 +6,7 @@
 //! A transaction is a flat list, in which the steps of two branches follow their condition. So decoding it needs no
 //! recursion, however deeply its sender has nested it.
 
+use alloc::collections::{BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 
@@ -13,7 +14,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Action, Condition, Detail, Listing, Range, Record, StrongReply, WriteOperation};
-use crate::collections::Set;
 use crate::model::auth::KeyRange;
 use crate::model::error::Invalid;
 use crate::model::id::{LeaseId, Revision};
@@ -315,7 +315,7 @@ impl Effect {
 /// What some steps may write.
 #[derive(Default)]
 struct Writes<'a> {
-    puts: Set<&'a Bytes>,
+    puts: BTreeSet<&'a Bytes>,
     deletes: Vec<&'a KeyRange>,
 }
 

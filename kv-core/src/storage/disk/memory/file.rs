@@ -5,13 +5,13 @@
 //! its old length and its new one, and bytes that were lost within it are zeros. Truncations survive in the
 //! order in which they happened. If one is lost, so is every change after it.
 
+use alloc::collections::{BTreeMap};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::CrashDamage;
 use super::content::Content;
-use crate::collections::Map;
 use crate::rng::Rng;
 
 /// The unit that a device writes completely or not at all, in bytes.
@@ -193,7 +193,7 @@ impl File {
 }
 
 /// For each sector, how many of the writes that touch it have reached the device.
-struct Survivors(Map<u64, u64>);
+struct Survivors(BTreeMap<u64, u64>);
 
 impl Survivors {
     /// Usually draws a number for each sector independently. That almost never keeps everything, nothing,
@@ -220,8 +220,8 @@ impl Survivors {
     }
 
     /// How many writes touch each sector.
-    fn touches(changes: &[Change]) -> Map<u64, u64> {
-        let mut touches = Map::new();
+    fn touches(changes: &[Change]) -> BTreeMap<u64, u64> {
+        let mut touches = BTreeMap::new();
         for change in changes {
             for (place, _) in change.pieces() {
                 *touches.entry(place / SECTOR).or_insert(0) += 1;

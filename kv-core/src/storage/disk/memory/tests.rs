@@ -14,8 +14,8 @@ fn read_all(disk: &MemoryDisk, file: FileId) -> Option<Vec<u8>> {
 }
 
 /// What crashes leave of a file, and how often. What survives one crash also survives the next.
-fn left_of(disk: &MemoryDisk, file: FileId) -> Map<Option<Vec<u8>>, u32> {
-    let mut left = Map::new();
+fn left_of(disk: &MemoryDisk, file: FileId) -> BTreeMap<Option<Vec<u8>>, u32> {
+    let mut left = BTreeMap::new();
     for seed in 0..600 {
         let mut disk = disk.clone();
         disk.crash(&mut Rng::new(seed));
@@ -43,7 +43,7 @@ fn writes_lost_in_a_crash_are_counted() {
     // The first write does not count as lost, because the second one replaced it.
     disk.write_at(LOG, 0, &sectors(b"xyz")).unwrap();
     disk.write_at(LOG, 0, &sectors(b"abc")).unwrap();
-    let (written, mut kinds) = (sectors(b"abc"), Set::new());
+    let (written, mut kinds) = (sectors(b"abc"), BTreeSet::new());
     for seed in 0..200 {
         let mut disk = disk.clone();
         disk.crash(&mut Rng::new(seed));

@@ -1,6 +1,7 @@
 //! The actions of the nemesis.
 
-use kv_core::collections::Set;
+use std::collections::BTreeSet;
+
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::time::Micros;
@@ -233,7 +234,7 @@ impl Nemesis {
             all.iter().copied().filter(|replica| !view.membership.is_voter(*replica)).collect();
         let mut from = if self.rng.below(4) == 0 && !others.is_empty() { others } else { all };
         let voters = self.rng.between(1, self.profile.voters_max());
-        let voters: Set<Replica> = self.rng.draw(&mut from, voters).into_iter().collect();
+        let voters: BTreeSet<Replica> = self.rng.draw(&mut from, voters).into_iter().collect();
         let learners = self.rng.below(3);
         let learners = self.rng.draw(&mut from, learners).into_iter().collect();
         match self.cluster.change(leader, group, voters, learners) {
@@ -372,7 +373,7 @@ impl Nemesis {
         if self.lost.contains(&replica) {
             return true;
         }
-        let lost: Set<Replica> = self.lost.iter().copied().chain([replica]).collect();
+        let lost: BTreeSet<Replica> = self.lost.iter().copied().chain([replica]).collect();
         let mut memberships = Vec::new();
         for number in self.cluster.numbers() {
             for group in self.cluster.groups() {

@@ -1,6 +1,7 @@
 //! The recovery after an attack: without faults, the cluster must become healthy.
 
-use kv_core::collections::Set;
+use std::collections::BTreeSet;
+
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::Membership;
 use kv_core::model::time::Micros;
@@ -84,7 +85,7 @@ impl Nemesis {
             let Some(leader) = self.cluster.leader(group) else { continue };
             let Some(view) = self.cluster.view(leader, group) else { continue };
             let Membership { voters, learners, .. } = &view.membership;
-            let current = |replicas: &Set<Replica>| -> Set<Replica> {
+            let current = |replicas: &BTreeSet<Replica>| -> BTreeSet<Replica> {
                 replicas.iter().map(|replica| self.cluster.replica(replica.node.0)).collect()
             };
             let (new, mut others) = (current(voters), current(learners));
@@ -98,7 +99,7 @@ impl Nemesis {
 
     /// Describes every replica of a group in one line.
     fn describe(&self, group: GroupId) -> String {
-        let names = |replicas: &Set<Replica>| -> Vec<u64> {
+        let names = |replicas: &BTreeSet<Replica>| -> Vec<u64> {
             replicas.iter().map(|replica| replica.incarnation.0).collect()
         };
         let line = |number| {

@@ -9,13 +9,14 @@
 //! cause the contradiction: while the outcome of the write was unknown, the write explained an answer. In
 //! this case the failed write is listed as well.
 
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map, Set};
+use kv_core::collections;
 use kv_core::model::time::Mono;
 
 use super::item::{Item, Value};
@@ -117,7 +118,7 @@ impl Limits {
     ) -> IndexedItems {
         let failed = failed_before(task, at, kept);
         let sufficient = self.sufficient_failures(kept, failed.clone());
-        let mut found: Map<usize, Item> = some.iter().chain(&sufficient).copied().collect();
+        let mut found: BTreeMap<usize, Item> = some.iter().chain(&sufficient).copied().collect();
         for member in 0..sufficient.len() {
             let mut others = sufficient.clone();
             for other in &failed {
@@ -155,7 +156,7 @@ impl Limits {
 /// The operations that had failed at a moment and could have written an expected value, earliest failures
 /// first.
 fn failed_before(task: &Task<'_>, at: Mono, kept: &IndexedItems) -> IndexedItems {
-    let mut by_value: Map<Value, Vec<(Mono, usize, Item)>> = Map::new();
+    let mut by_value: BTreeMap<Value, Vec<(Mono, usize, Item)>> = BTreeMap::new();
     for (place, entry) in task.0.iter().enumerate() {
         let Some(failed) = entry.failed.filter(|failed| *failed <= at) else { continue };
         let value = entry.item.writes.unwrap_or(Item::ABSENT);
@@ -179,7 +180,7 @@ fn without(
     part: Range<usize>,
     is_failing: impl Fn(usize) -> bool,
 ) -> IndexedItems {
-    let mut removed: Set<usize> = Set::new();
+    let mut removed: BTreeSet<usize> = BTreeSet::new();
     removed.extend(part);
     let is_failing = |place: usize| is_failing(kept[place].0);
     loop {
@@ -203,10 +204,10 @@ fn without_dependents(
     part: Range<usize>,
     is_failing: impl Fn(usize) -> bool,
 ) -> IndexedItems {
-    let mut removed: Set<usize> = Set::new();
+    let mut removed: BTreeSet<usize> = BTreeSet::new();
     removed.extend(part.clone());
     let mut added: Vec<usize> = part.collect();
-    let mut expecting: Map<Value, Vec<usize>> = Map::new();
+    let mut expecting: BTreeMap<Value, Vec<usize>> = BTreeMap::new();
     for (place, (_, item)) in kept.iter().enumerate() {
         if let Some(value) = item.expects {
             expecting.entry(value).or_default().push(place);
@@ -233,15 +234,15 @@ struct Remaining<'a> {
     /// The writes that were certainly carried out, in the order of their calls.
     writes: Vec<&'a Item>,
     /// The initial state, and all values that the remaining operations write.
-    values: Set<Value>,
+    values: BTreeSet<Value>,
     /// For each value, the operations that expect it, in the order of their calls.
-    expecting: Map<Value, Vec<&'a Item>>,
+    expecting: BTreeMap<Value, Vec<&'a Item>>,
 }
 
 impl<'a> Remaining<'a> {
     fn of(items: impl Iterator<Item = (&'a Item, bool)>) -> Self {
-        let values = Set::new();
-        let mut remaining = Self { writes: Vec::new(), values, expecting: Map::new() };
+        let values = BTreeSet::new();
+        let mut remaining = Self { writes: Vec::new(), values, expecting: BTreeMap::new() };
         remaining.values.insert(Item::ABSENT);
         for (item, is_failing) in items {
             remaining.values.extend(item.writes.filter(|_| !is_failing));

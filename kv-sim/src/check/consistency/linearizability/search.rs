@@ -19,10 +19,10 @@
 //!
 //! An operation cannot find a value if it was called after that value had certainly been replaced.
 
+use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use kv_core::collections::Set;
 use kv_core::model::time::Mono;
 
 use super::Bounds;
@@ -70,7 +70,7 @@ struct Search {
     /// The order found so far.
     order: Vec<usize>,
     choices: Vec<Choice>,
-    tried: Set<Vec<u64>>,
+    tried: BTreeSet<Vec<u64>>,
 }
 
 /// How many remaining operations expect or write a value.
@@ -128,7 +128,7 @@ impl Search {
             placed: Placed::new(&items),
             order: Vec::new(),
             choices: Vec::new(),
-            tried: Set::new(),
+            tried: BTreeSet::new(),
             items,
         }
     }

@@ -14,7 +14,7 @@
 //! A violation is first described by the shortest cycle. Operations are then removed as long as the others
 //! still form a cycle. They are never removed if a read would then match a different write.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec;
@@ -22,7 +22,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections::{self, Map, Set};
+use kv_core::collections;
 use kv_core::model::time::Mono;
 
 use super::{clients, guarantee_of};
@@ -100,7 +100,7 @@ impl<'a> View<'a> {
     /// Keeps only these operations, and renumbers the versions.
     fn only(self, operations: &[&Operation]) -> Self {
         let mut accesses = only(&self.accesses, operations);
-        let mut renumbered = Map::from([(INITIAL, INITIAL)]);
+        let mut renumbered = BTreeMap::from([(INITIAL, INITIAL)]);
         let mut last = INITIAL;
         for (version, _) in accesses.iter_mut().flat_map(|access| &mut access.versions) {
             *version = *renumbered.entry(*version).or_insert_with(|| {
@@ -113,7 +113,7 @@ impl<'a> View<'a> {
 }
 
 fn only<'a>(accesses: &[Access<'a>], operations: &[&Operation]) -> Vec<Access<'a>> {
-    let named: Set<u64> = operations.iter().map(|operation| operation.number).collect();
+    let named: BTreeSet<u64> = operations.iter().map(|operation| operation.number).collect();
     let accesses = accesses.iter().filter(|access| named.contains(&access.operation.number));
     accesses.cloned().collect()
 }
@@ -121,9 +121,9 @@ fn only<'a>(accesses: &[Access<'a>], operations: &[&Operation]) -> Vec<Access<'a
 /// Maps values to the writes that they come from. A version is a write, the initial absence of the key, or
 /// a value that nobody wrote.
 struct Writes<'a> {
-    by_number: Map<u64, usize>,
+    by_number: BTreeMap<u64, usize>,
     /// The version of each value, or `None` if several writes have the same value.
-    by_value: Map<Option<&'a Bytes>, Option<usize>>,
+    by_value: BTreeMap<Option<&'a Bytes>, Option<usize>>,
     versions: usize,
     skipped: Option<u64>,
 }
@@ -133,8 +133,8 @@ const INITIAL: usize = 0;
 
 impl<'a> Writes<'a> {
     fn of(operations: &[&'a Operation]) -> Self {
-        let by_value = Map::from([(None, Some(INITIAL))]);
-        let mut writes = Self { by_number: Map::new(), by_value, versions: 0, skipped: None };
+        let by_value = BTreeMap::from([(None, Some(INITIAL))]);
+        let mut writes = Self { by_number: BTreeMap::new(), by_value, versions: 0, skipped: None };
         for operation in operations {
             let Some(value) = operation.written() else { continue };
             writes.versions += 1;
@@ -261,7 +261,7 @@ impl<'a> Order<'a> {
     /// from the initial absence, which comes before all versions anyway.
     fn path(&self, from: usize, to: usize, count: usize) -> Vec<Pair<'a>> {
         let after = self.after(count);
-        let mut reached: Map<usize, Option<Pair<'a>>> = Map::from([(from, None)]);
+        let mut reached: BTreeMap<usize, Option<Pair<'a>>> = BTreeMap::from([(from, None)]);
         let mut queue = VecDeque::from([from]);
         while let Some(version) = queue.pop_front() {
             for pair in &after[version] {
@@ -349,11 +349,12 @@ fn fails_at(operation: &Operation, at: Mono) -> bool {
 /// write and the one that remains.
 fn relevant<'a>(operations: &[&'a Operation], at: Mono, cycle: &[Pair<'_>]) -> Vec<&'a Operation> {
     let both = cycle.iter().flat_map(|pair| [pair.first, pair.second]);
-    let mut numbers: Set<u64> = both.clone().map(|operation| operation.number).collect();
-    let values: Set<Option<&Bytes>> = both.flat_map(values).collect();
+    let mut numbers: BTreeSet<u64> = both.clone().map(|operation| operation.number).collect();
+    let values: BTreeSet<Option<&Bytes>> = both.flat_map(values).collect();
     let failing = operations.iter().filter(|operation| fails_at(operation, at));
     let failing = failing.filter_map(|operation| operation.written());
-    let unclear: Set<Option<&Bytes>> = failing.filter(|value| values.contains(value)).collect();
+    let unclear: BTreeSet<Option<&Bytes>> =
+        failing.filter(|value| values.contains(value)).collect();
     let known = operations.iter().filter(|operation| {
         !operation.failed() || operation.end.as_ref().is_some_and(|end| end.at >= at)
     });

@@ -8,11 +8,11 @@
 //! The verdict is meaningless if entries of a version vector were pruned, because it then covers less than
 //! the client saw.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections::Map;
 use kv_core::model::id::Incarnation;
 use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
@@ -23,7 +23,7 @@ use crate::checker::{Guarantee, Verdict, Violation};
 
 pub(super) fn check(key: &Bytes, operations: &[&Operation]) -> Verdict {
     let mut verdict = Verdict::Holds;
-    let mut before: Map<Dot, (Vectors<'_>, Mono, &Operation)> = Map::new();
+    let mut before: BTreeMap<Dot, (Vectors<'_>, Mono, &Operation)> = BTreeMap::new();
     for session in clients(operations) {
         let mut vectors = Vectors::default();
         for operation in session {
@@ -81,8 +81,8 @@ pub(super) fn check(key: &Bytes, operations: &[&Operation]) -> Verdict {
 /// The latest writes that a client has seen of each incarnation, and the operations that revealed them.
 #[derive(Clone, Default)]
 struct Vectors<'a> {
-    read: Map<Incarnation, (u64, &'a Operation)>,
-    wrote: Map<Incarnation, (u64, &'a Operation)>,
+    read: BTreeMap<Incarnation, (u64, &'a Operation)>,
+    wrote: BTreeMap<Incarnation, (u64, &'a Operation)>,
     /// The latest write of the client.
     last: Option<(Dot, &'a Operation)>,
 }
@@ -110,7 +110,7 @@ impl<'a> Vectors<'a> {
     /// The writes that an answer has not seen, although the client had. Each comes with whether the client
     /// made it, and with the operation that revealed it.
     fn missed(&self, versions: &Versions) -> impl Iterator<Item = (Dot, bool, &'a Operation)> {
-        let of = |vector: &Map<Incarnation, (u64, &'a Operation)>, writes: bool| {
+        let of = |vector: &BTreeMap<Incarnation, (u64, &'a Operation)>, writes: bool| {
             let writes_seen = vector.iter().map(move |(&actor, &(counter, operation))| {
                 (Dot { actor, counter }, writes, operation)
             });
