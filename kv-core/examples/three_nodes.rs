@@ -11,7 +11,7 @@ use kv_core::error::RequestError;
 use kv_core::id::{NodeId, RequestId};
 use kv_core::model::limit::Scale;
 use kv_core::model::release::Release;
-use kv_core::model::request::Room;
+use kv_core::model::request::ReplyLimit;
 use kv_core::request::strong::{
     Action, Condition, Freshness, StrongReply, StrongRequest, WriteOperation,
 };
@@ -118,8 +118,10 @@ impl Cluster {
         let timeout = Some(Micros::from_millis(10_000));
         let request = Box::new(Request::Strong { request, timeout });
         // Only one request is open at a time, so all can have the same id.
-        self.inputs
-            .push_back((node, Input::Request { id: RequestId(1), request, room: Room::ANY }));
+        self.inputs.push_back((
+            node,
+            Input::Request { id: RequestId(1), request, reply_limit: ReplyLimit::ANY },
+        ));
         loop {
             self.step();
             if let Some(reply) = self.reply.take() {

@@ -33,8 +33,8 @@ pub mod stored;
 mod timers;
 mod tombstones;
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::model::id::{
@@ -43,7 +43,7 @@ use crate::model::id::{
 use crate::model::limit::Limit;
 use crate::model::message::Message;
 use crate::model::message::causal::CausalMessage;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
@@ -113,7 +113,7 @@ impl Causal {
         id: RequestId,
         request: CausalRequest,
         timeout: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
         let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
         let change = match request {
@@ -121,7 +121,8 @@ impl Causal {
             CausalRequest::Change(change) => Ok(change),
             request => {
                 let origin = Origin::Client(id);
-                if self.router.start(env, &mut self.replica, origin, request, timeout, room) {
+                if self.router.start(env, &mut self.replica, origin, request, timeout, reply_limit)
+                {
                     self.changes.start_keyspace();
                 }
                 return;
@@ -139,9 +140,9 @@ impl Causal {
         let claims = replica.claims();
         let current = Some(claims.state().generation).filter(|_| claims.is_ready());
         match message {
-            CausalMessage::Forward { correlation, request, timeout, room } => {
+            CausalMessage::Forward { correlation, request, timeout, reply_limit } => {
                 if let Some(origin) = router.accept(env.layout, from, correlation)
-                    && router.start(env, replica, origin, *request, timeout, room)
+                    && router.start(env, replica, origin, *request, timeout, reply_limit)
                 {
                     changes.start_keyspace();
                 }

@@ -22,8 +22,8 @@ mod rounds;
 mod stops;
 mod tally;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -257,7 +257,9 @@ impl Checks {
     pub fn review(&mut self, env: &mut Env<'_>) {
         self.stops.write(env.store, env.disk);
         let now = env.now;
-        for (_, task) in self.tasks.extract_if(.., |_, task| task.asked_at + TIMEOUT + TIMEOUT <= now) {
+        for (_, task) in
+            self.tasks.extract_if(.., |_, task| task.asked_at + TIMEOUT + TIMEOUT <= now)
+        {
             task.stage.release(env.store);
         }
         let verdicts = self.rounds.end(now, env.settings);

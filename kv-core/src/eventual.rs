@@ -27,8 +27,8 @@ mod replica;
 mod scan;
 mod throttle;
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -50,7 +50,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::Scanning;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, EventualRequest};
-use crate::model::request::{Reply, Room};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
@@ -136,13 +136,13 @@ impl Eventual {
         env: &mut Env<'_>,
         id: RequestId,
         request: EventualRequest,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
         let Self { replica, coordinator, scans, .. } = self;
         match request {
-            EventualRequest::Scan(request) => scans.start(env, replica, id, request, room),
+            EventualRequest::Scan(request) => scans.start(env, replica, id, request, reply_limit),
             request => {
-                coordinator.with(env, replica).start(Origin::Client(id), request, None, room)
+                coordinator.with(env, replica).start(Origin::Client(id), request, None, reply_limit)
             }
         }
     }
@@ -168,9 +168,9 @@ impl Eventual {
             EventualMessage::Stored { correlation, refused } => {
                 steps.on_stored(from, correlation, refused)
             }
-            EventualMessage::Fetch { correlation, epoch, key, room, digest } => {
+            EventualMessage::Fetch { correlation, epoch, key, reply_limit, digest } => {
                 let sender = Sender { from, correlation, epoch };
-                steps.fetch_or_restore(sender, &key, (room, digest))
+                steps.fetch_or_restore(sender, &key, (reply_limit, digest))
             }
             EventualMessage::Fetched { correlation, object, seen } => {
                 steps.on_fetched(from, correlation, object, seen);

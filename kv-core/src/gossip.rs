@@ -22,7 +22,7 @@
 mod clocks;
 mod partners;
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use self::clocks::Clocks;
@@ -538,11 +538,6 @@ impl Gossip {
         if has_changed {
             self.refresh_reachable();
         }
-    }
-
-    fn is_slow(&self, node: NodeId) -> bool {
-        (self.congested.contains(&node) || self.condition(node) == Condition::Behind)
-            && !is_injected(Bug::SlowReplicaIgnored)
     }
 
     fn refresh_reachable(&mut self) {

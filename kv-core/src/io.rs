@@ -18,7 +18,7 @@ use crate::model::id::{JobId, LogPosition, NodeId, RequestId};
 use crate::model::limit::Scale;
 use crate::model::message::{Envelope, Hello, Lane};
 use crate::model::release::Release;
-use crate::model::request::{Reply, Request, Room};
+use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::ring::Placement;
 use crate::model::ring::sharding::ContextKey;
 use crate::storage::disk::DiskError;
@@ -85,7 +85,7 @@ pub enum Input {
         /// What the client asks for.
         request: Box<Request>,
         /// How large the reply may be.
-        room: Room,
+        reply_limit: ReplyLimit,
     },
     /// A client no longer waits for its answer. An operation that has begun may still take effect.
     Cancel {

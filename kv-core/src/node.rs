@@ -29,7 +29,7 @@ pub mod survivor;
 mod upkeep;
 mod view;
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -146,10 +146,12 @@ impl Node {
         let concerns_groups = inputs::concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
-            Input::Request { id, request, room } if self.witness.holds_up(&request) => {
-                self.early_requests.push((id, *request, room));
+            Input::Request { id, request, reply_limit } if self.witness.holds_up(&request) => {
+                self.early_requests.push((id, *request, reply_limit));
             }
-            Input::Request { id, request, room } => self.on_request(now, id, *request, room, disk),
+            Input::Request { id, request, reply_limit } => {
+                self.on_request(now, id, *request, reply_limit, disk)
+            }
             Input::Cancel { id } => self.on_cancel(id),
             Input::Link { peer, up } => self.on_link(now, peer, up, disk),
             Input::Congested { peer, congested } => self.gossip.set_congested(peer, congested),

@@ -3,7 +3,7 @@
 //! A pin is a snapshot of the store with the ranges of keys to read. It keeps the store from freeing what is replaced
 //! meanwhile, so it ends with its last page, or when nobody reads it.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::limit::Limit;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::export::{ExportCursor, ExportPage};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
@@ -82,7 +82,7 @@ impl Pins {
     pub fn read(
         &mut self,
         now: Mono,
-        (cursor, room): (&ExportCursor, Room),
+        (cursor, reply_limit): (&ExportCursor, ReplyLimit),
         settings: &Settings,
         store: &mut Store,
         disk: &dyn Disk,
@@ -90,7 +90,7 @@ impl Pins {
         let pin = self.pins.get_mut(&cursor.pin).ok_or(Unavailable::PinLost)?;
         pin.read_at = now;
         let (page, next) = pin.page(&cursor.from, settings, store, disk)?;
-        room.check(page.len() as u64)?;
+        reply_limit.check(page.len() as u64)?;
         let at = pin.at;
         if next.is_none() {
             self.release(cursor.pin, store);

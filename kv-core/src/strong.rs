@@ -52,7 +52,7 @@ pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
 pub use self::shard::records::{digest, peek};
 use self::shard::{Shards, records};
 pub use self::store_key::{data as data_key, describe_key, value_of};
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::checks::Checks;
 use crate::model::id::{
@@ -60,7 +60,7 @@ use crate::model::id::{
 };
 use crate::model::message::cluster::ReplicaReport;
 use crate::model::message::strong::StrongMessage;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
@@ -135,10 +135,17 @@ impl Strong {
         id: RequestId,
         request: StrongRequest,
         timeout: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
         self.shards.set_now(env.now.mono);
-        self.operations.start(env, &mut self.shards, Origin::Client(id), request, timeout, room);
+        self.operations.start(
+            env,
+            &mut self.shards,
+            Origin::Client(id),
+            request,
+            timeout,
+            reply_limit,
+        );
     }
 
     /// Handles requests and answers from another member.

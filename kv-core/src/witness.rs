@@ -18,7 +18,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::record::Record;
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::{DropReason, EventKind};

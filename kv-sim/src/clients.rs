@@ -89,10 +89,6 @@ impl Clients {
         self.workload
     }
 
-    pub(crate) fn causal_share(&self) -> Ratio {
-        self.causal_share
-    }
-
     pub(crate) fn operator(&self) -> &Operator {
         &self.operator
     }

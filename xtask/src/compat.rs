@@ -49,7 +49,7 @@ fn drive(arguments: &[String]) -> Result<()> {
     let mut python = shell::command(setup::ensure_python()?, workspace::root());
     let needs_kv = !arguments.iter().any(|argument| argument == "--help" || argument == "-h");
     if needs_kv && env::var_os("KV_BIN").is_none() {
-        python.env("KV_BIN", page::kv(Profile::Play)?);
+        python.env("KV_BIN", page::kv(Profile::Release)?);
     }
     shell::run(python.arg("tests/compat/run.py").args(arguments))
 }

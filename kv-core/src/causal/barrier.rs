@@ -4,7 +4,7 @@
 //! reads the page, it asks all others of its shard what they have, and waits until it has that, too. A node that knows
 //! no shards asks all members. They answer only if they know none either.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use super::copy::Copies;
 use super::state::Claims;

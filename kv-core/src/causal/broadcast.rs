@@ -7,8 +7,8 @@
 //! If too many writes are held back, as during a long copy, the oldest are stored early, like those of the copy.
 //! Dropping them would make another copy necessary, during which the same could happen again.
 
-use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;

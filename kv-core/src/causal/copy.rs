@@ -8,8 +8,8 @@
 //!
 //! A member that is down delays only that. The replica serves once it has copied from those that it can reach.
 
-use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 
 use super::timers::BUSY_TICK;
 use super::{Env, send};

@@ -17,7 +17,7 @@ use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::ring::layout::Layout;
@@ -36,7 +36,7 @@ struct Operation {
     request: CausalRequest,
     partition: u16,
     deadline: Mono,
-    room: Room,
+    reply_limit: ReplyLimit,
     awaits: Awaited,
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
@@ -104,7 +104,7 @@ impl Router {
         origin: Origin,
         request: CausalRequest,
         timeout: Micros,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) -> bool {
         let partition = match &request {
             CausalRequest::Key { key, .. } => {
@@ -124,7 +124,7 @@ impl Router {
             env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards();
         let (deadline, awaits) = (env.now.mono + timeout, Awaited::Shards);
         let operation =
-            Operation { origin, request, partition, deadline, room, awaits, barrier: None };
+            Operation { origin, request, partition, deadline, reply_limit, awaits, barrier: None };
         self.route(env, local, operation);
         is_first
     }
@@ -263,7 +263,7 @@ impl Router {
 
 impl Operation {
     /// Like [`Replica::serve`], but a complete scan must pass its barrier first, all replicas must keep up with a
-    /// write, and what is read must fit its room.
+    /// write, and what is read must fit the reply limit.
     fn serve_when_allowed(
         &mut self,
         env: &mut Env<'_>,
@@ -280,7 +280,7 @@ impl Operation {
         }
         let served = local.serve(env, &self.request, self.partition)?;
         if let Some((reply, _)) = served.as_ref().filter(|_| !self.is_write()) {
-            self.room.check(reply.bytes())?;
+            self.reply_limit.check(reply.bytes())?;
         }
         Ok(served)
     }
@@ -299,7 +299,8 @@ impl Operation {
         let left = self.deadline - (env.now.mono + BUSY_TICK);
         let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
         let request = Box::new(self.request.clone());
-        let message = CausalMessage::Forward { correlation, request, timeout, room: self.room };
+        let message =
+            CausalMessage::Forward { correlation, request, timeout, reply_limit: self.reply_limit };
         send(env.out, replica, LogPosition::START, message);
         Awaited::Answer(replica)
     }

@@ -1,6 +1,6 @@
 //! How far a replica is behind the others of its shard, from what they report when they ask for missing writes.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use super::Env;
 use super::state::Claims;

@@ -7,7 +7,7 @@
 //! This keeps it safe after resharding: a node reaches that floor in a partition only by being one of its replicas
 //! in that generation, or by copying from one later. Either way, it has the stable writes.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use super::state::Claims;
 use super::{Env, send};

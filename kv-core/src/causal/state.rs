@@ -8,7 +8,7 @@
 
 mod damage;
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

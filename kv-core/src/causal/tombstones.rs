@@ -12,7 +12,7 @@
 //!
 //! [`Seen::forgotten`]: crate::model::causality::Seen::forgotten
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Compares the digests of the replicas of a group, and decides which of them are right.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::injected_bugs::{Bug, is_injected};

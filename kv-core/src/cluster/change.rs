@@ -4,7 +4,7 @@
 //! copying. Reports of the members then advance the move; [`crate::model::ring::layout`] explains why. While a
 //! move switches over, a change of members only alters the list of members, and another move follows.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;

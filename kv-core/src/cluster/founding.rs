@@ -14,7 +14,7 @@
 //! If a majority of the list has lost its disks and all other nodes are silent, that majority founds a new
 //! cluster. No node can tell that there was one before.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -9,8 +9,8 @@
 //! A cluster with users never joins another. It admits a node with keys only if one of its own members
 //! was asked to add it: otherwise, anybody who starts a node could bypass the permissions of the users.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 

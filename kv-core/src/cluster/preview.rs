@@ -1,6 +1,6 @@
 //! A preview of a change of members: what each member would store, and have to copy.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use super::change;
 use crate::model::error::RequestError;

@@ -4,7 +4,7 @@
 //! one survivor is the only voter. For a shard, the metadata group decides that. For the metadata group itself, an
 //! operator does, on a stopped node.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use super::{change, shards};
 use crate::model::error::{Conflict, Invalid, RequestError};

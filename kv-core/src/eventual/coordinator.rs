@@ -28,7 +28,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, Receipt};
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
@@ -103,12 +103,12 @@ impl Steps<'_, '_> {
         origin: Origin,
         request: EventualRequest,
         timeout: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
         if let EventualRequest::Watch(request) = request {
             return self.replica.watch(self.env, origin, request);
         }
-        let (call, writes) = match Call::new(self.env, origin, &request, timeout, room) {
+        let (call, writes) = match Call::new(self.env, origin, &request, timeout, reply_limit) {
             Ok(checked) => checked,
             Err(error) => return self.refuse(origin, error),
         };

@@ -12,9 +12,9 @@
 //!
 //! What a member no longer owns is removed later ([`super::repair::hints`]). Left out: sending only differences.
 
-use alloc::collections::{BTreeMap};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -12,7 +12,7 @@ mod schedule;
 mod tombstones;
 pub(super) mod view;
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

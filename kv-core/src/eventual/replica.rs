@@ -13,7 +13,7 @@ pub(super) mod partition_clock;
 pub(super) mod restores;
 mod traffic;
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 

@@ -31,7 +31,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Record, ScanRequest};
-use crate::model::request::{Coverage, Room};
+use crate::model::request::{Coverage, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
@@ -205,7 +205,7 @@ impl Scans {
         replica: &mut Replica,
         id: RequestId,
         mut request: ScanRequest,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
         request.coverage = coverage_of(&request);
         let read_quorum = match self.check_scan(env, &request) {
@@ -227,7 +227,7 @@ impl Scans {
             values: request.values,
             salvages: false,
             unowned: false,
-            room: Some(room),
+            reply_limit: Some(reply_limit),
         };
         let scan = Scan {
             origin: Origin::Client(id),
@@ -296,9 +296,9 @@ impl Scans {
             match replica.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
                 Ok((part, at)) => {
                     if let Some(Err(cause)) =
-                        scan.range.room.map(|room| room.check(bytes_of(&part)))
+                        scan.range.reply_limit.map(|reply_limit| reply_limit.check(bytes_of(&part)))
                     {
-                        return end_without_room(env, &scan, cause);
+                        return end_too_large(env, &scan, cause);
                     }
                     scan.after = scan.after.max(at);
                     scan.answers.insert(replica.id(), part);
@@ -328,8 +328,8 @@ impl Scans {
         match part {
             Ok(part) => _ = scan.answers.insert(from, part),
             Err(Refusal::Unreadable) => _ = scan.available.remove(&from),
-            Err(Refusal::NoRoom(bytes)) => {
-                end_without_room(env, scan, Unavailable::NoRoom { bytes });
+            Err(Refusal::ReplyTooLarge(bytes)) => {
+                end_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
                 self.open.remove(&correlation);
                 return;
             }
@@ -371,8 +371,10 @@ impl Scans {
             return self.begin_round(env, replica, scan);
         }
         let next = scan.merge(env.layout, replica.id(), env.time.earliest);
-        if let Some(Err(cause)) = scan.range.room.map(|room| room.check(scan.bytes as u64)) {
-            return end_without_room(env, &scan, cause);
+        if let Some(Err(cause)) =
+            scan.range.reply_limit.map(|reply_limit| reply_limit.check(scan.bytes as u64))
+        {
+            return end_too_large(env, &scan, cause);
         }
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
@@ -455,8 +457,8 @@ fn ask(env: &mut Env<'_>, node: NodeId, correlation: CorrelationId, range: &Scan
     env.out.send(node, None, LogPosition::START, message);
 }
 
-/// Tells the client to ask again with more room.
-fn end_without_room(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
+/// Tells the client to ask again with a higher reply limit.
+fn end_too_large(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
     deliver(env, scan.origin, None, LogPosition::START, Err(cause.into()));
 }
 

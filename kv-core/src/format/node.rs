@@ -1,6 +1,6 @@
 //! The records about a node and its cluster.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 

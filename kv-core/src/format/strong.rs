@@ -1,13 +1,13 @@
 //! The records of the `strong` keyspace: the commands in the log of a shard, and the state that they produce.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{Index, LeaseId, Revision};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
 use crate::model::time::{LogTime, Micros, Wall};
 
@@ -40,8 +40,13 @@ pub(crate) enum Change {
         /// How many keys may expire, and how many changes may be removed. Further ticks do the rest.
         most: u32,
     },
-    /// Carries out a transaction, unless its answer needs more than `room`.
-    Transact { transaction: Transaction, scope: Scope, room: Room, id: Option<WriteId> },
+    /// Carries out a transaction, unless its answer needs more than `reply_limit`.
+    Transact {
+        transaction: Transaction,
+        scope: Scope,
+        reply_limit: ReplyLimit,
+        id: Option<WriteId>,
+    },
     /// Grants, renews or revokes a lease.
     Lease { id: LeaseId, action: LeaseAction, scope: Scope },
     /// Makes the history before this revision unavailable. Ticks then remove it.

@@ -32,7 +32,7 @@ pub(super) fn of(me: NodeId, members: &[NodeId], is_up: impl Fn(NodeId) -> bool)
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::{BTreeSet};
+    use alloc::collections::BTreeSet;
 
     use super::*;
 
@@ -41,7 +41,8 @@ mod tests {
         for (count, up_every) in [(13, 1), (100, 1), (200, 1), (27, 3), (100, 2), (100, 49)] {
             let members: Vec<NodeId> = (0..count).map(NodeId).collect();
             let is_up = |node: NodeId| node.0.is_multiple_of(up_every);
-            let up: BTreeSet<NodeId> = members.iter().copied().filter(|node| is_up(*node)).collect();
+            let up: BTreeSet<NodeId> =
+                members.iter().copied().filter(|node| is_up(*node)).collect();
             for &first in &up {
                 let mut told: BTreeSet<NodeId> = [first].into();
                 for _ in 0..5 {

@@ -374,7 +374,9 @@ fn shared_zone(seen: &Observations<'_>) -> Option<Finding> {
     };
     let (mut zones, mut evidence) = (BTreeSet::new(), Vec::new());
     for (shard, replicas) in seen.topology.strong.iter().enumerate() {
-        for name in replicas.iter().map(zone).filter(|name| !name.is_empty()).collect::<BTreeSet<_>>() {
+        for name in
+            replicas.iter().map(zone).filter(|name| !name.is_empty()).collect::<BTreeSet<_>>()
+        {
             let inside = replicas.iter().filter(|member| zone(member) == name).count();
             if inside > 1 && 2 * inside >= replicas.len() {
                 zones.insert(String::from(name));

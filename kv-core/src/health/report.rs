@@ -1,6 +1,6 @@
 //! What one member says about itself. While nothing is wrong, only its vitals change.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;

@@ -1,6 +1,6 @@
 //! Who should store what: the part of a layout that may leave the process.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 

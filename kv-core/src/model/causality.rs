@@ -7,7 +7,7 @@
 //! Each generation of the sharding has new actors. Once all replicas have all writes of earlier generations,
 //! a single number replaces their entries: the *floor*.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

@@ -49,7 +49,7 @@ impl Scale {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::{BTreeSet};
+    use alloc::collections::BTreeSet;
 
     use super::*;
 

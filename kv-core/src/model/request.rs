@@ -25,7 +25,7 @@ use export::{ExportCursor, ExportPage};
 use strong::{StrongReply, StrongRequest};
 
 pub(crate) use size::RECORD_BYTES;
-pub use size::Room;
+pub use size::ReplyLimit;
 
 /// How many bytes a key may have.
 pub const KEY_BYTES: core::ops::RangeInclusive<usize> = 1..=1_024;
@@ -90,7 +90,7 @@ impl Request {
         }
     }
 
-    /// Shortens its timeout, or else the `usual` one, by the time of an attempt that had too little [`Room`]. Enough
+    /// Shortens its timeout, or else the `usual` one, by the time of an attempt that had too low a [`ReplyLimit`]. Enough
     /// remains for another attempt.
     pub fn deduct(&mut self, spent: Micros, usual: Micros) {
         const LEAST: Micros = Micros::from_millis(200);

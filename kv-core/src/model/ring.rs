@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 
 pub use placement::{Placement, WEIGHT_MAX, spread};
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -50,7 +50,11 @@ impl Ring {
     /// The ring for other members, or for other weights and zones, that moves as few partitions as possible. Each
     /// member computes it, so all releases must get the same ring for the same cluster version.
     #[must_use]
-    pub fn with_members(&self, members: &BTreeMap<NodeId, Placement>, version: ClusterVersion) -> Self {
+    pub fn with_members(
+        &self,
+        members: &BTreeMap<NodeId, Placement>,
+        version: ClusterVersion,
+    ) -> Self {
         Self::with_claimants(claims::divide(&self.claimants, members, version), members)
     }
 
@@ -132,7 +136,7 @@ pub fn tag(key: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::{BTreeSet};
+    use alloc::collections::BTreeSet;
     use alloc::format;
     use alloc::string::ToString;
 

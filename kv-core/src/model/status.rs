@@ -10,6 +10,7 @@ mod quotient;
 mod raft;
 mod storage;
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -20,8 +21,6 @@ pub use self::raft::{Agreement, GroupStatus, RaftRole, ReplicaStatus};
 #[cfg(feature = "openapi")]
 use self::schema_prelude::*;
 pub use self::storage::{
-use alloc::collections::{BTreeMap};
-
     CacheStatus, FilterStatus, LevelStatus, LogOffset, MemtableStatus, SegmentStatus,
     StorageStatus, SuspectStatus, TableStatus, WrittenBytes,
 };
@@ -156,7 +155,7 @@ pub struct PeerStatus {
     pub linked: bool,
     /// False while it is suspected to be down.
     pub alive: bool,
-    /// What it has last said about itself: `working`, `full`, `stalled` (its disk hangs), `stopping`, or
+    /// What it has last said about itself: `working`, `full`, `behind`, `stalled` (its disk hangs), `stopping`, or
     /// `isolated` (it hears nobody).
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     #[cfg_attr(feature = "typescript", tsify(type = "string"))]

@@ -21,8 +21,8 @@
 //!
 //! Left out: dropping entries that all replicas have, and automatic resolution of siblings.
 
-use alloc::collections::{BTreeSet};
 use alloc::borrow::Cow;
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 

@@ -19,7 +19,7 @@ use crate::model::id::{LogPosition, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::request::admin::AdminRequest;
 use crate::model::request::export::ExportCursor;
-use crate::model::request::{Reply, Room};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Now};
 use crate::outbox::Outbox;
@@ -115,7 +115,12 @@ impl Admin {
         Ok(())
     }
 
-    pub(super) fn export(&mut self, env: &mut Env<'_>, id: RequestId, page: (ExportCursor, Room)) {
+    pub(super) fn export(
+        &mut self,
+        env: &mut Env<'_>,
+        id: RequestId,
+        page: (ExportCursor, ReplyLimit),
+    ) {
         self.exports.read(env, &mut self.last_id, id, page);
     }
 

@@ -6,7 +6,7 @@
 //!
 //! A node whose disk is merely behind stays at work, but asks the others to hold back new writes for a while.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unknown;

@@ -17,7 +17,7 @@ use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::{Envelope, Hello, Message};
 use crate::model::request::admin::AdminRequest;
-use crate::model::request::{Request, Room};
+use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
 use crate::raft::RaftEvent;
@@ -292,10 +292,10 @@ impl Node {
         while let Some(peer) = self.witness.next_link() {
             self.on_link_up(now, peer, disk);
         }
-        while let Some((id, request, room)) =
+        while let Some((id, request, reply_limit)) =
             self.early_requests.next_ready(|request| self.witness.holds_up(request))
         {
-            self.on_request(now, id, request, room, disk);
+            self.on_request(now, id, request, reply_limit, disk);
         }
     }
 
@@ -386,7 +386,7 @@ impl Node {
         now: Now,
         id: RequestId,
         request: Request,
-        room: Room,
+        reply_limit: ReplyLimit,
         disk: &mut dyn Disk,
     ) {
         let operation = inputs::operation_of(&request);
@@ -397,7 +397,9 @@ impl Node {
         }
         match request {
             Request::Eventual(request) => {
-                self.with_eventual(now, disk, |it, env| it.on_request(env, id, request, room));
+                self.with_eventual(now, disk, |it, env| {
+                    it.on_request(env, id, request, reply_limit)
+                });
             }
             Request::Admin(request) => {
                 if let AdminRequest::AddPeer { .. } = request {
@@ -409,16 +411,16 @@ impl Node {
                 }
             }
             Request::Export(cursor) => {
-                self.with_admin(now, disk, |it, env| it.export(env, id, (cursor, room)));
+                self.with_admin(now, disk, |it, env| it.export(env, id, (cursor, reply_limit)));
             }
             Request::Causal { request, timeout } => {
                 self.with_causal(now, disk, |it, env| {
-                    it.on_request(env, id, request, timeout, room)
+                    it.on_request(env, id, request, timeout, reply_limit)
                 });
             }
             Request::Strong { request, timeout } => {
                 self.with_strong(now, disk, |it, env| {
-                    it.on_request(env, id, request, timeout, room)
+                    it.on_request(env, id, request, timeout, reply_limit)
                 });
             }
         }

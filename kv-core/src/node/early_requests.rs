@@ -5,10 +5,10 @@ use alloc::collections::VecDeque;
 use crate::model::error::Unavailable;
 use crate::model::id::RequestId;
 use crate::model::request::admin::AdminRequest;
-use crate::model::request::{Request, Room};
+use crate::model::request::{ReplyLimit, Request};
 use crate::outbox::Outbox;
 
-type Early = (RequestId, Request, Room);
+type Early = (RequestId, Request, ReplyLimit);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct EarlyRequests(VecDeque<Early>);

@@ -1,7 +1,7 @@
 //! What can be read from a node without changing it: first by any shell, and then by the simulator, the checkers and
 //! kv's own shells. The second block is not part of the API.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 

@@ -9,7 +9,7 @@
 //!
 //! Left out: switching to a layout, which concerns all protocols. The node does that.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

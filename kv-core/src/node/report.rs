@@ -1,6 +1,6 @@
 //! Builds the report that a node contributes to the [health](crate::health) of its cluster.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::readiness::is_behind;

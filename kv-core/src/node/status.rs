@@ -1,6 +1,6 @@
 //! Builds the status of a node: replaces ids with names, describes keys, and leaves out users and their secrets.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;

@@ -7,7 +7,7 @@
 //! An outdated folder, such as one whose log is cut at its damage, may have lost votes and counters that other nodes rely on. So the node then goes on
 //! as a new incarnation.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use thiserror::Error;

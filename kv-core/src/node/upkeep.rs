@@ -1,7 +1,7 @@
 //! The background work of the store: when it scrubs, tries a full disk again, and starts jobs. The store itself has no
 //! timers, clients or events.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, RequestId};

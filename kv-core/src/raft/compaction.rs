@@ -4,7 +4,7 @@
 //! these during the transfer, it starts again, and may never end. So the leader lets its log grow for replicas
 //! that still answer.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use super::{Group, Role};
 use crate::model::id::{Index, NodeId};

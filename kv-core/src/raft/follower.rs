@@ -3,7 +3,7 @@
 //! Only appending may cut the log, and only at the first entry that conflicts with the leader's log. A late
 //! message with few entries therefore removes nothing.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::core::{After, Core};

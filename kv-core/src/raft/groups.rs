@@ -258,7 +258,13 @@ impl Groups {
     }
 
     /// Writes the changes of the touched groups as one batch.
-    fn write(&mut self, now: Mono, touched: &BTreeSet<GroupId>, store: &mut Store, disk: &mut dyn Disk) {
+    fn write(
+        &mut self,
+        now: Mono,
+        touched: &BTreeSet<GroupId>,
+        store: &mut Store,
+        disk: &mut dyn Disk,
+    ) {
         let mut batch = Batch::default();
         let mut writers = Vec::new();
         for id in touched {

@@ -14,7 +14,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
 pub(super) use self::change::Change;
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use self::reads::Reads;
 use super::core::{After, Core};

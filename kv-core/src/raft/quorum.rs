@@ -4,7 +4,7 @@
 //! and one of the new (dissertation, 4.3). These are pure functions of the membership and of one value per
 //! voter. They take quadratic time in the number of voters, which is small, and allocate nothing.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Replica;
@@ -70,7 +70,7 @@ fn reached_by_majority<T: Ord + Copy + Default>(
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::{BTreeMap};
+    use alloc::collections::BTreeMap;
     use alloc::vec::Vec;
 
     use super::*;

@@ -5,7 +5,7 @@
 //! receiver   to_install ─▶ received_chunk … ─▶ installed ─▶ (the state is durable) ─▶ forget_chunks
 //! ```
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

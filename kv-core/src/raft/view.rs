@@ -1,6 +1,6 @@
 //! Read-only views of a replica, for people and checkers. No decision of the protocol uses them.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::progress::Flow;

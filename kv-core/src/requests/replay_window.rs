@@ -31,7 +31,8 @@ impl ReplayWindow {
         incarnation: Incarnation,
         correlation: CorrelationId,
     ) -> bool {
-        let (known, correlations) = self.0.entry(from).or_insert_with(|| (incarnation, BTreeSet::new()));
+        let (known, correlations) =
+            self.0.entry(from).or_insert_with(|| (incarnation, BTreeSet::new()));
         if *known != incarnation {
             (*known, *correlations) = (incarnation, BTreeSet::new());
         }

@@ -8,7 +8,7 @@
 mod dump;
 mod verify;
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::recovery::{self, Cut, OpenError, Reading};

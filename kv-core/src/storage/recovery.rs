@@ -1,7 +1,7 @@
 //! Recovery: reads the log when a store is opened, and distinguishes a torn end from damage to durable
 //! data.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 

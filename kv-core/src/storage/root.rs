@@ -12,7 +12,7 @@
 //! Left out: a list of edits. A root lists a few thousand tables at most, and each background change
 //! rewrites it completely.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -13,7 +13,7 @@
 //! log, it does not wait for stuck ones, and they get a snapshot instead. A follower deletes its outdated state if
 //! that makes room for the snapshot.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::Env;

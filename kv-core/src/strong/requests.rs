@@ -11,8 +11,8 @@ mod outgoing;
 mod reader;
 mod validation;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use self::operation::{Operation, Phase, unknown_outcome};
@@ -24,7 +24,7 @@ use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::request::strong::{StrongReply, StrongRequest};
-use crate::model::request::{Reply, Room};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
@@ -83,9 +83,9 @@ impl Operations {
         origin: Origin,
         request: StrongRequest,
         timeout: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) {
-        let operation = match Operation::new(env, origin, request, timeout, room) {
+        let operation = match Operation::new(env, origin, request, timeout, reply_limit) {
             Ok(operation) if self.has_capacity(&operation, env.settings) => operation,
             refused => {
                 let error = refused.err().unwrap_or(RequestError::Busy);
@@ -118,10 +118,10 @@ impl Operations {
     ) {
         for message in messages {
             match message {
-                StrongMessage::Forward { correlation, request, timeout, room } => {
+                StrongMessage::Forward { correlation, request, timeout, reply_limit } => {
                     if let Some(origin) = self.open.accept_forwarded(env.layout, from, correlation)
                     {
-                        self.start(env, shards, origin, *request, Some(timeout), room);
+                        self.start(env, shards, origin, *request, Some(timeout), reply_limit);
                     }
                 }
                 StrongMessage::Answer { correlation, result } => {

@@ -33,7 +33,7 @@ use crate::format::strong::{History, Info, Session};
 use crate::model::error::{Conflict, ReadFault, RequestError, Unreadable};
 use crate::model::id::{Index, Revision, ShardId};
 use crate::model::message::raft::{Entry, Payload};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{KeyChange, Scope, StrongReply, Transaction};
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
@@ -240,13 +240,15 @@ impl State {
                     draft.transact(view, &Transaction::of_batch(&operations), &Scope::ALL)?;
                 Ok(outcome.of_batch(&operations))
             })?,
-            Change::Transact { transaction, scope, room, id } => self.once(id, draft, |draft| {
-                let reply = StrongReply::Outcome(draft.transact(view, &transaction, &scope)?);
-                if id.is_some() && SESSION_REPLY_BYTES < reply.bytes() {
-                    return Err(Conflict::TooMuchData.into());
-                }
-                fitting(reply, room)
-            })?,
+            Change::Transact { transaction, scope, reply_limit, id } => {
+                self.once(id, draft, |draft| {
+                    let reply = StrongReply::Outcome(draft.transact(view, &transaction, &scope)?);
+                    if id.is_some() && SESSION_REPLY_BYTES < reply.bytes() {
+                        return Err(Conflict::TooMuchData.into());
+                    }
+                    fitting(reply, reply_limit)
+                })?
+            }
             Change::Lease { id, action, scope } => {
                 let lease = draft.change_lease(view, id, action, &scope)?;
                 StrongReply::Lease { lease, revision: draft.info.revision }
@@ -314,9 +316,9 @@ impl State {
     }
 }
 
-/// Refuses a reply for which the client has no room.
-pub(super) fn fitting(reply: StrongReply, room: Room) -> Result<StrongReply, Failure> {
-    room.check(reply.bytes()).map_err(RequestError::from)?;
+/// Refuses a reply beyond its limit.
+pub(super) fn fitting(reply: StrongReply, reply_limit: ReplyLimit) -> Result<StrongReply, Failure> {
+    reply_limit.check(reply.bytes()).map_err(RequestError::from)?;
     Ok(reply)
 }
 

@@ -3,7 +3,7 @@
 //! Saving marks makes the log grow. If that raised this node's own mark, the others would save in turn, for ever. So
 //! the batches that only save marks are never announced.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::format::keys::PAST;

@@ -12,7 +12,7 @@ use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, RequestId, Shard
 use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::release::Release;
-use kv_core::model::request::Room;
+use kv_core::model::request::ReplyLimit;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::Layout;
@@ -267,7 +267,10 @@ impl Net {
     pub(crate) fn request(&mut self, index: usize, request: Request) -> RequestId {
         self.requests += 1;
         let id = RequestId(self.requests);
-        self.handle(index, Input::Request { id, request: Box::new(request), room: Room::ANY });
+        self.handle(
+            index,
+            Input::Request { id, request: Box::new(request), reply_limit: ReplyLimit::ANY },
+        );
         self.deliver();
         id
     }

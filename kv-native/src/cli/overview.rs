@@ -42,6 +42,19 @@ mod tests {
     }
 
     #[test]
+    fn the_variables_of_a_node_are_named_after_its_options() {
+        let kv = definition();
+        for name in ["idle-timeout", "max-connections", "memory", "shards"] {
+            let mut options = kv.find_subcommand("node").unwrap().get_arguments();
+            let variable = options.find(|it| it.get_long() == Some(name)).unwrap().get_env();
+            assert_eq!(
+                variable.unwrap(),
+                &*format!("KV_{}", name.to_uppercase().replace('-', "_"))
+            );
+        }
+    }
+
+    #[test]
     fn the_overview_fits_on_one_screen() {
         let text = definition().help_template(template()).render_long_help().to_string();
         assert!(text.lines().count() < 24 && text.lines().all(|line| line.len() < 80), "{text}");

@@ -43,7 +43,7 @@ pub(super) enum NoResponse {
     /// The server may have received it.
     Interrupted(String),
     /// There is no memory for the response to a read.
-    NoRoom(Shortage),
+    ReplyTooLarge(Shortage),
 }
 
 impl Pool {
@@ -81,7 +81,7 @@ impl Pool {
             false => {
                 reservation.grow(with_copies(bytes)).await.map_err(|shortage| match is_write {
                     true => NoResponse::Interrupted("the proxy has no memory for it".into()),
-                    false => NoResponse::NoRoom(shortage),
+                    false => NoResponse::ReplyTooLarge(shortage),
                 })?
             }
         }

@@ -97,7 +97,7 @@ impl Server {
                 self.answered((is_short && body.len() <= SHORT).then(|| start.elapsed()));
                 return Ok(Answer { status: head.status, headers: head.headers, body });
             }
-            Ok(Err(NoResponse::NoRoom(shortage))) => {
+            Ok(Err(NoResponse::ReplyTooLarge(shortage))) => {
                 let code = if shortage == Shortage::Busy { Code::Busy } else { Code::BodyTooLarge };
                 return Err(Failure::new(code, shortage.message()));
             }

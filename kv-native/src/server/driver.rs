@@ -373,7 +373,7 @@ impl Driver {
                 inputs.into_iter().for_each(|input| self.handle(input));
                 let _ = verdict.send(decision);
             }
-            Arrival::Messages { connection, envelopes, room } => {
+            Arrival::Messages { connection, envelopes, permit } => {
                 for envelope in envelopes {
                     if self.is_unchecked_claim(&envelope.message) {
                         self.change_links(|links| links.remove(connection));
@@ -382,7 +382,7 @@ impl Driver {
                         self.handle(Input::Message(envelope));
                     }
                 }
-                drop(room);
+                drop(permit);
             }
         }
     }
@@ -425,14 +425,14 @@ impl Driver {
             let _ = client.answer.send(Err(Unavailable::Stopping.into()));
             return;
         }
-        let ClientRequest { id, request, checked_by, room, answer } = client;
+        let ClientRequest { id, request, checked_by, reply_limit, answer } = client;
         if !checked_by.holds(&self.node, &self.clock) {
             self.publish();
             let _ = answer.send(Err(Unavailable::UsersOutdated.into()));
             return;
         }
         self.clients.insert(id, answer);
-        self.handle(Input::Request { id, request: Box::new(request), room });
+        self.handle(Input::Request { id, request: Box::new(request), reply_limit });
     }
 
     /// Passes one input to the node and delivers the outputs. Then notifies the node of links that were

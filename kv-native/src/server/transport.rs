@@ -283,14 +283,14 @@ impl Transport {
                 );
             }
             let urgent = matches!(&envelopes[..], [only] if only.message.lane() == Lane::Urgent);
-            let room = match u32::try_from(weight_of(frame.len(), envelopes.len())) {
+            let permit = match u32::try_from(weight_of(frame.len(), envelopes.len())) {
                 // While there is no room, nothing more is read, and the peer's lanes fill up instead.
                 Ok(bytes) if !urgent => {
                     Arc::clone(&self.room.0).acquire_many_owned(bytes.min(self.room.1)).await.ok()
                 }
                 _ => None,
             };
-            self.handle.arrived(urgent, Arrival::Messages { connection, envelopes, room }).await;
+            self.handle.arrived(urgent, Arrival::Messages { connection, envelopes, permit }).await;
         }
     }
 

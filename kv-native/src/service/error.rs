@@ -101,7 +101,9 @@ impl Error {
     /// This cause as the end of a running watch: an interruption, if another node may not have the same problem.
     pub(super) fn interrupts_watch(self) -> Self {
         match self {
-            Self::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })) => Self::WatchBusy,
+            Self::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })) => {
+                Self::WatchBusy
+            }
             Self::Request(cause)
                 if cause.is_retryable() || matches!(cause, RequestError::Unknown(_)) =>
             {

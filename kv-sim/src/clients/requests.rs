@@ -13,7 +13,7 @@ use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 
@@ -66,7 +66,7 @@ struct Open {
     purpose: Purpose,
     /// The reminder at which the client gives up, if it does.
     gives_up: Option<Ticket>,
-    /// The request, which is repeated if it has too little room or the node is busy.
+    /// The request, which is repeated if its reply is too large or the node is busy.
     request: Box<Request>,
     /// Until when it is repeated for a busy node.
     retry_until: Mono,
@@ -115,14 +115,15 @@ impl Requests {
             Purpose::Operation { .. } | Purpose::Exchange { waiter: Some(_), .. }
         )
         .then(|| reminders.set(testbed, sent + timeout + timeout, Due::GiveUp(id)));
-        // Where limits are lowered, every third request has little room for its reply.
+        // Where limits are lowered, every third request has a low reply limit.
         let scale = testbed.machines().get(usize::from(node)).map(|machine| machine.scale);
         let is_cramped = matches!(scale, Some(Scale::Random(_))) && id.0.is_multiple_of(3);
-        let (request, room) = (Box::new(request), if is_cramped { Room(2) } else { Room::ANY });
+        let (request, reply_limit) =
+            (Box::new(request), if is_cramped { ReplyLimit(2) } else { ReplyLimit::ANY });
         let retry_until = sent + Micros(timeout.0 / 2);
         let open = Open { node, purpose, gives_up, request: request.clone(), retry_until, sent };
         self.open.insert(id, open);
-        Input::Request { id, request, room }
+        Input::Request { id, request, reply_limit }
     }
 
     /// Sends a request again if its outcome calls for that. Returns whether it did.
@@ -135,7 +136,7 @@ impl Requests {
         let (Err(error), Some(open)) = (outcome, self.open.get_mut(&id)) else { return false };
         let now = testbed.now();
         let pause = match error {
-            RequestError::Unavailable(Unavailable::NoRoom { .. }) => {
+            RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }) => {
                 if let Some(usual) = timeout(testbed, open.node) {
                     open.request.deduct(now - open.sent, usual);
                 }
@@ -144,7 +145,8 @@ impl Requests {
             RequestError::Busy if self.waits_while_busy && now < open.retry_until => BUSY_PAUSE,
             _ => return false,
         };
-        let input = Input::Request { id, request: open.request.clone(), room: Room::ANY };
+        let input =
+            Input::Request { id, request: open.request.clone(), reply_limit: ReplyLimit::ANY };
         testbed.tell_at(now + pause, open.node, input);
         true
     }

@@ -85,8 +85,8 @@ impl Stage {
 
     /// Starts another cluster in this frame, with the same sliders held.
     pub(crate) fn replace(&mut self, pairs: &str) -> Result<(), ActionRefused> {
-        let (frame, pins) = (self.frame(), std::mem::take(&mut self.pins));
-        *self = Self { pins, ..Self::new(pairs)? };
+        let (frame, next) = (self.frame(), Self::new(pairs)?);
+        *self = Self { pins: std::mem::take(&mut self.pins), ..next };
         self.pace.set_frame(frame);
         Ok(())
     }

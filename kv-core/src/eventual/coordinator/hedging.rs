@@ -7,7 +7,7 @@
 //!
 //! After Dean and Barroso, "The Tail at Scale" (2013).
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 
 use super::plan::{Plan, QuorumSizes, ReadRepair};
 use super::quorum::Quorum;

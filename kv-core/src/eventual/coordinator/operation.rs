@@ -3,8 +3,8 @@
 //! A write may begin as a read, which finds out what it replaces. It is a draft until it is in the log of this node,
 //! or has been forwarded.
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions, Receipt};
-use crate::model::request::{Room, check_sizes};
+use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::requests::{OpenRequest, Origin, Requests};
@@ -118,7 +118,7 @@ impl Call {
         origin: Origin,
         request: &EventualRequest,
         time_left: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) -> Result<(Self, Vec<KeyWrite>), RequestError> {
         let write = |key: &Bytes, value: Option<&Bytes>, basis: &Basis, ttl| {
             let (key, value, basis) = (key.clone(), value.cloned(), basis.clone());
@@ -143,7 +143,7 @@ impl Call {
         check_sizes(key, bytes, env.settings)?;
         let options = QuorumOptions { timeout: time_left.or(options.timeout), ..*options };
         let needs_values = writes.is_empty() && !matches!(origin, Origin::Batch { .. });
-        let plan = Plan::new(env, key, &options, needs_values.then_some(room))?;
+        let plan = Plan::new(env, key, &options, needs_values.then_some(reply_limit))?;
         let (readers, after) = (Readers::default(), LogPosition::START);
         Ok((Self { origin, plan, readers, after, bytes }, writes))
     }

@@ -9,7 +9,7 @@ use crate::eventual::Env;
 use crate::eventual::replica::changes::ObjectLimits;
 use crate::model::error::{Invalid, QuorumOption, RequestError};
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::QuorumOptions;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
@@ -25,7 +25,7 @@ pub(super) struct Plan {
     pub(super) partition: PartitionId,
     pub(super) deadline: Mono,
     /// How large the values that it reads may be. `None` if it reads only to learn what a write replaces.
-    pub(super) room: Option<Room>,
+    pub(super) reply_limit: Option<ReplyLimit>,
     pub(super) quorums: QuorumSizes,
     pub(super) repair: ReadRepair,
     pub(super) limits: ObjectLimits,
@@ -38,7 +38,7 @@ impl Plan {
         env: &Env<'_>,
         key: &Bytes,
         options: &QuorumOptions,
-        room: Option<Room>,
+        reply_limit: Option<ReplyLimit>,
     ) -> Result<Self, RequestError> {
         let settings = env.settings;
         let siblings_max = options.siblings_max.map_or(u64::MAX, u64::from);
@@ -46,10 +46,10 @@ impl Plan {
             key: key.clone(),
             partition: env.layout.ring.partition_of(key),
             deadline: env.now.mono + timeout(env, options.timeout),
-            room,
+            reply_limit,
             quorums: QuorumSizes::new(options, settings, env.layout.replicas)?,
             // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
-            repair: if room.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
+            repair: if reply_limit.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
             limits: ObjectLimits {
                 clock_threshold: settings.get(Setting::ClockThreshold),
                 siblings_max: settings.get(Setting::SiblingsMax).min(siblings_max),
@@ -76,7 +76,7 @@ impl Plan {
 
     /// Whether the operation reads only to find out what a write replaces.
     pub(super) fn prepares_write(&self) -> bool {
-        self.room.is_none()
+        self.reply_limit.is_none()
     }
 
     pub(super) fn stand_ins(&self, env: &Env<'_>) -> StandIns {

@@ -30,7 +30,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions};
 use crate::model::version::{Clock, Context, Object};
 use crate::requests::Origin;
@@ -65,7 +65,7 @@ impl Steps<'_, '_> {
         if readers.is_asked(me) {
             match load(env, plan.partition, &plan.key) {
                 Ok(None) => call.add_own_copy(self.replica, None),
-                Ok(Some((object, at))) => match fit(object, plan.room) {
+                Ok(Some((object, at))) => match fit(object, plan.reply_limit) {
                     Ok(object) => call.add_own_copy(self.replica, Some((object, at))),
                     Err(refusal) => return self.on_refused_read(correlation, refusal),
                 },
@@ -81,15 +81,15 @@ impl Steps<'_, '_> {
         }
     }
 
-    /// Handles a refusal. A read that has too little room ends, and its client asks again with more.
+    /// Handles a refusal. A read beyond its reply limit ends, and its client asks again with a higher one.
     fn on_refused_read(&mut self, correlation: CorrelationId, refusal: Refusal) {
         let Some(entry) = self.open.get_mut(&correlation) else { return };
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
-        let Refusal::NoRoom(bytes) = refusal else {
+        let Refusal::ReplyTooLarge(bytes) = refusal else {
             return entry.hedge(self.env, correlation);
         };
         if !entry.is_answered() {
-            self.finish(correlation, Err(Unavailable::NoRoom { bytes }.into()));
+            self.finish(correlation, Err(Unavailable::ReplyTooLarge { bytes }.into()));
         }
         self.forget(correlation);
     }
@@ -279,7 +279,8 @@ impl Steps<'_, '_> {
             return;
         }
         let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok((call, _)) = Call::new(self.env, Origin::Nobody, &request, None, Room::ANY) else {
+        let Ok((call, _)) = Call::new(self.env, Origin::Nobody, &request, None, ReplyLimit::ANY)
+        else {
             return;
         };
         self.replica.rebuild_tree(call.plan.partition);
@@ -306,9 +307,9 @@ impl Steps<'_, '_> {
         &mut self,
         sender: Sender,
         key: &Bytes,
-        room_and_digest: (Option<Room>, Option<u64>),
+        limit_and_digest: (Option<ReplyLimit>, Option<u64>),
     ) {
-        if self.replica.on_fetch(self.env, sender, key, room_and_digest).is_err() {
+        if self.replica.on_fetch(self.env, sender, key, limit_and_digest).is_err() {
             self.restore(key);
             if !self.replica.restores.wait(key, sender) {
                 self.replica.refuse_fetch(self.env, sender, key, Refusal::Unreadable);
@@ -329,7 +330,7 @@ impl Steps<'_, '_> {
             return; // The disk is full. The next request for the key starts again.
         }
         for sender in waiting {
-            self.fetch_or_restore(sender, &key, (Some(Room::ANY), None));
+            self.fetch_or_restore(sender, &key, (Some(ReplyLimit::ANY), None));
         }
         self.resume_reads(&key);
     }

@@ -3,7 +3,7 @@
 //! While a partition moves, one read may count the old owners and the next one the new owners. So both
 //! are asked, and a quorum of each must hold what is returned.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::plan::Plan;
@@ -150,8 +150,14 @@ impl Readers {
         node: NodeId,
     ) {
         let (epoch, key) = (env.layout.epoch, plan.key.clone());
-        let digest = plan.room.and_then(|_| self.own_object()).map(Object::digest);
-        let message = EventualMessage::Fetch { correlation, epoch, key, room: plan.room, digest };
+        let digest = plan.reply_limit.and_then(|_| self.own_object()).map(Object::digest);
+        let message = EventualMessage::Fetch {
+            correlation,
+            epoch,
+            key,
+            reply_limit: plan.reply_limit,
+            digest,
+        };
         env.out.send(node, Some(plan.partition), LogPosition::START, message);
     }
 

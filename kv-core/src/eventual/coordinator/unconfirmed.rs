@@ -3,7 +3,7 @@
 //! A message that was sent may still be lost: the link may break, or the owner may crash or refuse it. So the
 //! coordinator keeps waiting, and turns each copy that is not confirmed in time into a [hint](Hints).
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -22,7 +22,7 @@ use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::time::Micros;
 use crate::model::version::Context;
@@ -69,7 +69,7 @@ impl Steps<'_, '_> {
         }
         for (write, key) in unread {
             let origin = Origin::Batch { correlation, write };
-            self.start(origin, EventualRequest::Get { key, options }, None, Room::ANY);
+            self.start(origin, EventualRequest::Get { key, options }, None, ReplyLimit::ANY);
         }
     }
 
@@ -197,7 +197,7 @@ impl Steps<'_, '_> {
         timeout: Micros,
     ) {
         if let Some(origin) = self.open.accept_forwarded(self.env.layout, from, correlation) {
-            self.start(origin, request, Some(timeout), Room::ANY);
+            self.start(origin, request, Some(timeout), ReplyLimit::ANY);
         }
     }
 
@@ -229,7 +229,7 @@ impl Steps<'_, '_> {
             && let Some(entry) = self.open.remove(&correlation)
         {
             let time_left = entry.call.plan.deadline - self.env.now.mono;
-            self.start(entry.call.origin, *request, Some(time_left), Room::ANY);
+            self.start(entry.call.origin, *request, Some(time_left), ReplyLimit::ANY);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The writers of one write: which of them must confirm it, and whether enough have, or still can.
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

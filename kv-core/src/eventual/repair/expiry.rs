@@ -16,7 +16,7 @@ use crate::eventual::objects::load;
 use crate::eventual::replica::Replica;
 use crate::model::id::PartitionId;
 use crate::model::limit::Limit;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
@@ -61,7 +61,7 @@ pub(super) fn delete_expired(
             let basis = Basis::Context(Context::of(key, object.clock().clone()));
             let (key, options) = (key.clone(), QuorumOptions::default());
             let delete = EventualRequest::Delete { key, basis, options };
-            coordinator.with(env, replica).start(Origin::Nobody, delete, None, Room::ANY);
+            coordinator.with(env, replica).start(Origin::Nobody, delete, None, ReplyLimit::ANY);
         }
     }
     // If the first one could not be deleted, for example because the disk is full, the others wait, too.

@@ -147,8 +147,8 @@ impl Hints {
         partition: PartitionId,
         keys: &[Bytes],
     ) {
-        let has_space =
-            self.missed.values().map(BTreeSet::len).sum::<usize>() < env.settings.share(memory::HINTS);
+        let has_space = self.missed.values().map(BTreeSet::len).sum::<usize>()
+            < env.settings.share(memory::HINTS);
         let is_wanted =
             env.settings.is_on(Setting::HintedHandoff) && env.layout.members.contains_key(&owner);
         if !has_space || !is_wanted {

@@ -118,7 +118,7 @@ impl Recoveries {
         recovery.correlation = replica.new_correlation();
         recovery.expires = env.now.mono + TIMEOUT;
         let range = ScanRange {
-            room: None,
+            reply_limit: None,
             start: Position { partition, key: recovery.start.clone() },
             end: partition.0.saturating_add(1),
             prefix: Bytes::new(),
@@ -287,7 +287,8 @@ fn merge(
         let seen = seen.into_iter().next().map(|(_, clock)| clock).unwrap_or_default();
         copies.push((objects.collect(), seen));
     }
-    let keys: BTreeSet<Bytes> = copies.iter().flat_map(|(objects, _)| objects.keys()).cloned().collect();
+    let keys: BTreeSet<Bytes> =
+        copies.iter().flat_map(|(objects, _)| objects.keys()).cloned().collect();
     let merged = keys.iter().map(|key| {
         let copy = |(objects, seen): &(BTreeMap<Bytes, Object>, Clock)| Copy {
             object: objects.get(key).cloned(),

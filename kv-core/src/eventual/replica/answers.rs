@@ -22,7 +22,7 @@ use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::watch::WatchRequest;
-use crate::model::request::{RECORD_BYTES, Room};
+use crate::model::request::{RECORD_BYTES, ReplyLimit};
 use crate::model::version::Object;
 use crate::requests::Origin;
 use crate::storage::{PASSED_MAX, Step};
@@ -52,7 +52,7 @@ impl Replica {
         env: &mut Env<'_>,
         sender: Sender,
         key: &Bytes,
-        (room, digest): (Option<Room>, Option<u64>),
+        (reply_limit, digest): (Option<ReplyLimit>, Option<u64>),
     ) -> Result<(), ReadFault> {
         let Sender { from, correlation, epoch } = sender;
         if refuses_epoch(env, from, epoch) {
@@ -64,7 +64,7 @@ impl Replica {
         let found = load(env, partition, key)?;
         let nothing = Object::default();
         let held = found.as_ref().map_or(&nothing, |(object, _)| object);
-        if room.is_some()
+        if reply_limit.is_some()
             && !held.has_values_of(digest)
             && env.layout.owners(partition).contains(&from)
         {
@@ -78,7 +78,7 @@ impl Replica {
                 env.out.send(from, Some(partition), at.max(seen_at), message);
                 return Ok(());
             }
-            Some((object, at)) => (fit(object, room).map(Some), at.max(seen_at)),
+            Some((object, at)) => (fit(object, reply_limit).map(Some), at.max(seen_at)),
             None => (Ok(None), seen_at),
         };
         let message = EventualMessage::Fetched { correlation, object, seen };
@@ -118,7 +118,7 @@ impl Replica {
             }),
         };
         let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
-        let part = part.and_then(|(part, _)| fit_part(part, range.room));
+        let part = part.and_then(|(part, _)| fit_part(part, range.reply_limit));
         let message = EventualMessage::Scanning(Scanning::Scanned { correlation, part });
         env.out.send(from, None, after, message);
     }
@@ -196,17 +196,21 @@ fn may_omit(env: &Env<'_>, object: &Object, digest: u64) -> bool {
         && (object.digest() == digest || is_injected(Bug::DifferentCopyCalledEqual))
 }
 
-/// An object as a reader wants it: with values that fit their room, or without them.
-pub(crate) fn fit(object: Object, room: Option<Room>) -> Result<Object, Refusal> {
-    match room {
+/// An object as a reader wants it: with values that fit the reply limit, or without them.
+pub(crate) fn fit(object: Object, reply_limit: Option<ReplyLimit>) -> Result<Object, Refusal> {
+    match reply_limit {
         None => Ok(object.with_empty_values()),
-        Some(room) => check_room(room, object.value_bytes() as u64).map(|()| object),
+        Some(reply_limit) => {
+            check_reply_limit(reply_limit, object.value_bytes() as u64).map(|()| object)
+        }
     }
 }
 
-/// Refuses to send a part that does not fit its room.
-fn fit_part(part: ScanPart, room: Option<Room>) -> Result<ScanPart, Refusal> {
-    room.map_or(Ok(()), |room| check_room(room, bytes_of(&part))).map(|()| part)
+/// Refuses to send a part that does not fit the reply limit.
+fn fit_part(part: ScanPart, reply_limit: Option<ReplyLimit>) -> Result<ScanPart, Refusal> {
+    reply_limit
+        .map_or(Ok(()), |reply_limit| check_reply_limit(reply_limit, bytes_of(&part)))
+        .map(|()| part)
 }
 
 pub(crate) fn bytes_of(part: &ScanPart) -> u64 {
@@ -214,8 +218,10 @@ pub(crate) fn bytes_of(part: &ScanPart) -> u64 {
     bytes.map(|bytes| bytes as u64 + RECORD_BYTES).sum()
 }
 
-fn check_room(room: Room, bytes: u64) -> Result<(), Refusal> {
-    room.check(bytes).map_err(|_| Refusal::NoRoom(u32::try_from(bytes).unwrap_or(u32::MAX)))
+fn check_reply_limit(reply_limit: ReplyLimit, bytes: u64) -> Result<(), Refusal> {
+    reply_limit
+        .check(bytes)
+        .map_err(|_| Refusal::ReplyTooLarge(u32::try_from(bytes).unwrap_or(u32::MAX)))
 }
 
 /// Whether a message is from an epoch before this node's. If so, this sends the layout to the sender.

@@ -378,7 +378,8 @@ mod tests {
             object.write(&Context::default(), Dot { actor: Incarnation(1), counter }, sibling);
             object
         };
-        let mut objects: BTreeMap<Bytes, Object> = (0..500).map(|at| (key(at), value(at))).collect();
+        let mut objects: BTreeMap<Bytes, Object> =
+            (0..500).map(|at| (key(at), value(at))).collect();
         let changed = key(77);
         let partition = PartitionId(crate::model::ring::partition_of(&changed, PARTITIONS));
         let before = build(&objects, partition);

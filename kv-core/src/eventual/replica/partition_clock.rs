@@ -10,7 +10,7 @@
 //! has seen. Only what was learned is stored here. What a node has seen stays true, because its copies only
 //! gain writes. If it loses some, it forgets the clock.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::format;

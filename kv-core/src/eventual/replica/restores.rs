@@ -8,7 +8,7 @@
 //!
 //! Meanwhile, the whole partition is examined and recovered in the background ([`crate::eventual::repair::recovery`]).
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! The findings about replicas of Raft groups that do not have what the others have.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,6 +1,6 @@
 //! Changes of users and roles, as pure functions.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 

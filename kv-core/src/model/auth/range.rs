@@ -91,7 +91,7 @@ impl KeyRange {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::{BTreeSet};
+    use alloc::collections::BTreeSet;
 
     use super::*;
     use crate::rng::Rng;

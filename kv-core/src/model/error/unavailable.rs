@@ -111,7 +111,7 @@ pub enum Unavailable {
     #[error(
         "the answer has at least {bytes} bytes, which is too many for the memory budget of this node; nothing was changed. Ask for less, or give the node more memory"
     )]
-    NoRoom { bytes: u32 },
+    ReplyTooLarge { bytes: u32 },
     #[error("{member} has only just been restarted; nothing was changed. Try again shortly")]
     JustRestarted { member: Box<str> },
     #[error(
@@ -165,7 +165,7 @@ impl Unavailable {
             | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
-            Self::NoRoom { .. } => Code::Busy,
+            Self::ReplyTooLarge { .. } => Code::Busy,
             Self::JustRestarted { .. } | Self::UsersOutdated => Code::CatchingUp,
             Self::NoShards | Self::NoMetadataLeader | Self::UsersUnconfirmed => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,

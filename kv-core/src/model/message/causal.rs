@@ -20,7 +20,7 @@ use crate::model::causality::{Seen, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::Generation;
 use crate::model::request::causal::{CausalRequest, Cursor};
-use crate::model::request::{Reply, Room};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Micros;
 
 /// A message about the `causal` keyspace.
@@ -34,7 +34,7 @@ pub enum CausalMessage {
         request: Box<CausalRequest>,
         timeout: Micros,
         /// How large the reply may be.
-        room: Room,
+        reply_limit: ReplyLimit,
     },
     /// The result of a forwarded request.
     Answer {

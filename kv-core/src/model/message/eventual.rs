@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::Epoch;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::time::Micros;
 use crate::model::version::{Clock, Object};
@@ -61,7 +61,7 @@ pub enum EventualMessage {
         /// The key as the client gave it, without the prefix that it has in the store.
         key: Bytes,
         /// How large its values may be. `None` if only their versions are wanted, so that they may be empty.
-        room: Option<Room>,
+        reply_limit: Option<ReplyLimit>,
         /// The [digest](Object::digest) of the coordinator's own copy, if it has one and wants values.
         digest: Option<u64>,
     },
@@ -125,8 +125,8 @@ pub enum Refusal {
     Busy,
     /// The replica cannot read its copy of the key.
     Unreadable,
-    /// The answer needs room for this many bytes.
-    NoRoom(u32),
+    /// The answer has this many bytes.
+    ReplyTooLarge(u32),
 }
 
 impl EventualMessage {

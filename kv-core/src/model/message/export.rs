@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::CorrelationId;
 use crate::model::error::RequestError;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::export::{ExportCursor, ExportPage};
 
 /// A request for a page, or its answer.
@@ -22,7 +22,7 @@ pub enum ExportMessage {
         correlation: CorrelationId,
         cursor: ExportCursor,
         /// How large it may be.
-        room: Room,
+        reply_limit: ReplyLimit,
     },
     /// The answer for the client.
     Page { correlation: CorrelationId, result: Box<Result<ExportPage, RequestError>> },

@@ -16,8 +16,8 @@
 //! Each message names the Raft group, the sender's term, and the incarnation of the receiver. A message for
 //! a lost data folder therefore reaches nobody.
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::fmt;
 

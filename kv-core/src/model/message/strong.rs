@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::CorrelationId;
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::time::Micros;
 
@@ -29,7 +29,7 @@ pub enum StrongMessage {
         /// How much longer the client waits.
         timeout: Micros,
         /// How large the reply may be.
-        room: Room,
+        reply_limit: ReplyLimit,
     },
     /// Answers a request.
     Answer {

@@ -1,6 +1,6 @@
 //! The requests that change the cluster itself: its settings, members, users and roles, or a node's disk.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
-//! The sizes of requests and replies, and the room that a shell has reserved for a reply.
+//! The sizes of requests and replies, and the memory that a shell has reserved for a reply.
 //!
-//! Nobody knows how large a value is before it is read. So a read says how much room there is, and a node that finds
+//! Nobody knows how large a value is before it is read. So a read has a reply limit, and a node that finds
 //! more drops it at once, and answers with the size. Large values then never pile up for clients that cannot take them.
 
 use bytes::Bytes;
@@ -17,16 +17,16 @@ pub(crate) const RECORD_BYTES: u64 = 64;
 
 /// How many bytes the [reply](Reply::bytes) to a read may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Room(pub u32);
+pub struct ReplyLimit(pub u32);
 
-impl Room {
+impl ReplyLimit {
     /// For a shell that does not limit its memory.
     pub const ANY: Self = Self(u32::MAX);
 
     /// Refuses a reply of this size if it does not fit.
     pub fn check(self, bytes: u64) -> Result<(), Unavailable> {
         match u32::try_from(bytes).unwrap_or(u32::MAX) {
-            bytes if bytes > self.0 => Err(Unavailable::NoRoom { bytes }),
+            bytes if bytes > self.0 => Err(Unavailable::ReplyTooLarge { bytes }),
             _ => Ok(()),
         }
     }

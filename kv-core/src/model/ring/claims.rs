@@ -4,7 +4,7 @@
 //! up to their new share. Partitions of the same member should lie apart, so that neighbours on the ring,
 //! which store each other's keys, are different members. The same is true for members of the same zone.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 

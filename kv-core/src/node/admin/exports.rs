@@ -1,7 +1,7 @@
 //! The pages of a backup. They are read on the member that has the [pin](crate::pins), so clients may have to wait.
 
-use alloc::collections::{BTreeMap};
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 
 use super::Env;
 use crate::model::error::Unavailable;
@@ -9,7 +9,7 @@ use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::export::ExportMessage;
 use crate::model::message::{CorrelationId, Message};
 use crate::model::request::export::ExportCursor;
-use crate::model::request::{Reply, Room};
+use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Mono;
 use crate::outbox::Outbox;
 use crate::pins;
@@ -33,18 +33,18 @@ impl Exports {
         env: &mut Env<'_>,
         last_id: &mut CorrelationId,
         id: RequestId,
-        (cursor, room): (ExportCursor, Room),
+        (cursor, reply_limit): (ExportCursor, ReplyLimit),
     ) {
         let (now, member) = (env.now.mono, cursor.node);
         if member == env.cluster.hello().node {
-            match env.pins.read(now, (&cursor, room), env.settings, env.store, env.disk) {
+            match env.pins.read(now, (&cursor, reply_limit), env.settings, env.store, env.disk) {
                 Ok((page, at)) => env.out.reply(id, at, Ok(Reply::Exported(page))),
                 Err(error) => env.out.refuse(id, error),
             }
         } else if env.gossip.reachable().contains(&member) {
             *last_id += 1;
             self.waiting.insert(*last_id, Waiting { id, member, deadline: now + pins::TIMEOUT });
-            let read = ExportMessage::Read { correlation: *last_id, cursor, room };
+            let read = ExportMessage::Read { correlation: *last_id, cursor, reply_limit };
             env.out.send_unordered(member, LogPosition::START, Message::Export(read));
         } else {
             env.out.refuse(id, Unavailable::PinLost);
@@ -54,8 +54,9 @@ impl Exports {
     pub(crate) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: ExportMessage) {
         let now = env.now.mono;
         match message {
-            ExportMessage::Read { correlation, cursor, room } => {
-                let read = env.pins.read(now, (&cursor, room), env.settings, env.store, env.disk);
+            ExportMessage::Read { correlation, cursor, reply_limit } => {
+                let read =
+                    env.pins.read(now, (&cursor, reply_limit), env.settings, env.store, env.disk);
                 let at = read.as_ref().map_or(LogPosition::START, |(_, at)| *at);
                 let result = Box::new(read.map(|(page, _)| page));
                 let page = ExportMessage::Page { correlation, result };

@@ -1,7 +1,7 @@
 //! When a member may be removed. Without force, it must be reachable to hand over what it holds, and no shard may be
 //! left without a majority of reachable replicas.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::cluster::{PendingChange, change};
 use crate::model::error::Conflict;
@@ -16,7 +16,11 @@ pub(super) fn change(layout: Option<&Layout>, node: NodeId, force: bool) -> Pend
     PendingChange::Remove { node, incarnation, force }
 }
 
-pub(super) fn obstacle(layout: &Layout, reachable: &BTreeSet<NodeId>, node: NodeId) -> Option<Conflict> {
+pub(super) fn obstacle(
+    layout: &Layout,
+    reachable: &BTreeSet<NodeId>,
+    node: NodeId,
+) -> Option<Conflict> {
     let member = layout.members.get(&node)?;
     if member.leaving {
         return None; // The removal has already begun. A repeated request waits for its end.
@@ -30,7 +34,11 @@ pub(super) fn obstacle(layout: &Layout, reachable: &BTreeSet<NodeId>, node: Node
 
 /// A shard that cannot be moved off a member that is to be removed, or that would have no majority of
 /// reachable replicas afterwards.
-fn stuck_without(layout: &Layout, reachable: &BTreeSet<NodeId>, leaving: NodeId) -> Option<ShardId> {
+fn stuck_without(
+    layout: &Layout,
+    reachable: &BTreeSet<NodeId>,
+    leaving: NodeId,
+) -> Option<ShardId> {
     let removal = ClusterCommand::RemoveMember { node: leaving, force: false };
     let after = change::apply(layout, &removal).ok()??;
     let has_majority = |shard: &Shard| {

@@ -1,6 +1,6 @@
 //! Upgrades: to which version a cluster may be raised.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::cluster::Cluster;
 use crate::model::error::{Conflict, RequestError, Unavailable};

@@ -11,8 +11,8 @@
 //! is not among the new voters stays until the new membership is committed, and then tells the most
 //! advanced voter to take over.
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 
 use super::{Leader, Leadership};
 use crate::injected_bugs::{Bug, is_injected};

@@ -1,7 +1,7 @@
 //! Replication: sending entries and snapshots to the other replicas, and handling their replies.
 
-use alloc::collections::{BTreeSet};
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 

@@ -3,7 +3,7 @@
 //! Damage means the same here as when the store is opened or read. A torn end of the log is not damage,
 //! because nobody had been told that it was durable. Neither are orphan files.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use core::fmt;
 
 use super::super::reader::{Item, Reader};

@@ -1,6 +1,6 @@
 //! Reading and changing a store while no node runs on it. The caller waits for the disk.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -124,8 +124,12 @@ impl Store {
             disk,
         )?;
         let log_start = (FileId::log(self.log.next_segment), seq + 1);
-        let flushed =
-            Some(Flushed { log_start, seq, serial: self.serial, stream_positions: BTreeMap::new() });
+        let flushed = Some(Flushed {
+            log_start,
+            seq,
+            serial: self.serial,
+            stream_positions: BTreeMap::new(),
+        });
         let add = table.into_iter().map(|table| (0, table)).collect();
         // The old segments are removed when the store is opened.
         root.apply(Edit { add, flushed, ..Edit::default() }, &mut Vec::new());

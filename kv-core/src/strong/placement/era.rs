@@ -6,7 +6,7 @@
 //! All other replicas are *outdated*. They serve nothing and get no messages, so they can never form a majority again.
 //! Each is deleted only when the new era has proved to exist, because a second recovery may need it until then.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{Index, ShardId};
 use crate::model::message::cluster::ReplicaReport;
 use crate::model::message::raft::{Membership, RaftMessage};
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
 };
@@ -151,7 +151,7 @@ fn rewrite(key: Bytes) -> Change {
         Step::Put { key, value: None, lifetime: Lifetime::Unchanged, previous: Detail::Count };
     let transaction =
         Transaction::branch([exists].into(), Transaction([put].into()), Transaction::default());
-    Change::Transact { transaction, scope: Scope::ALL, room: Room::ANY, id: None }
+    Change::Transact { transaction, scope: Scope::ALL, reply_limit: ReplyLimit::ANY, id: None }
 }
 
 /// Whether this node has a replica of a shard from before its last recovery.

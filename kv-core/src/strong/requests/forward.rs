@@ -80,12 +80,14 @@ impl Operations {
         if let Some(at) = retry_at {
             self.retries.insert((at, id));
         }
-        let (request, room) = (Box::new(operation.request.clone()), operation.room);
+        let (request, reply_limit) = (Box::new(operation.request.clone()), operation.reply_limit);
         // Leave time for the answer that nothing has changed, even on a slow link.
         let watch_timeout = Micros(left.0 / 2).min(WATCH_WAIT);
         let timeout = if operation.is_watch() { watch_timeout } else { left };
-        self.outgoing
-            .push(to, StrongMessage::Forward { correlation: attempt, request, timeout, room });
+        self.outgoing.push(
+            to,
+            StrongMessage::Forward { correlation: attempt, request, timeout, reply_limit },
+        );
     }
 
     /// Tries again after a pause. A watch has a long timeout, so it gives up earlier and its client can

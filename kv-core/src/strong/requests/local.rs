@@ -178,7 +178,7 @@ impl Operations {
             return;
         }
         let shard = operation.shard;
-        let reply = match reply.and_then(|reply| fitting(reply, operation.room)) {
+        let reply = match reply.and_then(|reply| fitting(reply, operation.reply_limit)) {
             Ok(reply) => Ok(reply),
             Err(Failure::Refused(error)) => Err(error),
             Err(Failure::Unreadable(fault)) => {

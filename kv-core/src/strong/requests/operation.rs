@@ -8,7 +8,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
 };
@@ -30,7 +30,7 @@ pub(super) struct Operation {
     pub(super) deadline: Mono,
     /// The size of the write, with keys and values.
     pub(super) bytes: u64,
-    pub(super) room: Room,
+    pub(super) reply_limit: ReplyLimit,
     pub(super) phase: Phase,
     /// How many attempts have failed.
     pub(super) tries: u32,
@@ -90,7 +90,7 @@ impl Operation {
         origin: Origin,
         request: StrongRequest,
         timeout: Option<Micros>,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) -> Result<Self, RequestError> {
         validation::check(env, &request)?;
         let shard = validation::shard_of(env, &request)?;
@@ -103,7 +103,7 @@ impl Operation {
             shard,
             deadline: env.now.mono + timeout,
             bytes,
-            room,
+            reply_limit,
             phase: Phase::Here,
             tries: 0,
             overdue: Vec::new(),
@@ -152,7 +152,7 @@ impl Operation {
                 RequestError::Invalid(_)
                 | RequestError::Conflict(_)
                 | RequestError::Denied(_)
-                | RequestError::Unavailable(Unavailable::NoRoom { .. }),
+                | RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }),
             ) => !self.has_effect(),
             _ => false,
         }
@@ -210,7 +210,9 @@ pub(super) fn unknown_outcome() -> RequestError {
 }
 
 /// The change that an operation makes to its shard. `None` if it only reads.
-pub(super) fn change_of(Operation { request, shard, room, .. }: &Operation) -> Option<Change> {
+pub(super) fn change_of(
+    Operation { request, shard, reply_limit, .. }: &Operation,
+) -> Option<Change> {
     let id_of = |id: &SessionSeq| WriteId {
         session: id.session.0.get(shard.0 as usize).copied().unwrap_or_default(),
         seq: id.seq,
@@ -220,9 +222,12 @@ pub(super) fn change_of(Operation { request, shard, room, .. }: &Operation) -> O
         StrongRequest::Write { operations, session } => {
             Change::Write { operations, id: session.as_ref().map(id_of) }
         }
-        StrongRequest::Transact { transaction, scope, session, .. } => {
-            Change::Transact { transaction, scope, room: *room, id: session.as_ref().map(id_of) }
-        }
+        StrongRequest::Transact { transaction, scope, session, .. } => Change::Transact {
+            transaction,
+            scope,
+            reply_limit: *reply_limit,
+            id: session.as_ref().map(id_of),
+        },
         StrongRequest::OpenSession { .. } => Change::OpenSession,
         StrongRequest::Lease { id, action, scope } => Change::Lease { id, action, scope },
         StrongRequest::Compact { revision, .. } => Change::Compact(revision),

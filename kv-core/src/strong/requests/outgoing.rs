@@ -1,6 +1,6 @@
 //! The requests and answers for other nodes. They wait for the end of the turn, so that they can travel together.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::operation::bytes_of;

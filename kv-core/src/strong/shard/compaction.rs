@@ -1,6 +1,6 @@
 //! Removes log entries and received snapshot chunks once the state that they produce is in tables.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Index;

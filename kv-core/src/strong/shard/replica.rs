@@ -2,7 +2,7 @@
 //!
 //! Only this file changes the state. It knows operations by their ids alone, and returns those that can go on.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::clock::Clock;

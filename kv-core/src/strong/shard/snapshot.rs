@@ -7,7 +7,7 @@
 //!
 //! Both sides handle one chunk at a time, so that a large shard does not delay other work.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The work on the shards that no client asks for. This file picks the shards whose turn it is, and the parts of
 //! their replicas do the work.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Shards, records};

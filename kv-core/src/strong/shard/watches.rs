@@ -4,7 +4,7 @@
 //! out. The changes that were applied while a watch waited did not match it. The watch can therefore
 //! continue after them, here or on another replica, even if they have been compacted.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! The effects of an entry before the store has accepted them. Every change of a key passes through here, and brings
 //! the history, the expiry index and the leases along.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

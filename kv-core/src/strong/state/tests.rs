@@ -56,17 +56,17 @@ impl Machine {
         &mut self,
         steps: impl IntoIterator<Item = Step>,
     ) -> Result<StrongReply, RequestError> {
-        self.transact_within(steps, Scope::ALL, Room::ANY)
+        self.transact_within(steps, Scope::ALL, ReplyLimit::ANY)
     }
 
     fn transact_within(
         &mut self,
         steps: impl IntoIterator<Item = Step>,
         scope: Scope,
-        room: Room,
+        reply_limit: ReplyLimit,
     ) -> Result<StrongReply, RequestError> {
         let transaction = Transaction(steps.into_iter().collect());
-        self.apply(Change::Transact { transaction, scope, room, id: None }).answer.unwrap()
+        self.apply(Change::Transact { transaction, scope, reply_limit, id: None }).answer.unwrap()
     }
 
     fn lease(
@@ -152,7 +152,7 @@ fn every_revision_reads_and_replays_as_it_was_until_it_is_compacted() {
                 .apply(Change::Transact {
                     transaction,
                     scope: Scope::ALL,
-                    room: Room::ANY,
+                    reply_limit: ReplyLimit::ANY,
                     id: None,
                 })
                 .changes,
@@ -193,13 +193,13 @@ fn a_transaction_that_is_refused_changes_nothing() {
     machine.transact([put("old", Lifetime::Unlimited)]).unwrap();
     let (kinds, first) = (machine.kinds(), put("new", Lifetime::Ttl(Micros(5))));
     let future = Step::Read(Range { revision: Some(Revision(3)), ..Range::of(KeyRange::ALL) });
-    for (step, room) in [
-        (future, Room::ANY),
-        (put("other", Lifetime::Lease(LeaseId(7))), Room::ANY),
-        (put("other", Lifetime::Unchanged), Room::ANY),
-        (Step::Read(Range::of(KeyRange::ALL)), Room(100)),
+    for (step, reply_limit) in [
+        (future, ReplyLimit::ANY),
+        (put("other", Lifetime::Lease(LeaseId(7))), ReplyLimit::ANY),
+        (put("other", Lifetime::Unchanged), ReplyLimit::ANY),
+        (Step::Read(Range::of(KeyRange::ALL)), ReplyLimit(100)),
     ] {
-        assert!(machine.transact_within([first.clone(), step], Scope::ALL, room).is_err());
+        assert!(machine.transact_within([first.clone(), step], Scope::ALL, reply_limit).is_err());
         assert_eq!(
             (machine.state.revision(), machine.state.next_expiry(), &machine.kinds()),
             (Revision(2), None, &kinds)
@@ -271,11 +271,14 @@ fn a_lease_with_a_key_of_somebody_else_cannot_be_used() {
     let (mut machine, own) = (Machine::new(), Scope(Some([KeyRange::of_prefix(b"own")].into())));
     let (lifetime, denied) = (Lifetime::Lease(LeaseId(1)), Err(Denied::KeyOfLease.into()));
     machine.lease(1, LeaseAction::Grant(Micros(9)), own.clone()).unwrap();
-    machine.transact_within([put("own1", lifetime)], own.clone(), Room::ANY).unwrap();
+    machine.transact_within([put("own1", lifetime)], own.clone(), ReplyLimit::ANY).unwrap();
     machine.lease(1, LeaseAction::Renew, own.clone()).unwrap();
     machine.transact([put("other", lifetime)]).unwrap();
 
-    assert_eq!(machine.transact_within([put("own2", lifetime)], own.clone(), Room::ANY), denied);
+    assert_eq!(
+        machine.transact_within([put("own2", lifetime)], own.clone(), ReplyLimit::ANY),
+        denied
+    );
     assert_eq!(machine.lease(1, LeaseAction::Renew, own.clone()), denied);
     assert_eq!(machine.lease(1, LeaseAction::Revoke, own.clone()), denied);
     assert!(machine.view().inspect(LeaseId(1), true, &own).is_err());

@@ -59,7 +59,7 @@ fn refusal(limit: u64, error: ReadError) -> Failure {
         ReadError::TooLarge => Error::ValueTooLarge { limit }.into(),
         ReadError::Broken(message) => Failure::new(Code::InvalidBody, message),
         ReadError::Stalled(message) => Failure::new(Code::BodyTimeout, message),
-        ReadError::NoRoom(message) => Failure::new(Code::Busy, message),
+        ReadError::ReplyTooLarge(message) => Failure::new(Code::Busy, message),
         ReadError::OverBudget(message) => Failure::new(Code::BodyTooLarge, message),
     }
 }
@@ -74,7 +74,7 @@ pub(crate) enum ReadError {
     /// It arrives too slowly.
     Stalled(String),
     /// There is no memory for it at the moment.
-    NoRoom(String),
+    ReplyTooLarge(String),
     /// There is never enough memory for it.
     OverBudget(String),
 }
@@ -102,7 +102,7 @@ pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result
 fn read_error(error: &axum::Error) -> ReadError {
     let status = connections::status_of(error);
     match status.map(|status| (status.code(), status.message().to_owned())) {
-        Some((tonic::Code::Unavailable, message)) => ReadError::NoRoom(message),
+        Some((tonic::Code::Unavailable, message)) => ReadError::ReplyTooLarge(message),
         Some((tonic::Code::OutOfRange, message)) => ReadError::OverBudget(message),
         Some((_, message)) => ReadError::Stalled(message),
         None => {

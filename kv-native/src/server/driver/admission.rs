@@ -1,7 +1,7 @@
-//! The way of every request into the node: rights, room for the reply, and a place in a [`Window`].
+//! The way of every request into the node: rights, memory for the reply, and a place in a [`Window`].
 //!
 //! A read reserves as much as replies of its kind have needed lately. If the node finds more, it says how much, and the
-//! read is repeated with that room. A write that the node cannot take yet keeps its place and tries again, so a slow disk
+//! read is repeated with that limit. A write that the node cannot take yet keeps its place and tries again, so a slow disk
 //! or link fills the window, and further clients are refused.
 
 use std::borrow::Cow;
@@ -15,7 +15,7 @@ use kv_core::model::request::admin::Certainty;
 use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::eventual::EventualRequest;
 use kv_core::model::request::strong::StrongRequest;
-use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
 use kv_core::pins;
 use tokio::time::{Instant, sleep};
@@ -26,20 +26,20 @@ use super::users::CheckedBy;
 use crate::server::limits::{Cause, Reservation, Shortage, Window, with_copies};
 use crate::server::meter::Operation;
 
-/// The least room of a read, in bytes.
-const ROOM_MIN: u32 = 4 << 10;
+/// The least limit of a read, in bytes.
+const REPLY_LIMIT_MIN: u32 = 4 << 10;
 
-/// A read that is refused with a guessed room of this many bytes tries again with the least.
+/// A read that is refused with a guessed limit of this many bytes tries again with the least.
 const LARGE_GUESS: u32 = 64 << 10;
 
-/// Beyond this many bytes, room grows only as far as the node has asked.
+/// Beyond this many bytes, the limit grows only as far as the node has asked.
 const GROWN_MAX: u32 = 1_536 << 10;
 
 /// What a scan counts in its window at least, in bytes. It may read much more than it returns.
 const SCAN_BYTES: u64 = 250 << 10;
 
 /// The memory that a watch takes while it waits for one shard or member, in bytes.
-pub(crate) const WATCH_BYTES: u64 = with_copies(ROOM_MIN as u64);
+pub(crate) const WATCH_BYTES: u64 = with_copies(REPLY_LIMIT_MIN as u64);
 
 /// For how many request timeouts a watch waits for a busy node.
 const WATCH_TIMEOUTS: u32 = 5;
@@ -61,7 +61,7 @@ struct Gate {
     guess: Guess,
 }
 
-/// The room that the next reply probably needs: an eighth more than the last one.
+/// The reply limit that the next reply probably needs: an eighth more than the last one.
 #[derive(Default)]
 struct Guess(AtomicU32);
 
@@ -77,7 +77,7 @@ struct Ticket {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Write,
-    /// A write whose reply may contain values. If it needs more room, it has changed nothing.
+    /// A write whose reply may contain values. If it needs more memory, it has changed nothing.
     Transaction,
     Read,
     Scan,
@@ -90,10 +90,11 @@ impl Admission {
 }
 
 impl Guess {
-    /// Reserves the guessed room, if it is more than the least and is free now.
+    /// Reserves the guessed limit, if it is more than the least and is free now.
     fn try_reserve(&self, reservation: &Reservation) -> Option<u32> {
-        let room = self.0.load(Relaxed);
-        (room > ROOM_MIN && reservation.try_grow(with_copies(room.into())).is_ok()).then_some(room)
+        let limit = self.0.load(Relaxed);
+        (limit > REPLY_LIMIT_MIN && reservation.try_grow(with_copies(limit.into())).is_ok())
+            .then_some(limit)
     }
 
     fn learn(&self, reply: &Reply) {
@@ -101,22 +102,22 @@ impl Guess {
     }
 }
 
-/// The room for the next attempt to read a page or some changes, which may have grown by then.
-fn grown(room: u32, factor: u32, needed: u32) -> u32 {
-    needed.max(room.saturating_mul(factor).min(GROWN_MAX))
+/// The reply limit for the next attempt to read a page or some changes, which may have grown by then.
+fn grown(limit: u32, factor: u32, needed: u32) -> u32 {
+    needed.max(limit.saturating_mul(factor).min(GROWN_MAX))
 }
 
 impl Handle {
-    /// Sends a request. It is repeated only while the node is busy, needs more room for the reply, or doubts its users.
+    /// Sends a request. It is repeated only while the node is busy, needs more memory for the reply, or doubts its users.
     pub(crate) async fn request_once(&self, request: &Request) -> Result<Reply, RequestError> {
         let ticket = classify(request);
         loop {
             let checked_by = self.checked(request)?;
             let checked = (request, &checked_by);
             let result = match ticket {
-                None => self.ask(&self.shared.clients, checked, Room::ANY).await,
+                None => self.ask(&self.shared.clients, checked, ReplyLimit::ANY).await,
                 Some(ticket @ Ticket { kind: Kind::Write, .. }) => {
-                    let result = self.ask_in_window(ticket, checked, Room(0)).await;
+                    let result = self.ask_in_window(ticket, checked, ReplyLimit(0)).await;
                     result.inspect_err(|error| self.count_overload(error))
                 }
                 Some(ticket) => self.ask_until_it_fits(ticket, checked).await,
@@ -137,20 +138,23 @@ impl Handle {
         (request, checked_by): (&Request, &CheckedBy),
     ) -> Result<Reply, RequestError> {
         let (guess, kind) = (&self.shared.admission.gate(ticket).guess, ticket.kind);
-        let mut room = match guess.try_reserve(&self.reservation) {
-            Some(room) => room,
-            None => self.reserve(ROOM_MIN).await?,
+        let mut limit = match guess.try_reserve(&self.reservation) {
+            Some(limit) => limit,
+            None => self.reserve(REPLY_LIMIT_MIN).await?,
         };
-        let mut may_be_small = kind == Kind::Read && room >= LARGE_GUESS;
+        let mut may_be_small = kind == Kind::Read && limit >= LARGE_GUESS;
         let mut request = Cow::Borrowed(request);
         loop {
             let start = Instant::now();
-            let result = self.ask_in_window(ticket, (&request, checked_by), Room(room)).await;
-            room = match self.settle(room, &result) {
-                Some(needed) if kind == Kind::Scan => grown(room, 4, needed),
+            let result =
+                self.ask_in_window(ticket, (&request, checked_by), ReplyLimit(limit)).await;
+            limit = match self.settle(limit, &result) {
+                Some(needed) if kind == Kind::Scan => grown(limit, 4, needed),
                 Some(needed) => needed,
                 // It must not be refused for the size of somebody else's value.
-                None if may_be_small && matches!(result, Err(RequestError::Busy)) => ROOM_MIN,
+                None if may_be_small && matches!(result, Err(RequestError::Busy)) => {
+                    REPLY_LIMIT_MIN
+                }
                 None => {
                     let result = result.inspect(|reply| guess.learn(reply));
                     return result.inspect_err(|error| self.count_overload(error));
@@ -158,7 +162,7 @@ impl Handle {
             };
             may_be_small = false;
             request.to_mut().deduct(micros(start.elapsed()), micros(self.default_time_limit()));
-            self.reserve(room).await?;
+            self.reserve(limit).await?;
         }
     }
 
@@ -180,22 +184,23 @@ impl Handle {
     }
 
     /// Sends a watch. It waits in a separate queue, so it never takes the place of a read or write. If there is no
-    /// memory for its changes, it waits for that, too, and then fails with [`Unavailable::NoRoom`].
+    /// memory for its changes, it waits for that, too, and then fails with [`Unavailable::ReplyTooLarge`].
     pub(crate) async fn watch(&self, request: &Request) -> Result<Reply, RequestError> {
-        let (mut room, mut deadline) = (ROOM_MIN, None);
+        let (mut limit, mut deadline) = (REPLY_LIMIT_MIN, None);
         loop {
             let checked_by = self.checked(request)?;
-            if self.reservation.try_grow_for_reply(with_copies(room.into())).is_err() {
+            if self.reservation.try_grow_for_reply(with_copies(limit.into())).is_err() {
                 if *deadline.get_or_insert_with(|| self.watch_deadline()) < Instant::now() {
                     self.reservation.count_refusal();
-                    return Err(Unavailable::NoRoom { bytes: room }.into());
+                    return Err(Unavailable::ReplyTooLarge { bytes: limit }.into());
                 }
                 sleep(PAUSES.1).await;
                 continue;
             }
-            let result = self.ask(&self.shared.watches, (request, &checked_by), Room(room)).await;
-            match self.settle(room, &result) {
-                Some(needed) => room = grown(room, 2, needed),
+            let result =
+                self.ask(&self.shared.watches, (request, &checked_by), ReplyLimit(limit)).await;
+            match self.settle(limit, &result) {
+                Some(needed) => limit = grown(limit, 2, needed),
                 None if self.was_returned(&result).await? => {}
                 None => {
                     // The wait may have been long, and the caller's rights may have ended.
@@ -211,25 +216,25 @@ impl Handle {
         Instant::now() + self.default_time_limit() * WATCH_TIMEOUTS
     }
 
-    async fn reserve(&self, room: u32) -> Result<u32, RequestError> {
-        match self.reservation.grow_for_reply(with_copies(room.into())).await {
-            Ok(()) => Ok(room),
+    async fn reserve(&self, limit: u32) -> Result<u32, RequestError> {
+        match self.reservation.grow_for_reply(with_copies(limit.into())).await {
+            Ok(()) => Ok(limit),
             Err(Shortage::Busy) => Err(RequestError::Busy),
-            Err(Shortage::TooLarge) => Err(Unavailable::NoRoom { bytes: room }.into()),
+            Err(Shortage::TooLarge) => Err(Unavailable::ReplyTooLarge { bytes: limit }.into()),
         }
     }
 
-    /// Keeps as much of the room as the reply takes. Returns how much it needs, if that was too little.
-    fn settle(&self, room: u32, result: &Result<Reply, RequestError>) -> Option<u32> {
-        let (room, bytes) = (u64::from(room), result.as_ref().map_or(0, Reply::bytes));
-        match room.checked_sub(bytes) {
+    /// Keeps as much of the memory as the reply takes. Returns how much it needs, if that was too little.
+    fn settle(&self, limit: u32, result: &Result<Reply, RequestError>) -> Option<u32> {
+        let (limit, bytes) = (u64::from(limit), result.as_ref().map_or(0, Reply::bytes));
+        match limit.checked_sub(bytes) {
             Some(unused) => self.reservation.shrink(with_copies(unused)),
             // Replicas may have different siblings, each of which fits.
-            None => self.reservation.force(with_copies(bytes - room)),
+            None => self.reservation.force(with_copies(bytes - limit)),
         }
         match result {
-            Err(RequestError::Unavailable(Unavailable::NoRoom { bytes }))
-                if u64::from(*bytes) > room =>
+            Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes }))
+                if u64::from(*bytes) > limit =>
             {
                 Some(*bytes)
             }
@@ -247,20 +252,20 @@ impl Handle {
         &self,
         ticket @ Ticket { kind, timeout, .. }: Ticket,
         (request, checked_by): (&Request, &CheckedBy),
-        room: Room,
+        limit: ReplyLimit,
     ) -> Result<Reply, RequestError> {
         let window = &self.shared.admission.gate(ticket).window;
         let (usual, client) = (self.default_time_limit(), self.reservation.client());
         let timeout = timeout.map_or(usual, |timeout| Duration::from_micros(timeout.0));
         let (wait, start) = (timeout.min(usual) / 2, Instant::now());
-        // The least room says nothing about the size of the reply.
-        let bytes = request.bytes() + u64::from(room.0.saturating_sub(ROOM_MIN));
+        // The least limit says nothing about the size of the reply.
+        let bytes = request.bytes() + u64::from(limit.0.saturating_sub(REPLY_LIMIT_MIN));
         let bytes = if kind == Kind::Scan { bytes.max(SCAN_BYTES) } else { bytes };
         let (place, mut pause) = (window.enter(client, bytes, wait).await, PAUSES.0);
         let mut result = Err(RequestError::Busy);
         while place.is_some() {
             let mut answer =
-                std::pin::pin!(self.ask(&self.shared.clients, (request, checked_by), room));
+                std::pin::pin!(self.ask(&self.shared.clients, (request, checked_by), limit));
             result = if timeout <= usual {
                 answer.await
             } else if let Ok(result) = Box::pin(tokio::time::timeout(usual, &mut answer)).await {
@@ -364,7 +369,7 @@ mod tests {
         let read = Request::Eventual(EventualRequest::Get { key, options });
         tokio::select! {
             answer = handle.request_once(&read) => panic!("the node was not asked: {answer:?}"),
-            asked = queues.clients.recv() => assert_eq!(asked.unwrap().room.0, ROOM_MIN),
+            asked = queues.clients.recv() => assert_eq!(asked.unwrap().reply_limit.0, REPLY_LIMIT_MIN),
         }
     }
 }

@@ -10,7 +10,7 @@ use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, RequestId, ShardId, Term};
 use kv_core::model::message::Hello;
-use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
@@ -207,7 +207,7 @@ impl Handle {
         self.caller.log_change(&request);
         let start = Instant::now();
         let mut result = self.request_once(&request).await;
-        let is_transient = |result: &Result<_, _>| matches!(result, Err(RequestError::Unavailable(cause)) if !matches!(cause, Unavailable::NoRoom { .. }));
+        let is_transient = |result: &Result<_, _>| matches!(result, Err(RequestError::Unavailable(cause)) if !matches!(cause, Unavailable::ReplyTooLarge { .. }));
         if !is_transient(&result) {
             self.measure(&request, start, &result);
             return result;
@@ -260,13 +260,13 @@ impl Handle {
         &self,
         queue: &Sender<ClientRequest>,
         (request, checked_by): (&Request, &CheckedBy),
-        room: Room,
+        reply_limit: ReplyLimit,
     ) -> Result<Reply, RequestError> {
         let id = RequestId(self.shared.next_request.fetch_add(1, Ordering::Relaxed));
         let (sender, answer) = oneshot::channel();
         let place = queue.reserve().await.map_err(|_| Unavailable::Stopped)?;
         let (request, checked_by) = (request.clone(), checked_by.clone());
-        place.send(ClientRequest { id, request, checked_by, room, answer: sender });
+        place.send(ClientRequest { id, request, checked_by, reply_limit, answer: sender });
         let mut waiting = Waiting { handle: self, id, answer, done: false };
         let answer = (&mut waiting.answer).await;
         waiting.done = true;

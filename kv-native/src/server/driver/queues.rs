@@ -6,7 +6,7 @@ use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::{Envelope, Hello};
-use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
@@ -65,7 +65,7 @@ pub(crate) enum Arrival {
         #[expect(clippy::vec_box, reason = "the node takes each in a box")]
         envelopes: Vec<Box<Envelope>>,
         /// Their share of the bytes that may wait, released once they are handled.
-        room: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
     },
 }
 
@@ -77,7 +77,7 @@ pub(super) struct ClientRequest {
     /// The users of that check.
     pub(super) checked_by: CheckedBy,
     /// How large the reply may be.
-    pub(super) room: Room,
+    pub(super) reply_limit: ReplyLimit,
     pub(super) answer: AnswerSender,
 }
 

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kv_core::model::auth::Auth;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::admin::{AdminRequest, Certainty};
-use kv_core::model::request::{Reply, Request, Room};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Mono;
 use kv_core::node::Node;
 
@@ -69,7 +69,7 @@ impl Handle {
         }
         let (request, queue) = (AdminRequest::CheckUsers(certainty).into(), &self.shared.clients);
         // Boxed, so that the future of every other request stays small.
-        Box::pin(self.ask(queue, (&request, &CheckedBy::Nothing), Room::ANY)).await.map(drop)
+        Box::pin(self.ask(queue, (&request, &CheckedBy::Nothing), ReplyLimit::ANY)).await.map(drop)
     }
 
     /// Checks the caller's rights for a request, by the published users.

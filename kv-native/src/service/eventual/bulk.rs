@@ -73,7 +73,7 @@ impl Bulk {
             let result = self.handle.request_once(&request).await;
             drop(turn);
             match result {
-                Err(RequestError::Unavailable(Unavailable::NoRoom { .. })) => break result,
+                Err(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })) => break result,
                 Err(RequestError::Unavailable(_)) if Instant::now() < self.deadline => {}
                 Err(RequestError::Busy) if length > SHORT && start.elapsed() < BUSY_MAX => {}
                 result => break result,

@@ -146,11 +146,9 @@ impl Watch for EventualWatch {
                     self.deadline = None;
                 }
                 Err(Error::Request(RequestError::Busy)) => self.pause().await?,
-                Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })))
-                    if count > 1 =>
-                {
-                    self.reads = 1
-                }
+                Err(Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge {
+                    ..
+                }))) if count > 1 => self.reads = 1,
                 Err(error) => return Err(error.interrupts_watch()),
             }
             self.current = Some((member, changed));
@@ -178,7 +176,9 @@ impl EventualWatch {
             match answer {
                 Ok(changed) if given.is_none() => self.cursor.begin(member, changed.upto),
                 Ok(changed) => self.cursor.advance(member, &changed),
-                Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. }))) => {
+                Err(Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge {
+                    ..
+                }))) => {
                     return Err(Error::WatchBusy);
                 }
                 Err(Error::Request(RequestError::Unavailable(_))) => {
@@ -237,7 +237,8 @@ impl EventualWatch {
             }
             Err(
                 error @ Error::Request(
-                    RequestError::Denied(_) | RequestError::Unavailable(Unavailable::NoRoom { .. }),
+                    RequestError::Denied(_)
+                    | RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }),
                 ),
             ) => return Err(error),
             // The other owners of its keys report the same changes.

@@ -46,7 +46,7 @@ pub(crate) struct MemberStatus {
     pub(crate) linked: bool,
     /// False while it is suspected to be down.
     pub(crate) alive: bool,
-    /// What it has last said about itself: `working`, `full`, `stalled` (its disk hangs), `stopping`, or
+    /// What it has last said about itself: `working`, `full`, `behind`, `stalled` (its disk hangs), `stopping`, or
     /// `isolated` (it hears nobody). Empty for
     /// the node that answers.
     #[serde(default)]

@@ -47,9 +47,9 @@ impl Strong<'_> {
         loop {
             let request = StrongRequest::Range { shard, range: rest.clone().into(), freshness };
             let reply = self.request(request, timeout).await.map_err(|error| match error {
-                Error::Request(RequestError::Unavailable(Unavailable::NoRoom { bytes })) => {
+                Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes })) => {
                     let bytes = u32::try_from(all.bytes() + u64::from(bytes)).unwrap_or(u32::MAX);
-                    Unavailable::NoRoom { bytes }.into()
+                    Unavailable::ReplyTooLarge { bytes }.into()
                 }
                 error => error,
             })?;

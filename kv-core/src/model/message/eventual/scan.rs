@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Refusal;
 use crate::model::id::{Epoch, PartitionId};
 use crate::model::message::CorrelationId;
-use crate::model::request::Room;
+use crate::model::request::ReplyLimit;
 use crate::model::version::{Clock, Object};
 
 /// A message about a scan.
@@ -57,7 +57,7 @@ pub struct ScanRange {
     /// Whether to return the partitions that the node does not own, instead of those that it owns.
     pub unowned: bool,
     /// How large the answer may be, if that is limited.
-    pub room: Option<Room>,
+    pub reply_limit: Option<ReplyLimit>,
 }
 
 /// What a node holds in a [`ScanRange`], from its start on.

@@ -6,7 +6,7 @@
 //! A transaction is a flat list, in which the steps of two branches follow their condition. So decoding it needs no
 //! recursion, however deeply its sender has nested it.
 
-use alloc::collections::{BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 

@@ -5,7 +5,7 @@
 //! its old length and its new one, and bytes that were lost within it are zeros. Truncations survive in the
 //! order in which they happened. If one is lost, so is every change after it.
 
-use alloc::collections::{BTreeMap};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;

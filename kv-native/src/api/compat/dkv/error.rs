@@ -47,7 +47,7 @@ pub(super) fn unread(error: ReadError, limit: u64) -> Status {
         ReadError::TooLarge => failure(Error::ValueTooLarge { limit }),
         ReadError::Broken(message) => Status::invalid_argument(message),
         ReadError::Stalled(message) => Status::deadline_exceeded(message),
-        ReadError::NoRoom(message) => Status::unavailable(message),
+        ReadError::ReplyTooLarge(message) => Status::unavailable(message),
         ReadError::OverBudget(message) => Status::out_of_range(message),
     }
 }

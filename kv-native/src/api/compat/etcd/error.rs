@@ -95,7 +95,7 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
         Error::Request(RequestError::Conflict(Conflict::NotVoter)) => {
             Known(Code::FailedPrecondition, "bad leader transferee")
         }
-        Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. })) => {
+        Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })) => {
             return Status::resource_exhausted(error.to_string());
         }
         Error::Request(RequestError::Unknown(_)) => Known(Code::Unavailable, "request timed out"),
@@ -128,7 +128,7 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
 pub(super) fn unread(error: ReadError) -> Status {
     match error {
         ReadError::TooLarge | ReadError::OverBudget(_) => TOO_LARGE.into(),
-        ReadError::NoRoom(_) => BUSY.into(),
+        ReadError::ReplyTooLarge(_) => BUSY.into(),
         ReadError::Broken(message) | ReadError::Stalled(message) => {
             Status::invalid_argument(message)
         }

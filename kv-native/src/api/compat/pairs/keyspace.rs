@@ -141,9 +141,9 @@ impl Keyspace {
                     false => Ok(Element::of_value(value)),
                 }
             }
-            Err(Error::Request(RequestError::Unavailable(Unavailable::NoRoom { .. }))) => {
-                Err(unreadable(&Shortage::TooLarge.into()))
-            }
+            Err(Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge {
+                ..
+            }))) => Err(unreadable(&Shortage::TooLarge.into())),
             Err(error) => Err(error.into()),
         };
         Some((key, value))

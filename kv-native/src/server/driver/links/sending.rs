@@ -167,7 +167,7 @@ mod tests {
                     correlation,
                     epoch,
                     key,
-                    room: None,
+                    reply_limit: None,
                     digest: None,
                 })
             })

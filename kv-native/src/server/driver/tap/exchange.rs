@@ -187,6 +187,6 @@ fn reason(refusal: &Refusal) -> &'static str {
         Refusal::Full => "its disk is full",
         Refusal::Busy => "its disk is busy",
         Refusal::Unreadable => "its copy is damaged",
-        Refusal::NoRoom(_) => "the value needs more room than was reserved",
+        Refusal::ReplyTooLarge(_) => "the value needs more room than was reserved",
     }
 }
