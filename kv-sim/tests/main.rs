@@ -13,6 +13,7 @@ mod large_clusters;
 mod links;
 mod script_runner;
 mod scripts;
+mod snapshots;
 mod world;
 
 /// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.

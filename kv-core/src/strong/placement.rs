@@ -76,6 +76,10 @@ impl Placement {
             if is_complete {
                 let applied = shards.get(shard).map(|replica| replica.state().applied());
                 group.resume_at(applied.unwrap_or_default());
+                // Entries without a command leave no trace in the stored state, so the log may begin behind it.
+                if !is_installing && FOUNDED_AT < group.applied() {
+                    shards.skip_to(shard, group.applied());
+                }
                 group.resume_commit(commits::noted(shard, env.store, env.disk));
             } else {
                 shards.add_without_state(shard, stream);

@@ -1,0 +1,40 @@
+//! Snapshots of a shard, at moments that random attacks seldom meet.
+
+use kv_core::model::id::ShardId;
+use kv_core::model::time::Micros;
+use kv_sim::{Action, SimConfig, World};
+
+fn pass(world: &mut World, millis: u64) {
+    world.run_until(world.now() + Micros::from_millis(millis), u64::MAX);
+}
+
+/// The snapshot ends with a change of membership, which leaves no trace in the stored state.
+#[test]
+fn a_replica_that_restarts_on_a_received_snapshot_can_pass_it_on() {
+    let shard = |world: &World, node| {
+        world.view(node)?.groups.into_iter().find(|it| it.group == ShardId(0).group())
+    };
+    let mut world = World::new(SimConfig { nodes: 4, shards: 1, ..SimConfig::default() }).unwrap();
+    pass(&mut world, 5_000);
+    let mut nodes = [0, 1, 2, 3];
+    nodes.sort_by_key(|node| shard(&world, *node).map(|it| it.leader == Some(it.me)));
+    let [newcomer, behind, leaving, leader] = nodes;
+    world.act(Action::Crash { node: behind }).unwrap();
+    world.act(Action::Remove { node: leaving, by: leader, force: false }).unwrap();
+    let votes = (0..5_000).any(|_| {
+        pass(&mut world, 1);
+        shard(&world, newcomer).is_some_and(|it| {
+            it.membership.is_voter(it.me)
+                && !it.membership.is_joint()
+                && it.membership_at <= it.durable
+        })
+    });
+    assert!(votes);
+    [leader, leaving, newcomer]
+        .into_iter()
+        .for_each(|node| world.act(Action::Crash { node }).unwrap());
+    [behind, newcomer].into_iter().for_each(|node| world.act(Action::Restart { node }).unwrap());
+    pass(&mut world, 10_000);
+    let [new, old] = [newcomer, behind].map(|node| shard(&world, node).unwrap());
+    assert_eq!(old.applied, new.last.index, "two of three replicas run");
+}
