@@ -3,8 +3,9 @@
 //! [`model`] says what requests mean. [`replay`] follows a watch, and requires a cause for each revision. This file
 //! compares each answer with the records of its revision.
 //!
-//! A watch that was compacted leaves a gap. Answers about revisions in a gap are not compared with records.
+//! A watch that was compacted leaves a gap. There, [`gaps`] still compares answers with each other.
 
+mod gaps;
 mod model;
 mod replay;
 
@@ -23,14 +24,15 @@ use crate::check::Evidence;
 use crate::checker::{Guarantee, Violation};
 use crate::clients::history::Exchange;
 use crate::clients::mixed::strong_watch::{COMPLETE, PLAIN};
-use model::{Run, are_alike, bare, changes_key, is_met, list, timeless, without_time};
+use model::{Run, are_alike, bare, is_in_page, is_met, list, timeless, without_time};
 use replay::Replay;
 
 pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
     let (calls, mut replay) = (run.history.exchanges(), Replay::new(run.history.exchanges()));
     let unexplained = run.history.of_kind(COMPLETE).find(|call| !replay.follow(call));
     let wrong = || (0..calls.len()).find(|it| !agrees(&replay, *it)).map(|it| &*calls[it]);
-    let Exchange { request, called, outcome, .. } = unexplained.or_else(wrong)?;
+    let Exchange { request, called, outcome, .. } =
+        unexplained.or_else(wrong).or_else(|| gaps::contradiction(&replay))?;
     let why = format!("at {} µs, {request:?} ends with {outcome:?}", called.0);
     run.violation(Guarantee::Linearizability, format!("{why}, which the model contradicts"))
 }
@@ -75,12 +77,12 @@ fn read_agrees(replay: &Replay<'_>, request: &StrongRequest, reply: &StrongReply
             replay.at(*revision).is_none_or(|records| records.get(key) == found.as_ref())
         }
         (StrongRequest::Scan { after, .. }, StrongReply::Page { records, next, revision }) => {
-            let is_covered = |key: &Bytes| {
-                after.as_ref() < Some(key) && next.as_ref().is_none_or(|it| key <= it)
-            };
+            let is_covered = |key: &Bytes| is_in_page(key, after.as_ref(), next.as_ref());
             let found = records.iter().map(|(key, it)| (key.clone(), without_time(it)));
             let stored = replay.at(*revision).map(|records| records.clone().into_iter());
             (next.is_none() || after < next)
+                && records.is_sorted_by(|one, next| one.0 < next.0)
+                && records.iter().all(|(key, _)| is_covered(key))
                 && stored.is_none_or(|it| it.filter(|(key, _)| is_covered(key)).eq(found))
         }
         (StrongRequest::Range { range, .. }, StrongReply::Part { listing, next, revision }) => {
@@ -114,14 +116,12 @@ fn batch_agrees(
     match *reply {
         StrongReply::Written { revision, ref replaced } => {
             let mut pairs = batch.iter().zip(replaced.iter().copied());
-            // A write that changes nothing makes no revision.
-            let has_changed = pairs.clone().any(|(it, found)| changes_key(it, found.is_some()));
-            let before = if has_changed { revision.previous() } else { revision };
+            let before = model::revision_before(call).unwrap_or(revision);
             let watched = replay.at(before).zip(replay.changes_at(revision));
             replay.floor(call) <= before
                 && pairs
                     .all(|(it, found)| is_met(it.condition, found) && may_find(it, found, before))
-                && watched.filter(|_| has_changed).is_none_or(|(records, changes)| {
+                && watched.filter(|_| before < revision).is_none_or(|(records, changes)| {
                     model::batch(batch, records, revision).is_some_and(|it| it == changes)
                 })
         }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::Revision;
-use kv_core::model::request::strong::{StrongReply, StrongRequest, WriteOperation};
+use kv_core::model::request::strong::{Step, StrongReply, StrongRequest, WriteOperation};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
 
@@ -154,11 +154,24 @@ impl Exchange {
 
     /// Whether it certainly had no effect.
     pub(crate) fn has_failed(&self) -> bool {
-        !matches!(self.outcome, Ok(_) | Err(RequestError::Unknown(_)))
+        self.outcome.is_err() && !self.is_unknown()
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        matches!(self.outcome, Err(RequestError::Unknown(_)))
     }
 
     pub(crate) fn strong(&self) -> Option<&StrongRequest> {
         if let Request::Strong { request, .. } = &self.request { Some(request) } else { None }
+    }
+
+    pub(crate) fn reply(&self) -> Option<&StrongReply> {
+        if let Ok(Reply::Strong(reply)) = &self.outcome { Some(reply) } else { None }
+    }
+
+    pub(crate) fn steps(&self) -> &[Step] {
+        let Some(StrongRequest::Transact { transaction, .. }) = self.strong() else { return &[] };
+        &transaction.0
     }
 
     /// The operations of a batch in `strong`. Other requests have none.
@@ -169,8 +182,7 @@ impl Exchange {
 
     /// The revision of the shard in an answer of `strong`.
     pub(crate) fn revision(&self) -> Option<Revision> {
-        let Ok(Reply::Strong(reply)) = &self.outcome else { return None };
-        match reply {
+        match self.reply()? {
             StrongReply::Outcome(outcome) => Some(outcome.revision),
             StrongReply::Value { revision, .. }
             | StrongReply::Written { revision, .. }

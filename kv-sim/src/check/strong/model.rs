@@ -9,9 +9,11 @@ use kv_core::model::auth::KeyRange;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{
     Action, Compare, Condition, Detail, Effect, KeyChange, Lifetime, Listing, Order, Range, Record,
-    Step, WriteOperation,
+    Step, StrongReply, WriteOperation,
 };
 use kv_core::model::time::Micros;
+
+use crate::clients::history::Exchange;
 
 /// The records of one revision. A time to live is zero, because the model has no clock.
 pub(super) type Records = BTreeMap<Bytes, Record>;
@@ -99,7 +101,7 @@ impl<'a> Run<'a> {
 }
 
 /// The record that a put makes. `None` if it needs an old one, and there is none.
-fn record(
+pub(super) fn record(
     old: Option<&Record>,
     value: Option<&Bytes>,
     lifetime: Lifetime,
@@ -142,7 +144,18 @@ pub(super) fn batch(
     all.iter().all(holds).then(|| changing.map(change).collect())
 }
 
-pub(super) fn changes_key(operation: &WriteOperation, exists: bool) -> bool {
+/// The revision that an acknowledged batch has found. One that changes nothing makes no new revision.
+pub(super) fn revision_before(call: &Exchange) -> Option<Revision> {
+    let StrongReply::Written { revision, replaced } = call.reply()? else { return None };
+    let changes = call.batch().iter().zip(replaced).any(|(it, old)| changes_key(it, old.is_some()));
+    Some(if changes { revision.previous() } else { *revision })
+}
+
+pub(super) fn is_in_page(key: &Bytes, after: Option<&Bytes>, last: Option<&Bytes>) -> bool {
+    after < Some(key) && last.is_none_or(|last| key <= last)
+}
+
+fn changes_key(operation: &WriteOperation, exists: bool) -> bool {
     matches!((&operation.action, exists), (Action::Put { .. }, _) | (Action::Delete, true))
 }
 

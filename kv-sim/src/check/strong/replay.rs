@@ -69,7 +69,7 @@ impl<'a> Replay<'a> {
 
     /// Adds what the watch has learned from a call. Returns whether each revision has a cause.
     pub(super) fn follow(&mut self, call: &Exchange) -> bool {
-        let Ok(Reply::Strong(reply)) = &call.outcome else { return true };
+        let Some(reply) = call.reply() else { return true };
         match (call.strong(), reply) {
             (_, StrongReply::Outcome(read)) => {
                 let listings = read.effects.iter().filter_map(Effect::listing);
@@ -190,17 +190,13 @@ impl<'a> Replay<'a> {
     }
 }
 
-fn may_have_made(call: &Exchange, revision: Revision) -> bool {
-    call.revision() == Some(revision) || call.outcome.is_err() && !call.has_failed()
+pub(super) fn may_have_made(call: &Exchange, revision: Revision) -> bool {
+    call.revision() == Some(revision) || call.is_unknown()
 }
 
 /// The lifetimes that a call may give a key.
 fn lifetimes(call: &Exchange, key: &Bytes) -> impl Iterator<Item = Lifetime> {
-    let steps = match call.strong() {
-        Some(StrongRequest::Transact { transaction, .. }) => &transaction.0[..],
-        _ => &[],
-    };
-    let of_steps = steps.iter().filter_map(move |step| match step {
+    let of_steps = call.steps().iter().filter_map(move |step| match step {
         Step::Put { key: put, lifetime, .. } if put == key => Some(*lifetime),
         _ => None,
     });
