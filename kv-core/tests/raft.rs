@@ -5,6 +5,7 @@
 //! | `harness` | a simulated cluster, and the invariants that are checked after every step |
 //! | `basics` | an election, a write, a read and a crash; read this first |
 //! | `attacks` | random faults from many seeds |
+//! | `busy_store` | writes that must wait |
 //! | `changes` | membership changes |
 //! | `elections` | how long a group is without a leader |
 //! | `reads` | reads while messages are late or lost |
@@ -13,6 +14,7 @@
 mod attacks;
 mod basics;
 mod bugs;
+mod busy_store;
 mod changes;
 mod elections;
 mod harness;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 use kv_sim::share_link;
-use kv_sim::trial::{self, Plan, Schedule};
+use kv_sim::trial::{self, Schedule};
 
 #[test]
 fn runs_that_once_failed_have_no_violation() {
@@ -26,34 +26,4 @@ fn runs_that_once_failed_have_no_violation() {
         count += 1;
     }
     assert!(count >= 14, "there are only {count} files");
-}
-
-/// These runs fill disks or feeds, which takes more actions than a link can hold.
-#[test]
-fn long_runs_that_once_failed_have_no_violation() {
-    for (seed, moves, fault) in [
-        (404, false, "a watch relied on a member that had joined after a delete"),
-        (701, false, "a write reached an owner when it recovered a partition, and no feed had it"),
-        (901, false, "a leader stepped down because its store was busy for a moment"),
-        (1_444, false, "a read that was repeated with more room got its whole timeout again"),
-        (1_923, false, "the checker objected to a revision that a restarted watch saw again"),
-        (6_830, false, "a damaged owner failed a write that another could have coordinated"),
-        (7_464, false, "the checker took the reply to a batch for that to an older write"),
-        (7_696, false, "the checker objected to a vote request that a slow sync had delayed"),
-        (8_211, false, "a node with a new disk used the correlation ids of its predecessor"),
-        (
-            8_978,
-            false,
-            "a full leader made no second transfer after its successor had left the shard",
-        ),
-        (12_066, false, "a recovery waited for owners that had refused its epoch"),
-        (15_762, true, "repairs that a full disk refused flooded the feeds of watches"),
-        (19_088, true, "a leader with a full disk did not repeat a failed transfer"),
-        (40_831, false, "a check hashed the old state while a busy store held up its snapshot"),
-        (41_515, false, "the attack took an image with a longer log for one that lacks nothing"),
-        (42_627, true, "the attack destroyed the only copy of what an earlier start had answered"),
-    ] {
-        let plan = Plan { moves, varied: true, ..Plan::default() };
-        assert_eq!(trial::of_seed(seed, &plan).unwrap().violation, None, "{fault}");
-    }
 }

@@ -47,6 +47,13 @@ fn an_owner_that_has_never_restarted_covers_all_others() {
 }
 
 #[test]
+fn a_new_member_covers_no_gaps() {
+    let (mut cursor, joined) = (begun(&layout(2)), layout(3));
+    assert!(answer(&mut cursor, &joined, 2, false) && answer(&mut cursor, &joined, 0, true));
+    assert!(!answer(&mut cursor, &joined, 1, true));
+}
+
+#[test]
 fn a_watch_ends_after_the_only_owner_has_left() {
     let cursor = begun(&layout(3));
     let resumes =

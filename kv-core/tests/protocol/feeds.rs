@@ -7,7 +7,7 @@ use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 
-use super::calls::{get, put, values, with_quorums};
+use super::calls::{get, is_store, put, values, with_quorums};
 use super::damaged_tables::{damage_tables, filled};
 use super::net::{Net, id};
 
@@ -41,6 +41,24 @@ fn a_read_is_recorded_only_if_it_repairs_an_owner() {
         net.write(0, put("k", "v"));
         assert!(recorded(&mut net, read).is_empty());
     }
+}
+
+#[test]
+fn a_repair_that_fails_again_and_again_is_recorded_once() {
+    let mut net = Net::cluster(3);
+    net.hold(|it| it.to == id(2) && is_store(it));
+    net.write(0, put("k", "v"));
+    let read = |net: &mut Net| drop(net.ask(0, with_quorums(get("k"), Some(1), None)));
+    assert_eq!(recorded(&mut net, read), ["k"]);
+    assert!(recorded(&mut net, read).is_empty() && net.object(2, b"k").is_none());
+}
+
+#[test]
+fn an_owner_records_the_keys_that_it_recovers() {
+    let mut net = filled();
+    let lost = damage_tables(&mut net, 0);
+    let keys = recorded(&mut net, |net| net.run(120_000));
+    assert!(lost.iter().all(|key| keys.iter().any(|it| it == key)), "{keys:?}");
 }
 
 #[test]

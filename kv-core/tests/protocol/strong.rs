@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, Revision, ShardId};
 use kv_core::model::message::Message;
-use kv_core::model::message::raft::RaftMessage;
+use kv_core::model::message::raft::{RaftBody, RaftMessage};
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{
     Action, Condition, Freshness, Session, SessionSeq, StrongReply, StrongRequest, WriteOperation,
@@ -180,6 +180,21 @@ fn a_majority_continues_and_a_minority_acknowledges_nothing() {
     net.run(5_000);
     let now = value(&mut net, first, get("k"));
     assert!(matches!(now.as_deref(), Some("2" | "3")), "{now:?}");
+}
+
+#[test]
+fn a_leader_with_a_full_disk_repeats_a_failed_transfer() {
+    let mut net = Net::cluster(3);
+    let (full, write) = (leader(&net), put("k", &"x".repeat(200_000)));
+    let is_transfer = |it: &RaftMessage| it.body == RaftBody::TimeoutNow;
+    net.hold(move |it| matches!(&it.message, Message::Raft(all) if all.iter().any(is_transfer)));
+    let disk = net.disk(full);
+    disk.limit(Some(disk.used()));
+    net.request(full, write.clone());
+    net.run(2_500);
+    assert!(!net.held.is_empty() && leader(&net) == full);
+    net.lose_held();
+    written(&mut net, full, write);
 }
 
 #[test]

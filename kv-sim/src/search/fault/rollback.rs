@@ -106,3 +106,38 @@ fn can_prove(world: &World, member: u16, node: u16, left: &Past) -> bool {
         && world.sync_time(member) <= Some(PROMPTLY)
         && ahead.all(|message| message.arrives <= world.now() + PROMPTLY)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SimConfig;
+    use crate::search::{fault::Memory, plan::Plan, shape::Shape};
+
+    /// Whether the only node may return to its image after these commands.
+    fn may_revert_after(script: &str) -> bool {
+        let mut world = World::new(SimConfig { nodes: 1, ..SimConfig::default() }).unwrap();
+        for line in script.split(';') {
+            match line.trim() {
+                "wait" => _ = world.run_until(world.now() + CALM, u64::MAX),
+                line => world.act(Action::parse(&world, line).unwrap()).unwrap(),
+            }
+        }
+        let (rng, memory) = (&mut Rng::new(1), &mut Memory::default());
+        let shape = &Shape::draw(1, &Plan::default(), rng);
+        let mut round = Round { world: &world, shape, rng, memory, node: 0, other: 0 };
+        let mut drawn = (0..30).filter_map(|_| roll_back(&mut round)).flatten();
+        drawn.any(|it| it == Action::Revert { node: 0, file: None })
+    }
+
+    #[test]
+    fn the_only_copy_of_an_answered_write_is_never_rolled_back() {
+        let (put, restart) = ("put n1 k v; wait", "crash n1; restart n1");
+        assert!(may_revert_after(&alloc::format!("wait; {put}; image n1")));
+        // The new start has announced nothing yet.
+        assert!(!may_revert_after(&alloc::format!("wait; image n1; {put}; {restart}")));
+        // The image has the longer log, because the crash undoes its last batches.
+        let unsynced = "put n1 other v;".repeat(60);
+        let script = alloc::format!("wait; {put}; {unsynced} image n1; {restart}; wait; {put}");
+        assert!(!may_revert_after(&script));
+    }
+}

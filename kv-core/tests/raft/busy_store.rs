@@ -1,0 +1,47 @@
+//! Groups whose writes must wait, because the store is busy.
+
+use kv_core::model::id::{Era, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
+use kv_core::model::message::raft::{EntryId, Manifest, Membership, RaftBody, RaftMessage};
+use kv_core::model::time::{Mono, Now};
+use kv_core::outbox::Outbox;
+use kv_core::raft::groups::Groups;
+use kv_core::raft::{Group, Limits, Opened};
+use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::{Batch, Store, StoreError, StoreOptions};
+
+#[test]
+fn a_snapshot_is_pending_while_a_busy_store_holds_it_up() {
+    let [me, leader] = [1, 2].map(|it| Replica { node: NodeId(it), incarnation: Incarnation(1) });
+    let (group, term, membership) = (GroupId(1), Term(1), Membership::of([me, leader]));
+    let opened = Opened::new(group, me, membership.clone(), LogPosition::default());
+    let mut replica = Group::open(opened, Limits::default(), 7, Mono(0));
+    let last = EntryId { term, index: Index(9) };
+    let manifest = Manifest { last, membership, membership_at: Index(0), chunks: Vec::new() };
+    let (to, body) = (me.incarnation, RaftBody::Offer(manifest.into()));
+    replica.step(Mono(0), leader, RaftMessage { group, era: Era(0), to, term, body });
+    replica.postponed();
+    assert!(replica.is_installing() && replica.to_install().is_none());
+    replica.written(LogPosition::default());
+    assert!(replica.is_installing() && replica.to_install().is_some());
+    replica.installed();
+    assert!(!replica.is_installing());
+}
+
+#[test]
+fn a_leader_stays_while_its_store_is_busy() {
+    let (me, id) = (Replica { node: NodeId(1), incarnation: Incarnation(1) }, GroupId(1));
+    let (mut disk, mut groups, now) = (MemoryDisk::default(), Groups::default(), Mono(0));
+    let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+    let mut out = Outbox::new(me.node, me.incarnation, Now::default());
+    let opened = Opened::new(id, me, Membership::of([me]), store.end());
+    groups.insert(Group::open(opened, Limits::default(), 7, now));
+    groups.touch(id).unwrap().campaign(now);
+    groups.settle(now, &mut store, &mut disk, &mut out);
+    groups.synced(now, store.end());
+    let mut batch = Batch::default();
+    batch.put("k", vec![0; 100_000]);
+    let refused = (0..100).find_map(|_| store.apply_always(&batch, &mut disk).err());
+    assert_eq!(refused, Some(StoreError::Busy));
+    groups.settle(now, &mut store, &mut disk, &mut out);
+    assert!(groups.get(id).is_some_and(|it| it.is_leader() && it.write(&mut batch)));
+}
