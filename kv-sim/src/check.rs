@@ -28,7 +28,13 @@ use crate::clients::history::History;
 use crate::testbed::Testbed;
 use consistency::{Guarantee, Violation};
 
-type Check = fn(&Evidence<'_>) -> Option<Violation>;
+pub(crate) type Check = fn(&Evidence<'_>) -> Option<Violation>;
+
+/// The checks of nodes that hold at any time.
+pub(crate) const OF_NODES: &[Check] = &[end_state::bounded, end_state::renewals_are_needed];
+
+/// The checks of the replicas of `strong`, after the final reads.
+pub(crate) const OF_SHARDS: &[Check] = &[end_state::equal_shards, end_state::repaired];
 
 /// The checks of single reads and writes, after the final reads.
 pub(crate) const OF_OPERATIONS: &[Check] =

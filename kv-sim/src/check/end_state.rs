@@ -1,4 +1,6 @@
 //! Checks the state of all nodes after an attack. Every error names the problem and the node.
+//!
+//! A condition that a trial waits for only says what is missing: that is no [`Violation`] until the time is up.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -10,6 +12,8 @@ use kv_core::model::id::{Index, ShardId};
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, Queue};
 
+use crate::check::Evidence;
+use crate::check::consistency::{Guarantee, Violation};
 use crate::testbed::Testbed;
 use crate::testbed::action::Action;
 
@@ -71,8 +75,8 @@ pub(crate) fn idle(world: &Testbed) -> Result<(), String> {
 }
 
 /// Checks that every queue of every node is within its limit.
-pub(crate) fn bounded(world: &Testbed) -> Result<(), String> {
-    queues(world, |queue| queue.length <= queue.limit)
+pub(super) fn bounded(run: &Evidence<'_>) -> Option<Violation> {
+    run.violation(Guarantee::BoundedQueues, queues(run.world, |it| it.length <= it.limit).err()?)
 }
 
 /// Checks that every queue is empty that should drain when no client is active.
@@ -118,35 +122,27 @@ fn settled(view: &NodeView) -> Result<(), String> {
 }
 
 /// Checks that replicas of a shard that have applied the same entries have the same state.
-pub(crate) fn equal_shards(world: &Testbed) -> Result<(), String> {
+pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
     let mut known: BTreeMap<(ShardId, Index), (u16, u64)> = BTreeMap::new();
-    for node in 0..world.nodes() {
-        for (shard, applied, digest) in world.shards(node) {
+    for node in 0..run.world.nodes() {
+        for (shard, applied, digest) in run.world.shards(node) {
             let (first, expected) = *known.entry((shard, applied)).or_insert((node, digest));
             if digest != expected {
-                return Err(format!(
-                    "n{} and n{} have different states of shard {} after entry {}",
-                    first + 1,
-                    node + 1,
-                    shard.0,
-                    applied.0
-                ));
+                let nodes = format!("n{} and n{}", first + 1, node + 1);
+                let states = format!("states of shard {} after entry {}", shard.0, applied.0);
+                return run
+                    .violation(Guarantee::Convergence, format!("{nodes} have different {states}"));
             }
         }
     }
-    Ok(())
+    None
 }
 
 /// Checks that every shard that was found damaged has been repaired.
-pub(crate) fn repaired(world: &Testbed) -> Result<(), String> {
-    for index in 0..world.nodes() {
-        let damaged = world.node(index).and_then(|node| node.damaged_shards().first().copied());
-        if let Some(shard) = damaged {
-            let node = index + 1;
-            return Err(format!("n{node} has not repaired shard {}", shard.0));
-        }
-    }
-    Ok(())
+pub(super) fn repaired(run: &Evidence<'_>) -> Option<Violation> {
+    let damaged = |node| Some((node + 1, *run.world.node(node)?.damaged_shards().first()?));
+    let (node, shard) = (0..run.world.nodes()).find_map(damaged)?;
+    run.violation(Guarantee::Convergence, format!("n{node} has not repaired shard {}", shard.0))
 }
 
 /// Whether the tables of any node were damaged.
@@ -155,18 +151,16 @@ pub(crate) fn is_damaged(world: &Testbed) -> bool {
 }
 
 /// Checks that no node has set its files aside although its disk has lost nothing.
-pub(crate) fn renewals_are_needed(world: &Testbed) -> Result<(), String> {
+pub(super) fn renewals_are_needed(run: &Evidence<'_>) -> Option<Violation> {
     let has_lost = |node| {
-        world.actions().iter().map(|timed| &timed.action).any(|action| {
+        run.world.actions().iter().map(|timed| &timed.action).any(|action| {
             matches!(action, Action::Flip { .. } | Action::Revert { .. } | Action::Shorten { .. })
                 && action.node() == Some(node)
         })
     };
-    match (0..world.nodes()).find(|node| world.outdated_files(*node).is_some() && !has_lost(*node))
-    {
-        Some(node) => Err(format!("n{} takes its intact folder for outdated", node + 1)),
-        None => Ok(()),
-    }
+    let is_needless = |node: &u16| run.world.outdated_files(*node).is_some() && !has_lost(*node);
+    let node = (0..run.world.nodes()).find(is_needless)? + 1;
+    run.violation(Guarantee::Recovery, format!("n{node} takes its intact folder for outdated"))
 }
 
 /// Checks that all owners of each key store the same values. A deleted key may still have a tombstone.

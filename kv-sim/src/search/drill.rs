@@ -3,7 +3,7 @@
 //! A [trial](crate::trial) attacks at random, and asks whether any answer was wrong. A cluster that serves nothing
 //! passes that. A drill stages one incident, and requires that the cluster keeps serving, keeps its copies, cleans up,
 //! and tells the truth about itself. Its seed chooses the number of nodes, their zones and weights, the shards, the
-//! latency and the victim.
+//! latency and the victim. It aims its actions itself, often beyond what a random [fault](crate::fault) may do.
 
 mod agreement;
 mod answers;
@@ -28,7 +28,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use cluster::{Cluster, Shape};
+use cluster::{Cluster, Setup};
 
 use crate::checker::{Guarantee, Violation};
 use crate::testbed::TraceEntry;
@@ -101,12 +101,12 @@ type Verdict<T = ()> = Result<T, String>;
 impl Drill {
     /// Runs the drill. The same seed gives the same run. If it fails, `trace` gets the latest events of all nodes.
     pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Result<(), Violation> {
-        let shape = Shape::of(seed);
+        let setup = Setup::of(seed);
         let broken = |at, why| {
-            let description = format!("{}, {shape:?}: {why}", self.name);
+            let description = format!("{}, {setup:?}: {why}", self.name);
             Violation::new(Guarantee::Promise(self.promise), Vec::new(), at, description)
         };
-        let founded = Cluster::found(shape.clone(), ClusterVersion::NEWEST);
+        let founded = Cluster::found(setup.clone(), ClusterVersion::NEWEST);
         let mut cluster = founded.map_err(|why| broken(Mono(0), why))?;
         let staged = (self.stage)(&mut cluster);
         let world = &cluster.world;

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::answers::ANSWER_LIMIT;
-use crate::check::end_state;
 use crate::check::findings::Findings;
+use crate::check::{self, Check, Evidence};
 use crate::checker::{Guarantee, Property, Verdict, Violation};
 use crate::clients::history::History;
 use crate::clients::mixed;
@@ -167,15 +167,14 @@ impl Trial {
 
     fn follow(&mut self) {
         self.history.follow(&self.world);
-        if !self.requirements.recovers {
-            return;
+        if self.requirements.recovers {
+            self.check(check::OF_NODES);
         }
-        if let Err(problem) = end_state::bounded(&self.world) {
-            self.report_violation(Guarantee::BoundedQueues, problem);
-        }
-        if let Err(problem) = end_state::renewals_are_needed(&self.world) {
-            self.report_violation(Guarantee::Recovery, problem);
-        }
+    }
+
+    fn check(&mut self, checks: &[Check]) {
+        let run = Evidence::new(&self.world, &self.history, self.world.now());
+        self.findings.add(run.first_violation(checks));
     }
 
     /// Carries out an action if it is possible, then updates the history, because a world keeps only recent

@@ -47,7 +47,7 @@ pub(super) fn wrong_replica(cluster: &mut Cluster) -> Verdict {
         cluster.insist(&put(Keyspace::Strong, key, Bytes::new()))?;
         cluster.run_for(cluster.span(200, 0));
     }
-    require_finding(cluster, Problem::ReplicaRebuilt, &[node])?;
+    require_reported_as_rebuilt(cluster, node)?;
     cluster.require_value(Keyspace::Strong, &false_key(cluster)?, None)?;
     require_service(cluster)
 }
@@ -59,7 +59,7 @@ pub(super) fn wrong_layout(cluster: &mut Cluster) -> Verdict {
     cluster.wait(cluster.span(45_000, 100), "the layout is rebuilt", |cluster| {
         agreement(cluster, node, METADATA) == Agreement::Rebuilt
     })?;
-    require_finding(cluster, Problem::ReplicaRebuilt, &[node])?;
+    require_reported_as_rebuilt(cluster, node)?;
     require_roles(cluster, &[])?;
     require_service(cluster)
 }
@@ -148,22 +148,17 @@ fn write_falsely(cluster: &mut Cluster, node: u16, group: GroupId, mark: u8) -> 
     disk.sync_log(end).map_err(|it| it.to_string())
 }
 
-fn require_finding(cluster: &Cluster, problem: Problem, nodes: &[u16]) -> Verdict {
-    let diagnosis = cluster.world.diagnosis(nodes[0]).ok_or("there is no diagnosis")?;
-    let found = diagnosis.findings.iter().filter(|finding| finding.problem == problem);
-    let named = found.flat_map(|finding| &finding.members);
-    let named: BTreeSet<_> =
-        named.map(|it| diagnosis.members[usize::from(*it)].name.clone()).collect();
-    let expected: BTreeSet<_> = nodes.iter().map(|node| format!("n{}", node + 1)).collect();
-    require!(named == expected, "the finding {problem:?} names {named:?}, not {expected:?}");
+fn require_reported_as_rebuilt(cluster: &Cluster, node: u16) -> Verdict {
+    let diagnosis = cluster.world.diagnosis(node).ok_or("there is no diagnosis")?;
+    let found = diagnosis.findings.iter().filter(|it| it.problem == Problem::ReplicaRebuilt);
+    let members = found.flat_map(|finding| &finding.members);
+    let named: BTreeSet<_> = members.map(|it| &diagnosis.members[usize::from(*it)].name).collect();
+    require!(named == [&format!("n{}", node + 1)].into(), "{named:?} are reported as rebuilt");
     Ok(())
 }
 
 fn require_roles(cluster: &mut Cluster, expected: &[&str]) -> Verdict {
     cluster.wait(cluster.span(45_000, 100), "all members have the right roles", |cluster| {
-        cluster
-            .nodes()
-            .filter_map(|it| it.layout())
-            .all(|layout| layout.auth.roles.keys().eq(expected))
+        cluster.nodes().filter_map(|it| it.layout()).all(|it| it.auth.roles.keys().eq(expected))
     })
 }

@@ -40,7 +40,7 @@ pub(super) fn strong_model(cluster: &mut Cluster) -> Verdict {
         if round == ROUNDS / 3 {
             let delay = Micros(cluster.rng.below(cluster.span(4, 4).0));
             cluster.run_for(delay);
-            crashed = cluster.leader(shard.group());
+            crashed = cluster.leader(shard.group()).ok();
             crashed.map_or(Ok(()), |node| cluster.act(Action::Crash { node }))?;
         } else if round == 2 * ROUNDS / 3 {
             crashed.map_or(Ok(()), |node| cluster.act(Action::Restart { node }))?;
@@ -63,7 +63,7 @@ pub(super) fn transactions(cluster: &mut Cluster) -> Verdict {
     let shard = shard(&cluster.world);
     cluster.act(Action::MixedClients(true))?;
     cluster.run_for(cluster.span(4_000, 200));
-    let node = cluster.leader(shard.group()).ok_or("the shard has no leader")?;
+    let node = cluster.leader(shard.group())?;
     cluster.act(Action::Crash { node })?;
     cluster.run_for(cluster.span(4_000, 100));
     cluster.act(Action::Restart { node })?;
@@ -100,7 +100,7 @@ pub(super) fn scan_past_tombstones(cluster: &mut Cluster) -> Verdict {
 /// The owners of a partition crash and return in turn, twice, under mixed load. A watch of `eventual` must go on.
 pub(super) fn watch_across_restarts(cluster: &mut Cluster) -> Verdict {
     // In this time, the watch asks each member twice.
-    let rounds = Micros(cluster.span(100, 2).0 * 2 * u64::from(cluster.shape.nodes));
+    let rounds = Micros(cluster.span(100, 2).0 * 2 * u64::from(cluster.setup.nodes));
     cluster.act(Action::MixedClients(true))?;
     cluster.run_for(rounds);
     for owner in cluster.layout()?.owners(PartitionId(0)).repeat(2) {
@@ -142,7 +142,7 @@ fn follow(cluster: &mut Cluster, watcher: &mut Watcher) -> Verdict {
 
 /// Deletes keys just after they have expired, while the shard still stores some of them.
 fn expire_many(cluster: &mut Cluster) -> Verdict {
-    let leader = cluster.leader(shard(&cluster.world).group()).ok_or("the shard has no leader")?;
+    let leader = cluster.leader(shard(&cluster.world).group())?;
     let put = Change::Put { value: Bytes::new(), ttl: Some(Micros(1_000)) };
     let sent = [put, Change::Delete].map(|action| {
         let keys = (0..MANY_KEYS).map(|number| format!("{TAG}{number}").into());
@@ -160,13 +160,8 @@ fn require_no_lifetimes(cluster: &mut Cluster) -> Verdict {
     let (shard, freshness) = (shard(&cluster.world), Freshness::Linearizable);
     let mut after = None;
     loop {
-        let scan = StrongRequest::Scan {
-            shard,
-            prefix: TAG.into(),
-            after: after.clone(),
-            limit: 50,
-            freshness,
-        };
+        let (prefix, limit) = (TAG.into(), 50);
+        let scan = StrongRequest::Scan { shard, prefix, after: after.clone(), limit, freshness };
         let reply = cluster.demand(0, strong(scan))?;
         let Reply::Strong(StrongReply::Page { records, next, .. }) = reply else {
             return Err(format!("a scan is answered with {reply:?}"));

@@ -57,10 +57,8 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
 
     found_again(cluster, &saved.pages)?;
     let after = cluster.layout()?;
-    require!(
-        after.cluster != before.cluster && after.auth == before.auth,
-        "the new cluster has the old id, or other roles"
-    );
+    require!(after.cluster != before.cluster, "the new cluster has the old id");
+    require!(after.auth == before.auth, "the new cluster has other roles");
     for ((key, value), revision) in first.iter().zip(revisions) {
         cluster.require_value(Keyspace::Eventual, key, Some(value))?;
         cluster.require_value(Keyspace::Causal, key, saved.causal.get(key))?;
@@ -100,7 +98,7 @@ fn save(cluster: &mut Cluster, values: Values) -> Verdict<Saved> {
         let node = cluster.any_node();
         let progress = match cluster.call(node, position.request(false))? {
             Ok(reply) => position
-                .advance(reply, cluster.shape.shards)
+                .advance(reply, cluster.setup.shards)
                 .ok_or("a reply does not fit its request")?,
             Err(error) => {
                 require!(cluster.world.now() < limit, "a backup keeps failing with \"{error}\"");
@@ -113,15 +111,8 @@ fn save(cluster: &mut Cluster, values: Values) -> Verdict<Saved> {
             saved.pages.truncate(
                 saved.pages.iter().position(|page| *page == progress.page).unwrap_or(usize::MAX),
             );
-            match part {
-                Part::Strong(_) => {
-                    change(cluster, (&layout, part), &mut strong, &mut saved.strong)?
-                }
-                Part::Causal(_) => {
-                    change(cluster, (&layout, part), &mut causal, &mut saved.causal)?
-                }
-                Part::Eventual => {}
-            }
+            let current = if matches!(part, Part::Strong(_)) { &mut strong } else { &mut causal };
+            change(cluster, (&layout, part), current, &mut saved)?;
         }
         saved.pages.push(progress.page);
         next = progress.next;
@@ -134,7 +125,7 @@ fn change(
     cluster: &mut Cluster,
     (layout, part): (&Layout, Part),
     current: &mut Values,
-    pinned: &mut Values,
+    saved: &mut Saved,
 ) -> Verdict {
     let contains = |key: &[u8]| match part {
         Part::Strong(shard) => layout.shard_of(key) == Some(shard),
@@ -143,8 +134,10 @@ fn change(
         }
         Part::Eventual => false,
     };
-    let keyspace =
-        if matches!(part, Part::Strong(_)) { Keyspace::Strong } else { Keyspace::Causal };
+    let (keyspace, pinned) = match part {
+        Part::Strong(_) => (Keyspace::Strong, &mut saved.strong),
+        _ => (Keyspace::Causal, &mut saved.causal),
+    };
     for (number, (key, value)) in current.iter_mut().filter(|(key, _)| contains(key)).enumerate() {
         pinned.insert(key.clone(), value.clone());
         if number < 2 {

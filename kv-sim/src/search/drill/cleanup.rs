@@ -22,7 +22,7 @@ const LIMIT: Micros = Micros::from_millis(90_000);
 /// All keys of a keyspace are deleted. Four fifths of their space must be free again once the history has gone.
 pub(super) fn mass_delete(cluster: &mut Cluster) -> Verdict {
     let keyspace = KEYSPACES[cluster.rng.below(3) as usize];
-    let (keys, empty) = (50 * u64::from(cluster.shape.nodes), used(cluster));
+    let (keys, empty) = (50 * u64::from(cluster.setup.nodes), used(cluster));
     cluster.set(Setting::HistoryMs, 1_000)?;
     cluster.fill(keyspace, keys, 8_000)?;
     let filled = used(cluster);
@@ -36,7 +36,7 @@ pub(super) fn mass_delete(cluster: &mut Cluster) -> Verdict {
 pub(super) fn history(cluster: &mut Cluster) -> Verdict {
     let empty = used(cluster);
     (0..40).try_for_each(|_| {
-        cluster.fill(Keyspace::Strong, 2 * u64::from(cluster.shape.nodes), 8_000)
+        cluster.fill(Keyspace::Strong, 2 * u64::from(cluster.setup.nodes), 8_000)
     })?;
     let filled = used(cluster);
     match cluster.rng.below(3) {
@@ -91,7 +91,7 @@ pub(super) fn full_disks(cluster: &mut Cluster) -> Verdict {
 /// One disk is full while strong keys are written and deleted. It must not keep the others from freeing their space.
 /// If only these keys have filled it, it must become free too.
 pub(super) fn one_full_replica(cluster: &mut Cluster) -> Verdict {
-    let (keys, empty) = (50 * u64::from(cluster.shape.nodes), used(cluster));
+    let (keys, empty) = (50 * u64::from(cluster.setup.nodes), used(cluster));
     let (node, free) = (cluster.any_node(), 500_000 * cluster.rng.below(2));
     cluster.set(Setting::HistoryMs, 1_000)?;
     cluster.act(Action::Fill { node, free })?;

@@ -1,4 +1,4 @@
-//! The cluster of a drill: its shape, and what a drill can do with it.
+//! The cluster of a drill: its setup, and what a drill can do with it.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -32,9 +32,9 @@ use core::fmt::Display;
 /// How often a drill looks at the cluster while it waits.
 const POLL_INTERVAL: Micros = Micros::from_millis(10);
 
-/// What the seed has chosen.
+/// What the seed has chosen. Unlike a trial's cluster, this one has no loss and no load, so it must make progress.
 #[derive(Clone, Debug)]
-pub(super) struct Shape {
+pub(super) struct Setup {
     seed: u64,
     /// The number of founders. One more machine is switched off until a drill needs it.
     pub(super) nodes: u16,
@@ -47,10 +47,10 @@ pub(super) struct Shape {
     pub(super) latency_ms: u64,
 }
 
-impl Shape {
+impl Setup {
     pub(super) fn of(seed: u64) -> Self {
         let mut rng = RandomSource::Drill.generator(seed);
-        let mut one_of = |choices: &[u16]| choices[rng.below(choices.len() as u64) as usize];
+        let mut one_of = |choices: &[u16]| one_of(choices, &mut rng);
         // With 13 nodes, gossip works as in large clusters.
         let nodes = one_of(&[3, 3, 4, 5, 5, 6, 7, 13]);
         Self {
@@ -93,26 +93,24 @@ impl Shape {
 /// A running cluster.
 pub(super) struct Cluster {
     pub(super) world: World,
-    pub(super) shape: Shape,
+    pub(super) setup: Setup,
     pub(super) rng: Rng,
 }
 
 impl Cluster {
     /// Starts a cluster whose release supports versions up to `newest`, and waits until all keyspaces are in place.
-    pub(super) fn found(shape: Shape, newest: ClusterVersion) -> Verdict<Self> {
-        let mut world = World::switched_off(shape.config(), shape.nodes, false)
+    pub(super) fn found(setup: Setup, newest: ClusterVersion) -> Verdict<Self> {
+        let mut world = World::switched_off(setup.config(), setup.nodes, false)
             .map_err(|error| error.to_string())?;
-        let mut rng = Rng::new(RandomSource::Drill.generator(shape.seed).any());
-        world.testbed_mut().place(shape.weighted, shape.zoned, &mut rng);
-        world
-            .testbed_mut()
-            .machines_mut()
-            .iter_mut()
-            .for_each(|machine| machine.release = machine::release(newest));
-        (0..shape.nodes).for_each(|node| world.start(node));
-        let mut cluster = Self { world, shape, rng };
+        let mut rng = Rng::new(RandomSource::Drill.generator(setup.seed).any());
+        world.testbed_mut().place(setup.weighted, setup.zoned, &mut rng);
+        for machine in world.testbed_mut().machines_mut() {
+            machine.release = machine::release(newest);
+        }
+        (0..setup.nodes).for_each(|node| world.start(node));
+        let mut cluster = Self { world, setup, rng };
         cluster.settle()?;
-        let request = CausalRequest::Reshard(cluster.shape.causal_shards);
+        let request = CausalRequest::Reshard(cluster.setup.causal_shards);
         cluster.call_until_done(0, &Request::Causal { request, timeout: None })?;
         cluster.settle()?;
         Ok(cluster)
@@ -153,7 +151,7 @@ impl Cluster {
 
     /// Starts the spare machine, with the zone and the weight of a member.
     pub(super) fn start_spare(&mut self, like: u16) -> Verdict<u16> {
-        let (node, machines) = (self.shape.nodes, self.world.testbed_mut().machines_mut());
+        let (node, machines) = (self.setup.nodes, self.world.testbed_mut().machines_mut());
         machines[usize::from(node)].placement = machines[usize::from(like)].placement.clone();
         self.act(Action::Restart { node }).map(|()| node)
     }
@@ -293,10 +291,7 @@ impl Cluster {
         for _ in 0..20 {
             outcome = self.call(node, request.clone())?;
             // An earlier attempt may have removed the member.
-            if matches!(
-                outcome,
-                Ok(Reply::Done) | Err(RequestError::Invalid(Invalid::UnknownMember))
-            ) {
+            if let Ok(Reply::Done) | Err(RequestError::Invalid(Invalid::UnknownMember)) = outcome {
                 return Ok(());
             }
             self.run_for(Micros::from_millis(500));
@@ -330,7 +325,7 @@ impl Cluster {
 
     /// A time span that is longer in a slow network.
     pub(super) fn span(&self, millis: u64, latencies: u64) -> Micros {
-        Micros::from_millis(millis + latencies * self.shape.latency_ms)
+        Micros::from_millis(millis + latencies * self.setup.latency_ms)
     }
 
     pub(super) fn running(&self) -> Vec<u16> {
@@ -366,12 +361,13 @@ impl Cluster {
     }
 
     /// The running node that leads a group in the highest term.
-    pub(super) fn leader(&self, group: GroupId) -> Option<u16> {
+    pub(super) fn leader(&self, group: GroupId) -> Verdict<u16> {
         let term_as_leader = |node| {
             let view = self.world.view(node)?.groups.into_iter().find(|it| it.group == group)?;
             (view.leader == Some(view.me)).then_some((view.term, node))
         };
-        self.running().into_iter().filter_map(term_as_leader).max().map(|(_, node)| node)
+        let newest = self.running().into_iter().filter_map(term_as_leader).max();
+        newest.map(|(_, node)| node).ok_or_else(|| format!("group {} has no leader", group.0))
     }
 
     pub(super) fn index_of(&self, id: NodeId) -> u16 {

@@ -75,11 +75,9 @@ pub(super) fn unconfirmed(cluster: &mut Cluster) -> Verdict {
         hints(cluster) == owned
     })?;
     cluster.act(Action::Restart { node: victim })?;
-    cluster.wait(
-        Micros::from_millis(60_000),
-        "all copies have arrived, and the hints are gone",
-        |cluster| lacking(cluster, &layout, Keyspace::Eventual) == 0 && hints(cluster) == 0,
-    )
+    cluster.wait(cluster.span(60_000, 0), "all copies have arrived, and the hints are gone", |it| {
+        lacking(it, &layout, Keyspace::Eventual) == 0 && hints(it) == 0
+    })
 }
 
 /// A client writes four times as fast as the links can carry, and waits for no other replica. It must be held back
@@ -137,7 +135,7 @@ fn lacking(cluster: &Cluster, layout: &Layout, keyspace: Keyspace) -> usize {
 fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
     let voters = voters_of(cluster, GroupId(0))?.into_iter().map(|it| cluster.world.node_id(it));
     let mut groups: Vec<Vec<NodeId>> = [voters.collect()].into();
-    groups.extend((0..cluster.shape.shards).map(|shard| layout.holders(ShardId(shard)).collect()));
+    groups.extend((0..cluster.setup.shards).map(|shard| layout.holders(ShardId(shard)).collect()));
     groups.extend((0..KEYS).map(|number| layout.owners(layout.ring.partition_of(&key(number)))));
     // Causal shards use every node once, so each can be promised only two zones.
     let causal = layout.causal.shards.iter().map(|shard| (shard.iter().copied().collect(), 2));
@@ -145,7 +143,7 @@ fn require_zones(cluster: &Cluster, layout: &Layout) -> Verdict {
         let members = nodes.iter().filter_map(|node| layout.members.get(node));
         let zones = members.map(|it| &it.placement.zone).collect::<BTreeSet<_>>().len();
         let names: Vec<_> = nodes.iter().map(|node| layout.name_of(*node)).collect();
-        let is_spread = !cluster.shape.zoned || zones >= wanted;
+        let is_spread = !cluster.setup.zoned || zones >= wanted;
         require!(is_spread, "the replicas {names:?} are in only {zones} zones");
     }
     Ok(())

@@ -37,7 +37,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     })?;
     cluster.run_for(cluster.span(1_000, 4));
     let shard = layout.shard_of(&last).ok_or("there is no shard")?;
-    let node = cluster.leader(shard.group()).ok_or("the shard has no leader")?;
+    let node = cluster.leader(shard.group())?;
     let is_damaged = cluster.rng.below(2) == 0;
     if is_damaged {
         cluster.call_until_done(node, &Request::Admin(AdminRequest::Compact))?;
@@ -96,16 +96,13 @@ pub(super) fn during_snapshot(cluster: &mut Cluster) -> Verdict {
         let (mut reader, mut found) = (Reader::default(), 0);
         for page in &pages {
             let items = reader.read(page).map_err(|error| error.to_string())?;
-            found += items
-                .iter()
-                .filter(|it| matches!(it, Item::Strong { shard: of, .. } if *of == shard))
-                .count();
+            let is_own =
+                |it: &&Item<'_>| matches!(it, Item::Strong { shard: of, .. } if *of == shard);
+            found += items.iter().filter(is_own).count();
         }
         let is_gap = gaps.contains(&format!("shard {} of strong", shard.0));
-        require!(
-            found == if is_gap { 0 } else { all },
-            "the backup has {found} of {all} keys: {gaps:?} {caveats:?}"
-        );
+        let expected = if is_gap { 0 } else { all };
+        require!(found == expected, "the backup has {found} of {all} keys: {gaps:?} {caveats:?}");
         complete += u32::from(!is_gap);
     }
     require!(complete > 0, "the shard never arrives");

@@ -130,10 +130,8 @@ impl Cluster {
         expected: Option<&Bytes>,
     ) -> Verdict {
         let found = value_in(&self.insist(&get(keyspace, key.clone()))?);
-        require!(
-            found.as_ref() == expected,
-            "{key:?} has {found:?} in {keyspace:?}, not {expected:?}"
-        );
+        let is_right = found.as_ref() == expected;
+        require!(is_right, "{key:?} has {found:?} in {keyspace:?}, not {expected:?}");
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use crate::testbed::action::Action;
 
 /// The disk of a leader never finishes another write.
 pub(super) fn hung_disk(cluster: &mut Cluster) -> Verdict {
-    let victim = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let victim = cluster.leader(ShardId(0).group())?;
     cluster.machine(victim).disk_delay = Micros::from_millis(24 * 3_600_000);
     cluster.send(victim, put(Keyspace::Eventual, key(0), Bytes::new()));
     for number in 0..20 {
@@ -38,7 +38,7 @@ pub(super) fn hung_disk(cluster: &mut Cluster) -> Verdict {
 pub(super) fn lost_zone(cluster: &mut Cluster) -> Verdict {
     let first = cluster.any_node();
     let mut victims = cluster.running();
-    victims.retain(|node| *node == first || cluster.shape.zoned && node % 3 == first % 3);
+    victims.retain(|node| *node == first || cluster.setup.zoned && node % 3 == first % 3);
     for &node in &victims {
         cluster.act(Action::Crash { node })?;
     }
@@ -47,7 +47,7 @@ pub(super) fn lost_zone(cluster: &mut Cluster) -> Verdict {
 
 /// A leader can still send, but hears nothing any more, or the other way round.
 pub(super) fn one_way_link(cluster: &mut Cluster) -> Verdict {
-    let victim = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let victim = cluster.leader(ShardId(0).group())?;
     let is_deaf = cluster.rng.below(2) == 0;
     for other in cluster.running().into_iter().filter(|node| *node != victim) {
         let (from, to) = if is_deaf { (other, victim) } else { (victim, other) };
@@ -86,11 +86,9 @@ pub(super) fn silent_reader(cluster: &mut Cluster) -> Verdict {
 /// Some nodes are stopped and started in turn, under load. No request to a ready node may fail.
 pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
     let mut load = Load::default();
-    let first = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let first = cluster.leader(ShardId(0).group())?;
     for node in [first, cluster.any_node(), cluster.any_node()] {
-        load.run_until(cluster, "the load has begun", |_, waited| {
-            waited >= Micros::from_millis(100)
-        })?;
+        load.run_until(cluster, "the load has begun", |_, waited| waited >= 100)?;
         cluster.world.deliver(node, Input::Stopping);
         let asked: Vec<u64> =
             load.open.iter().filter(|sent| sent.node == node).map(|sent| sent.number).collect();
@@ -99,9 +97,7 @@ pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
                 && !asked.iter().any(|number| cluster.is_open(*number))
         })?;
         cluster.act(Action::Crash { node })?;
-        load.run_until(cluster, "a second has passed", |_, waited| {
-            waited >= Micros::from_millis(1_000)
-        })?;
+        load.run_until(cluster, "a second has passed", |_, waited| waited >= 1_000)?;
         cluster.act(Action::Restart { node })?;
         load.run_until(cluster, "the node is ready", |cluster, _| cluster.is_ready(node))?;
         load.finish(cluster)?;
@@ -112,7 +108,7 @@ pub(super) fn rolling_restart(cluster: &mut Cluster) -> Verdict {
 
 /// A new node joins, and a leader is removed, under load. No request to a node that stays may fail.
 pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
-    let old = cluster.leader(ShardId(0).group()).ok_or("the first shard has no leader")?;
+    let old = cluster.leader(ShardId(0).group())?;
     let mut load = Load { avoided: Some(old), ..Load::default() };
     let new = cluster.start_spare(old)?;
     load.run_until(cluster, "the new node is ready", |cluster, _| cluster.is_ready(new))?;
@@ -121,7 +117,7 @@ pub(super) fn removal_under_load(cluster: &mut Cluster) -> Verdict {
     for attempt in 0.. {
         let number = cluster.send(new, AdminRequest::RemoveMember { node, force: false }.into());
         load.run_until(cluster, "a removal is answered", |cluster, waited| {
-            !cluster.is_open(number) && waited >= Micros::from_millis(100)
+            !cluster.is_open(number) && waited >= 100
         })?;
         match cluster.outcome(number)? {
             Ok(Reply::Done) => break,
@@ -199,19 +195,17 @@ struct Sent {
 }
 
 impl Load {
-    /// Sends requests until `holds` is true of the cluster and the time that has passed.
+    /// Sends requests until `holds` is true of the cluster and the milliseconds that have passed.
     fn run_until(
         &mut self,
         cluster: &mut Cluster,
         what: &str,
-        holds: impl Fn(&Cluster, Micros) -> bool,
+        holds: impl Fn(&Cluster, u64) -> bool,
     ) -> Verdict {
         let start = cluster.world.now();
-        while !holds(cluster, cluster.world.now() - start) {
-            require!(
-                cluster.world.now() - start < cluster.span(20_000, 400),
-                "it takes too long until {what}"
-            );
+        let limit = start + cluster.span(20_000, 400);
+        while !holds(cluster, (cluster.world.now() - start).as_millis()) {
+            require!(cluster.world.now() < limit, "it takes too long until {what}");
             for keyspace in KEYSPACES {
                 let (node, request) =
                     (cluster.any_node(), put(keyspace, key(cluster.rng.any()), cluster.value(8)));

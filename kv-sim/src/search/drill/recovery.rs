@@ -29,11 +29,9 @@ pub(super) const SHARD: ShardId = ShardId(0);
 /// The majority of a shard takes writes that the other replicas miss, and is then lost. An operator recovers the shard,
 /// or the metadata group if that has lost its majority too. Later, the lost nodes return.
 pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
-    if cluster.shape.nodes >= 5 && cluster.rng.below(2) == 0 {
-        cluster.call_until_done(
-            0,
-            &AdminRequest::Set { changes: [(Setting::Replicas, 5)].into() }.into(),
-        )?;
+    if cluster.setup.nodes >= 5 && cluster.rng.below(2) == 0 {
+        let changes = [(Setting::Replicas, 5)].into();
+        cluster.call_until_done(0, &AdminRequest::Set { changes }.into())?;
         cluster.settle()?;
     }
 
@@ -67,12 +65,11 @@ pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
 /// A leader takes a write that reaches nobody. Its successor gives the same revision to another value, and is then lost.
 pub(super) fn deposed_survivor(cluster: &mut Cluster) -> Verdict {
     let key = write_keys(cluster, 0)?.remove(0);
-    let survivor = cluster.leader(SHARD.group()).ok_or("the shard has no leader")?;
+    let survivor = cluster.leader(SHARD.group())?;
     let mut lost = voters_of(cluster, SHARD.group())?;
     lost.retain(|node| *node != survivor);
     lost.iter().try_for_each(|&to| cluster.act(Action::Cut { from: survivor, to }))?;
-    let outcome = cluster
-        .call(survivor, put(Keyspace::Strong, key.clone(), Bytes::from_static(b"doubtful")))?;
+    let outcome = cluster.call(survivor, put(Keyspace::Strong, key.clone(), "doubtful".into()))?;
     require!(outcome.is_err(), "a leader without followers has confirmed a write");
     cluster.act(Action::Crash { node: survivor })?;
     cluster.act(Action::Heal)?;
@@ -80,11 +77,7 @@ pub(super) fn deposed_survivor(cluster: &mut Cluster) -> Verdict {
     lost.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
     cluster.act(Action::Restart { node: survivor })?;
     recover_from(cluster, &lost)?;
-    let operation =
-        WriteOperation { key, condition: Condition::Revision(revision), action: KeyAction::Delete };
-    match cluster
-        .insist(&strong(StrongRequest::Write { operations: [operation].into(), session: None }))?
-    {
+    match cluster.insist(&strong(delete_if(key, Condition::Revision(revision), None)))? {
         Reply::Strong(StrongReply::Unmet { found: Some(_), .. }) => Ok(()),
         other => Err(format!("a write that requires a lost revision ends with {other:?}")),
     }
@@ -107,20 +100,15 @@ pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
     let (file, offset) = (intact.segment, intact.offset);
     let is_damaged = cluster.act(Action::Flip { node, file, offset, bit: 0 }).is_ok();
     cluster.act(Action::Restart { node })?;
-    let is_refused = cluster.world.outdated_files(node).is_some();
+    let is_cut = is_damaged && cluster.world.outdated_files(node).is_some();
     cluster.act(Action::Crash { node })?;
     cluster.world.testbed_mut().put_back(node);
     recover(cluster, node, &BTreeSet::new())?;
     let is_renewed = cluster.world.view(node).map(|view| view.incarnation) != incarnation;
-    require!(
-        is_renewed || !(is_damaged && is_refused),
-        "a node with a cut log keeps its incarnation"
-    );
+    require!(is_renewed || !is_cut, "a node with a cut log keeps its incarnation");
     cluster.settle()?;
-    nodes
-        .iter()
-        .filter(|other| **other != node)
-        .try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
+    let mut others = nodes.iter().filter(|other| **other != node);
+    others.try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
     cluster.join_one_by_one(&nodes)?;
     memories.require_refused(cluster)?;
     kept.iter().try_for_each(|key| cluster.require_value(Keyspace::Strong, key, Some(key)))?;
@@ -146,23 +134,15 @@ impl Memories {
         else {
             return Err("a session is not opened".into());
         };
-        Ok(Self {
-            key,
-            revision,
-            session: Session(alloc::vec![name; cluster.shape.shards as usize]),
-        })
+        let session = Session(alloc::vec![name; cluster.setup.shards as usize]);
+        Ok(Self { key, revision, session })
     }
 
     /// Requires that the revision never names another value, and that the session and a watch have ended.
     pub(super) fn require_refused(self, cluster: &mut Cluster) -> Verdict {
         let Self { key, revision, session } = self;
-        let next = put_strong(cluster, &key)?;
-        require!(
-            revision.0 + 1_000 < next.0,
-            "revision {} was lost, and the next one is {}",
-            revision.0,
-            next.0
-        );
+        let (lost, next) = (revision.0, put_strong(cluster, &key)?.0);
+        require!(lost + 1_000 < next, "revision {lost} was lost, and the next one is {next}");
         let watch = StrongRequest::Watch {
             shard: SHARD,
             keys: KeyRange::ALL,
@@ -171,26 +151,17 @@ impl Memories {
             after: Some(revision),
             limit: 10,
         };
-        let operation =
-            WriteOperation { key, condition: Condition::Any, action: KeyAction::Delete };
-        let write = StrongRequest::Write {
-            operations: [operation].into(),
-            session: Some(SessionSeq { session, seq: 1, acknowledged: 0 }),
-        };
+        let session = SessionSeq { session, seq: 1, acknowledged: 0 };
+        let write = delete_if(key, Condition::Any, Some(session));
         for (request, expected) in [(watch, Code::Compacted), (write, Code::SessionExpired)] {
-            let mut ask = || {
-                let leader = cluster.leader(SHARD.group()).ok_or("the shard has no leader")?;
-                cluster.call(leader, strong(request.clone()))
-            };
+            let mut ask = || cluster.call(cluster.leader(SHARD.group())?, strong(request.clone()));
             // If the leader is just handing over, a write may end without a result.
             let outcome = match ask()? {
                 Err(RequestError::Unknown(_)) => ask()?,
                 outcome => outcome,
             };
-            require!(
-                outcome.as_ref().is_err_and(|error| error.code() == expected),
-                "{outcome:?} instead of {expected}"
-            );
+            let code = outcome.as_ref().err().map(RequestError::code);
+            require!(code == Some(expected), "{outcome:?} instead of {expected}");
         }
         Ok(())
     }
@@ -200,7 +171,7 @@ impl Memories {
 fn recover_from(cluster: &mut Cluster, lost: &[u16]) -> Verdict<bool> {
     // The voters of the metadata group may have changed until the last moment, so look as an operator would.
     cluster.run_for(cluster.span(15_000, 40));
-    if cluster.leader(GroupId(0)).is_none() {
+    if cluster.leader(GroupId(0)).is_err() {
         return recover_metadata(cluster).map(|()| true);
     }
     let removes = cluster.rng.below(3) > 0;
@@ -218,11 +189,8 @@ fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict
         matches!(outcome, Err(RequestError::Conflict(Conflict::MajorityLost { .. }))),
         "a forced removal ends with {outcome:?}"
     );
-    let Reply::LostShards(shards) =
-        cluster.insist(&Request::Admin(AdminRequest::FindLostShards))?
-    else {
-        return Err("the lost shards are not listed".into());
-    };
+    let reply = cluster.insist(&AdminRequest::FindLostShards.into())?;
+    let Reply::LostShards(shards) = reply else { return Err("no lost shards are listed".into()) };
     require!(shards.iter().all(|lost| !lost.is_empty), "a shard with a survivor would start empty");
     let emptied = AdminRequest::RecoverShards([(SHARD, None)].into());
     let outcome = cluster.call(node, Request::Admin(emptied))?;
@@ -259,11 +227,8 @@ fn recover(cluster: &mut Cluster, node: u16, keep: &BTreeSet<NodeId>) -> Verdict
         Survivor::read(StoreOptions::SIMULATED, &release, &*disk)?.recover(keep, entropy, disk)
     })?;
     cluster.act(Action::Restart { node })?;
-    require!(
-        cluster.world.is_up(node),
-        "a recovered node does not start: {:?}",
-        cluster.world.failure(node)
-    );
+    let failure = cluster.world.failure(node);
+    require!(cluster.world.is_up(node), "a recovered node does not start: {failure:?}");
     let wait = cluster.rng.below(700);
     cluster.run_for(cluster.span(wait, 0));
     cluster.restart(node)
@@ -272,10 +237,11 @@ fn recover(cluster: &mut Cluster, node: u16, keep: &BTreeSet<NodeId>) -> Verdict
 /// Starts nodes that were removed. They must learn that, and refuse all requests.
 fn return_of(cluster: &mut Cluster, lost: &[u16]) -> Verdict {
     lost.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))?;
+    let all_know = |it: &Cluster| lost.iter().all(|node| it.is_removed(*node, *node));
     cluster.wait(
         cluster.span(30_000, 60),
         "the lost nodes know that they were removed",
-        |cluster| lost.iter().all(|node| cluster.is_removed(*node, *node)),
+        all_know,
     )?;
     cluster.run_for(cluster.span(5_000, 20));
     for &node in lost {
@@ -294,25 +260,18 @@ pub(super) fn require_service(cluster: &mut Cluster) -> Verdict {
         cluster.insist(&put(keyspace, key, Bytes::from_static(b"new")))?;
     }
     let layout = cluster.layout()?;
-    cluster.wait(
-        cluster.span(30_000, 60),
-        "each shard has equal replicas, and no others",
-        |cluster| {
-            let replicas: Vec<_> =
-                cluster.running().into_iter().flat_map(|node| cluster.world.shards(node)).collect();
-            let states: BTreeSet<_> =
-                replicas.iter().map(|(shard, _, digest)| (*shard, *digest)).collect();
-            states.len() == layout.shards.len()
-                && replicas.len() == layout.shards.iter().map(|it| it.replicas.len()).sum::<usize>()
-        },
-    )
+    cluster.wait(cluster.span(30_000, 60), "each shard has equal replicas, and no others", |it| {
+        let replicas: Vec<_> =
+            it.running().into_iter().flat_map(|node| it.world.shards(node)).collect();
+        let states: BTreeSet<_> =
+            replicas.iter().map(|(shard, _, digest)| (*shard, *digest)).collect();
+        states.len() == layout.shards.len()
+            && replicas.len() == layout.shards.iter().map(|it| it.replicas.len()).sum::<usize>()
+    })
 }
 
 pub(super) fn voters_of(cluster: &Cluster, group: GroupId) -> Verdict<Vec<u16>> {
-    let view = cluster
-        .leader(group)
-        .and_then(|leader| cluster.world.view(leader))
-        .ok_or("a group has no leader")?;
+    let view = cluster.world.view(cluster.leader(group)?).ok_or("the leader is down")?;
     let voters =
         view.groups.iter().filter(|it| it.group == group).flat_map(|it| &it.membership.voters);
     Ok(voters.map(|voter| cluster.index_of(voter.node)).collect())
@@ -329,6 +288,11 @@ fn write_keys(cluster: &mut Cluster, written: usize) -> Verdict<Vec<Bytes>> {
     keys.iter().try_for_each(|key| put_strong(cluster, key).map(drop))?;
     cluster.run_for(cluster.span(2_000, 8));
     Ok(keys)
+}
+
+fn delete_if(key: Bytes, condition: Condition, session: Option<SessionSeq>) -> StrongRequest {
+    let operation = WriteOperation { key, condition, action: KeyAction::Delete };
+    StrongRequest::Write { operations: [operation].into(), session }
 }
 
 /// Writes a key as its own value, and returns the revision.

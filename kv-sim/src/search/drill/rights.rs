@@ -27,7 +27,7 @@ pub(super) fn missed_users(cluster: &mut Cluster) -> Verdict {
         let key = Hidden([7; 32]);
         let user =
             AuthChange::User { name: name.clone(), password: None, key, roles: None, is_new: true };
-        let other = (node + 1) % cluster.shape.nodes;
+        let other = (node + 1) % cluster.setup.nodes;
         cluster.call_until_done(other, &AdminRequest::ChangeAuth(user).into())?;
         if is_cut_off {
             require!(passes(cluster, node, Certainty::Current)?, "a lone node serves nobody");

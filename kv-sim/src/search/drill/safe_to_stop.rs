@@ -5,12 +5,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::health::Presence;
-use kv_core::model::Keyspace;
 use kv_core::model::causality::partition_of;
 use kv_core::model::settings::Setting;
 
 use super::cluster::Cluster;
-use super::keyspace::{get, key, new_role, put};
+use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
@@ -30,16 +29,12 @@ pub(super) fn random_states(cluster: &mut Cluster) -> Verdict {
         let diagnosis = cluster.world.diagnosis(observer).ok_or("a member gives no diagnosis")?;
         for (number, service) in diagnosis.services.iter().enumerate() {
             let count = before.iter().filter(|part| part.0 == number && part.2).count() as u64;
-            require!(
-                service.parts - service.unwritable == count,
-                "{count} parts work, but the diagnosis is {service:?}"
-            );
+            let writable = service.parts - service.unwritable;
+            require!(writable == count, "{count} parts work, but the diagnosis is {service:?}");
         }
         for (node, member) in (0..).zip(&diagnosis.members) {
-            require!(
-                (member.presence == Presence::Answers) == cluster.world.is_up(node),
-                "this is not true: {member:?}"
-            );
+            let answers = member.presence == Presence::Answers;
+            require!(answers == cluster.world.is_up(node), "this is not true: {member:?}");
         }
         let node = cluster.any_node();
         cluster.act(Action::Crash { node })?;
@@ -49,10 +44,8 @@ pub(super) fn random_states(cluster: &mut Cluster) -> Verdict {
         // Such a member is needed only to end an outage.
         let only_waits = member.needed_by.contains("lost their quorum")
             && diagnosis.services.iter().any(|it| it.unwritable > 0);
-        require!(
-            (member.safe_to_stop || only_waits) == lost.is_empty(),
-            "{lost:?} stop working without {member:?}"
-        );
+        let is_safe = member.safe_to_stop || only_waits;
+        require!(is_safe == lost.is_empty(), "{lost:?} stop working without {member:?}");
     }
     Ok(())
 }
@@ -83,19 +76,13 @@ fn working(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
     let (mut requests, mut working) = (BTreeMap::new(), BTreeSet::new());
     let Ok(layout) = cluster.layout() else { return Ok(working) };
     for key in (0..400).map(key) {
-        let causal = layout
-            .causal
-            .replicas(partition_of(&key))
-            .next()
-            .and_then(|node| layout.causal.shard_of(node));
-        for (service, (keyspace, part)) in [
-            (Keyspace::Eventual, layout.ring.partition_of(&key).0.into()),
-            (Keyspace::Causal, causal.unwrap_or(0) as u64),
-            (Keyspace::Strong, layout.shard_of(&key).map_or(0, |shard| shard.0.into())),
-        ]
-        .into_iter()
-        .enumerate()
-        {
+        let replica = layout.causal.replicas(partition_of(&key)).next();
+        let parts = [
+            layout.ring.partition_of(&key).0.into(),
+            replica.and_then(|node| layout.causal.shard_of(node)).unwrap_or(0) as u64,
+            layout.shard_of(&key).map_or(0, |shard| shard.0.into()),
+        ];
+        for (service, (keyspace, part)) in KEYSPACES.into_iter().zip(parts).enumerate() {
             requests.insert((service, part, false), get(keyspace, key.clone()));
             requests.insert((service, part, true), put(keyspace, key.clone(), Bytes::new()));
         }
@@ -103,10 +90,8 @@ fn working(cluster: &mut Cluster) -> Verdict<BTreeSet<Part>> {
     requests.insert((3, 0, true), new_role(&alloc::format!("r{}", cluster.world.now().0)));
     for node in cluster.running() {
         let open = requests.iter().filter(|(part, _)| !working.contains(*part));
-        for (part, number) in open
-            .map(|(part, request)| (*part, cluster.send(node, request.clone())))
-            .collect::<Vec<_>>()
-        {
+        let sent = open.map(|(part, request)| (*part, cluster.send(node, request.clone())));
+        for (part, number) in Vec::from_iter(sent) {
             working.extend(cluster.outcome(number)?.is_ok().then_some(part));
         }
     }

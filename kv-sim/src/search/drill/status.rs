@@ -29,10 +29,7 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
     let other = cluster.any_node();
     cluster.demand(other, new_role("new"))?;
     let metadata = |cluster: &Cluster, node| cluster.world.view(node)?.groups.into_iter().next();
-    let committed = cluster
-        .leader(GroupId(0))
-        .and_then(|leader| metadata(cluster, leader))
-        .ok_or("the metadata group has no leader")?;
+    let committed = metadata(cluster, cluster.leader(GroupId(0))?).ok_or("the leader is down")?;
     cluster.run_for(cluster.span(1_000, 4));
     cluster.act(Action::Restart { node })?;
     let limit = cluster.world.now() + cluster.span(10_000, 60);
@@ -48,12 +45,12 @@ pub(super) fn catching_up(cluster: &mut Cluster) -> Verdict {
     for keyspace in [Keyspace::Strong, Keyspace::Causal] {
         let mut own =
             (0..KEYS).map(key).filter(|key| replicas(&layout, keyspace, key).contains(&id));
-        let lacking = own.find(|key| !has(cluster, keyspace, id, key));
-        require!(
-            lacking.is_none(),
-            "n{} is ready, but lacks {lacking:?} in {keyspace:?}",
-            node + 1
-        );
+        if let Some(key) = own.find(|key| !has(cluster, keyspace, id, key)) {
+            return Err(alloc::format!(
+                "n{} is ready, but lacks {key:?} in {keyspace:?}",
+                node + 1
+            ));
+        }
     }
     Ok(())
 }
@@ -66,7 +63,7 @@ pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
     cluster.set(Setting::WriteQuorum, 1)?;
     cluster.run_for(cluster.span(1_000, 4));
     let lonely = cluster.any_node();
-    let other = (lonely + 1) % cluster.shape.nodes;
+    let other = (lonely + 1) % cluster.setup.nodes;
     let groups = (0..cluster.world.nodes()).map(|node| u8::from(node == lonely)).collect();
     cluster.act(Action::Partition { groups })?;
     cluster.run_for(cluster.span(10_000, 10));
@@ -81,10 +78,8 @@ pub(super) fn backup(cluster: &mut Cluster) -> Verdict {
         acknowledged.extend(cluster.outcome(request)?.is_ok().then_some(number));
     }
     let stale = cluster.scan(other, keyspace, Coverage::Reachable)?;
-    require!(
-        stale.as_ref().is_ok_and(|keys| keys.len() as u64 == KEYS / 2),
-        "a stale scan gives {stale:?}"
-    );
+    let is_stale = stale.as_ref().is_ok_and(|keys| keys.len() as u64 == KEYS / 2);
+    require!(is_stale, "a stale scan gives {stale:?}");
     let limit = cluster.world.now() + cluster.span(20_000, 100);
     for attempt in 0.. {
         match cluster.scan(other, keyspace, Coverage::Complete)? {

@@ -37,11 +37,8 @@ pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
     }
     for other in cluster.running() {
         let error = cluster.world.view(other).and_then(|view| view.clock_error_ms);
-        require!(
-            error.is_some() == (other == node),
-            "n{} reports a clock error of {error:?}",
-            other + 1
-        );
+        let is_right = error.is_some() == (other == node);
+        require!(is_right, "n{} reports a clock error of {error:?}", other + 1);
     }
     cluster.run_until(written + ttl + cluster.span(2_000, 4));
     let found = count_values(cluster, node)?;
@@ -58,14 +55,13 @@ pub(super) fn across_leaders(cluster: &mut Cluster) -> Verdict {
     let written = cluster.world.now();
     let pause = Micros::from_millis(cluster.rng.between(2_000, 9_000));
     cluster.run_for(pause);
-    let (leader, crashed) =
-        (cluster.leader(group).ok_or("the shard has no leader")?, cluster.world.now());
+    let (leader, crashed) = (cluster.leader(group)?, cluster.world.now());
     cluster.act(Action::Crash { node: leader })?;
     cluster.wait(cluster.span(10_000, 40), "there is a new leader", |cluster| {
-        cluster.leader(group).is_some()
+        cluster.leader(group).is_ok()
     })?;
     // With several shards, the new leader may hand over to another one, so that the leaders stay spread.
-    let later_change = if cluster.shape.shards > 1 { cluster.span(1_000, 4).0 } else { 0 };
+    let later_change = if cluster.setup.shards > 1 { cluster.span(1_000, 4).0 } else { 0 };
     let extension = (cluster.world.now() - crashed).0 + cluster.span(1_000, 2).0 + later_change;
     let early = start + Micros(ttl.0 - cluster.span(100, 8).0);
     for (at, expected) in [(early, true), (written + ttl + Micros(extension), false)] {

@@ -20,8 +20,8 @@ const NEW: ClusterVersion = ClusterVersion::NEWEST;
 
 /// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
 pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
-    *cluster = Cluster::found(cluster.shape.clone(), OLD)?;
-    let (nodes, mut written) = (cluster.shape.nodes, Vec::new());
+    *cluster = Cluster::found(cluster.setup.clone(), OLD)?;
+    let (nodes, mut written) = (cluster.setup.nodes, Vec::new());
     // This one stays behind for now.
     let last = cluster.any_node();
     for round in 0..8 {
@@ -33,10 +33,8 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         cluster.act(Action::Heal)?;
         for request in [AdminRequest::FindLostShards, AdminRequest::FinalizeUpgrade] {
             let outcome = cluster.call(node, Request::Admin(request.clone()))?;
-            require!(
-                cluster.layout()?.version == OLD,
-                "{request:?} has raised the version too early"
-            );
+            let version = cluster.layout()?.version;
+            require!(version == OLD, "{request:?} has raised the version too early");
             require!(
                 release == OLD || outcome.is_err(),
                 "{request:?} is not refused in a mixed cluster"
@@ -48,12 +46,8 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
     }
     finalize(cluster)?;
     write(cluster, &mut written)?;
-    if let Some((node, message)) = cluster.world.monitor().misunderstood() {
-        return Err(alloc::format!(
-            "n{} was sent a {message} message, which its release does not know",
-            node + 1
-        ));
-    }
+    let unknown = cluster.world.monitor().misunderstood();
+    require!(unknown.is_none(), "a release was sent a message that it does not know: {unknown:?}");
     for (keyspace, key) in &written {
         cluster.require_value(*keyspace, key, Some(key))?;
     }

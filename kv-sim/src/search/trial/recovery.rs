@@ -69,10 +69,9 @@ impl Trial {
         self.findings.add(violation);
         self.check_history();
         self.findings.add(causal::check(&self.world, &self.history));
-        let equal = end_state::equal(&self.world, &keys);
-        let shards = equal.and_then(|()| end_state::equal_shards(&self.world));
-        let shards = shards.and_then(|()| self.world.monitor().check_alarms(self.world.actions()));
-        if let Err(problem) = shards.and_then(|()| end_state::repaired(&self.world)) {
+        self.check(check::OF_SHARDS);
+        let alarms = self.world.monitor().check_alarms(self.world.actions());
+        if let Err(problem) = end_state::equal(&self.world, &keys).and(alarms) {
             self.report_violation(Guarantee::Convergence, problem);
         }
         self.check_mixed_clients();
