@@ -7,15 +7,13 @@
 use std::fs;
 use std::path::Path;
 
-use bytes::Bytes;
 use kv_core::injected_bugs::{Bug, inject};
-use kv_core::model::Keyspace;
 use kv_core::model::settings::Setting;
-use kv_core::model::time::{Micros, Mono};
+use kv_core::model::time::Mono;
 use kv_sim::checker::{Guarantee, Property};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};
-use kv_sim::{Action, ClientOperation, SimConfig, TimedAction, Verb, scenario, share_link};
+use kv_sim::{Action, SimConfig, TimedAction, World, scenario, share_link};
 
 use crate::script_runner::ScriptRunner;
 use crate::test_or_soak;
@@ -89,24 +87,26 @@ fn handwritten(bug: Bug) -> Option<(Schedule, Requirements)> {
     }
 }
 
+/// Commands at their times. All times are in milliseconds.
+fn schedule(config: SimConfig, commands: &[(u64, impl AsRef<str>)], until: u64) -> Schedule {
+    let world = World::new(config.clone()).unwrap();
+    let actions = commands.iter().map(|(millis, command)| TimedAction {
+        at: Mono(millis * 1_000),
+        action: Action::parse(&world, command.as_ref()).unwrap(),
+    });
+    Schedule { config, actions: actions.collect(), until: Mono(until * 1_000) }
+}
+
 /// A node loses its disk again and again, and each of its incarnations writes a key. The clock of the key
 /// then has more pairs than the threshold.
 fn long_clock() -> Schedule {
     let settings = vec![(Setting::ClockThreshold, 5), (Setting::ReadQuorum, 3)];
     let config = SimConfig { nodes: 3, settings, ..SimConfig::default() };
-    let mut actions = Vec::new();
-    for round in 1..=7_u64 {
-        let (key, value) = (Bytes::from_static(b"k"), Bytes::from(round.to_string()));
-        let put = Action::Client {
-            client: None,
-            node: 2,
-            operation: ClientOperation::put(Keyspace::Eventual, key, value),
-        };
-        let steps = [(0, Action::Wipe { node: 2 }), (1, Action::Restart { node: 2 }), (5, put)];
-        let at = |second: u64| Mono((6 * round + second) * 1_000_000);
-        actions.extend(steps.map(|(second, action)| TimedAction { at: at(second), action }));
-    }
-    Schedule { config, actions, until: Mono(48_000_000) }
+    let rounds = (1..=7).flat_map(|it| {
+        let steps = [(0, "wipe n3"), (1_000, "restart n3"), (5_000, &format!("put n3 k {it}"))];
+        steps.map(|(after, command)| (6_000 * it + after, command.to_owned()))
+    });
+    schedule(config, &Vec::from_iter(rounds), 48_000)
 }
 
 /// The leader of the shard is cut off with two writes in its log. The next leader's first entry and another
@@ -118,61 +118,34 @@ fn overwritten_entries() -> Schedule {
         (Setting::RaftHeartbeatMs, 25),
     ];
     let config = SimConfig { nodes: 3, settings, ..SimConfig::default() };
-    let put = |node, key: &str| {
-        let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from_static(b"v"));
-        let operation = ClientOperation::put(Keyspace::Strong, key, value);
-        Action::Client { client: None, node, operation }
-    };
-    let actions = [
-        (4_000_u64, Action::Partition { groups: vec![0, 1, 1] }),
-        (4_001, put(0, "a")),
-        (4_002, put(0, "b")),
-        (4_700, put(1, "c")),
-        (5_000, Action::Heal),
+    let commands = [
+        (4_000, "partition n1 n2-n3"),
+        (4_001, "strong_put n1 a v"),
+        (4_002, "strong_put n1 b v"),
+        (4_700, "strong_put n2 c v"),
+        (5_000, "heal"),
     ];
-    let timed = |(millis, action)| TimedAction { at: Mono(millis * 1_000), action };
-    let actions = actions.into_iter().map(timed).collect();
-    Schedule { config, actions, until: Mono(6_500_000) }
+    schedule(config, &commands, 6_500)
 }
 
 /// The wall clock of the only node is an hour ahead for a moment. Afterwards, a client reads a value with a
 /// time to live of a minute, and another one continues its session.
 fn clock_ahead() -> [(Guarantee, Schedule); 2] {
-    let hour = 3_600_000_000;
-    let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
-    let request = |client, operation| Action::Client { client, node: 0, operation };
-    let put = |number: u8| {
-        let value = Bytes::from(vec![number]);
-        request(
-            Some(1),
-            ClientOperation::put(Keyspace::Strong, Bytes::from_static(b"other"), value),
-        )
-    };
-    let minute = Micros::from_millis(60_000);
-    let put_with_ttl = ClientOperation::strong(key.clone(), Verb::PutFor(value, minute));
     let expiry = [
-        (4_000, request(None, put_with_ttl)),
-        (4_100, Action::Jump { node: 0, by: hour }),
-        (4_200, put(1)),
-        (4_300, Action::Jump { node: 0, by: -hour }),
-        (4_400, request(None, ClientOperation::get(Keyspace::Strong, key))),
+        (4_000, "strong_put n1 k v ttl=60s"),
+        (4_100, "jump n1 ahead=1h"),
+        (4_200, "strong_put n1 other 1 as=1"),
+        (4_300, "jump n1 back=1h"),
+        (4_400, "strong_get n1 k"),
     ];
     // The first write opens the session, and the others use it.
     let session = [
-        (4_000, put(1)),
-        (4_200, put(2)),
-        (4_300, Action::Jump { node: 0, by: hour }),
-        (4_400, put(3)),
+        (4_000, "strong_put n1 other 1 as=1"),
+        (4_200, "strong_put n1 other 2 as=1"),
+        (4_300, "jump n1 ahead=1h"),
+        (4_400, "strong_put n1 other 3 as=1"),
     ];
-    let schedule = |actions: &[(u64, Action)]| {
-        let timed = |(millis, action): &(u64, Action)| TimedAction {
-            at: Mono(millis * 1_000),
-            action: action.clone(),
-        };
-        let actions = actions.iter().map(timed).collect();
-        let config = SimConfig { nodes: 1, ..SimConfig::default() };
-        Schedule { config, actions, until: Mono(5_000_000) }
-    };
+    let schedule = |it| schedule(SimConfig { nodes: 1, ..SimConfig::default() }, it, 5_000);
     [(Guarantee::Linearizability, schedule(&expiry)), (Guarantee::TimeToLive, schedule(&session))]
 }
 
@@ -206,13 +179,11 @@ fn check_script(report: &Report) {
     let violation = report.violation.as_ref().expect("the run fails").to_string();
     assert!(script.ends_with(&format!("\n{violation}\n")), "{script}");
     let run = runner.world.expect("the script starts a cluster").run();
-    let again = trial::of_schedule(&Schedule::of(&run), &Requirements::default())
-        .expect("the run is valid");
-    assert_eq!(again.run.hash, report.run.hash, "{script}");
+    assert_eq!(trial_of(&Schedule::of(&run)).run.hash, report.run.hash, "{script}");
 }
 
 /// Other nodes stand in for owners that are down. Reads may then miss writes, so only the final state counts.
-fn sloppy(write_quorum: u64) -> Plan {
+pub(crate) fn sloppy(write_quorum: u64) -> Plan {
     let settings = vec![
         (Setting::SloppyQuorum, 1),
         (Setting::WriteQuorum, write_quorum),
@@ -266,9 +237,7 @@ fn every_injected_bug_is_found_and_shrunk() {
     let all = Bug::ALL.into_iter().chain(Bug::STRONG).chain(Bug::CAUSAL).chain(PROMISED_TOO_EARLY);
     for bug in all.filter(is_chosen) {
         if let Some((schedule, requirements)) = handwritten(bug) {
-            let trial_of = |schedule| {
-                trial::of_schedule(schedule, &requirements).expect("the schedule is valid")
-            };
+            let trial_of = |schedule| trial::of_schedule(schedule, &requirements).unwrap();
             inject(None);
             assert_eq!(trial_of(&schedule).violation, None);
             inject(Some(bug));

@@ -27,6 +27,10 @@ fn done(at: u64, values: Vec<Bytes>) -> End {
     End { at: Mono(at), outcome: Outcome::Done(Answer { values, versions: None }) }
 }
 
+fn operation(number: u64, client: u64, kind: Kind, called: u64, end: End) -> Operation {
+    Operation { number, client, key: value("k"), kind, called: Mono(called), end: Some(end) }
+}
+
 /// A history as it was known at a moment.
 fn known_at(history: &[Operation], at: Mono) -> Vec<Operation> {
     let called = history.iter().filter(|operation| operation.called <= at);
@@ -57,10 +61,10 @@ fn counterexample(
         let then = known_at(operations, violation.at);
         assert!(verdict_of(&then).violation().is_some(), "{violation}, but not in {then:#?}");
         let before = known_before(operations, violation.at);
-        let earlier = verdict_of(&before);
-        assert!(
-            earlier.violation().is_none(),
-            "{violation}, but already {earlier:?} in {before:#?}"
+        assert_eq!(
+            verdict_of(&before).violation(),
+            None,
+            "{violation}, but already in {before:#?}"
         );
     }
     known_at(&named, violation.at)

@@ -10,11 +10,11 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::settings::Setting;
-use kv_core::model::time::{Micros, Mono};
+use kv_core::model::time::Micros;
 use kv_core::storage::disk::Disk;
 use kv_sim::{Action, ClientOperation, SimConfig, Workload, World};
 
-const SECOND: u64 = 1_000_000;
+use crate::{act, pass};
 
 /// A cluster in which a single replica is enough for reads and writes.
 fn cluster(seed: u64, nodes: u16) -> World {
@@ -26,36 +26,51 @@ fn cluster_with(seed: u64, nodes: u16, quorum: u64) -> World {
     let settings = vec![(Setting::ReadQuorum, quorum), (Setting::WriteQuorum, quorum)];
     let config = SimConfig { seed, nodes, partitions: 8, settings, ..SimConfig::default() };
     let mut world = World::new(config).unwrap();
-    pass(&mut world, 3 * SECOND);
+    pass(&mut world, 3_000);
     world
-}
-
-fn pass(world: &mut World, micros: u64) {
-    assert!(world.run_until(Mono(world.now().0 + micros), u64::MAX));
 }
 
 /// Sends a request to the first node. Returns the outcome, and how long it took.
 fn request(world: &mut World, operation: ClientOperation) -> (Result<Reply, RequestError>, Micros) {
     world.act(Action::Client { client: None, node: 0, operation }).unwrap();
-    pass(world, 5 * SECOND);
+    pass(world, 5_000);
     let record = world.operations().last().unwrap();
-    match &record.outcome {
-        Some((at, result)) => (result.clone(), *at - record.called),
-        other => panic!("no answer: {other:?}"),
-    }
+    let (at, result) = record.outcome.clone().expect("there is an answer");
+    (result, at - record.called)
 }
 
 fn put(world: &mut World, key: &str, bytes: usize) -> (Result<Reply, RequestError>, Micros) {
-    let key = Bytes::copy_from_slice(key.as_bytes());
+    let key = key.to_owned().into();
     request(world, ClientOperation::put(Keyspace::Eventual, key, vec![b'v'; bytes].into()))
 }
 
+/// The number of values under a key, each of which must be intact.
+fn read(world: &mut World, key: &str) -> Result<usize, RequestError> {
+    let reply = request(world, ClientOperation::get(Keyspace::Eventual, key.to_owned().into())).0?;
+    let Reply::Eventual(EventualReply::Read { values, .. }) = reply else { panic!("{reply:?}") };
+    assert!(values.iter().flat_map(|it| &it.value).all(|byte| *byte == b'v'), "{key}");
+    Ok(values.len())
+}
+
 fn exists(world: &mut World, key: &str) -> bool {
-    let key = Bytes::copy_from_slice(key.as_bytes());
-    match request(world, ClientOperation::get(Keyspace::Eventual, key)).0.unwrap() {
-        Reply::Eventual(EventualReply::Read { values, .. }) => !values.is_empty(),
-        other => panic!("{other:?}"),
+    read(world, key).unwrap() > 0
+}
+
+/// Writes until that fails with this error. Returns the acknowledged keys, which must still be readable.
+fn write_until(world: &mut World, error: &RequestError) -> Vec<String> {
+    let is_written =
+        |key: &String| put(world, key, 10_000).0.map_err(|it| assert_eq!(it, *error)).is_ok();
+    let keys: Vec<_> = (0..100).map(|number| format!("k{number}")).take_while(is_written).collect();
+    assert!(keys.len() < 100, "all writes are accepted");
+    assert!(keys.iter().all(|key| exists(world, key)), "a read was refused");
+    keys
+}
+
+fn assert_recovered(world: &mut World, acknowledged: &[String]) {
+    for number in 0..30 {
+        put(world, &format!("after{number}"), 10_000).0.unwrap();
     }
+    assert!(acknowledged.iter().all(|key| exists(world, key)), "an acknowledged write is lost");
 }
 
 fn files(world: &World, kind: FileKind) -> Vec<FileId> {
@@ -67,24 +82,13 @@ fn files(world: &World, kind: FileKind) -> Vec<FileId> {
 fn a_full_disk_refuses_writes_and_serves_reads_until_there_is_room() {
     let mut world = cluster(1, 1);
     world.act(Action::Fill { node: 0, free: 30_000 }).unwrap();
-    let mut acknowledged = Vec::new();
-    let refused = loop {
-        let key = format!("k{}", acknowledged.len());
-        match put(&mut world, &key, 10_000).0 {
-            Ok(_) => acknowledged.push(key),
-            Err(refused) => break refused,
-        }
-        assert!(acknowledged.len() < 100, "a full disk accepts all writes");
-    };
-    assert_eq!(refused, RequestError::Full);
+    let acknowledged = write_until(&mut world, &RequestError::Full);
     assert!(!acknowledged.is_empty());
-    assert!(acknowledged.iter().all(|key| exists(&mut world, key)), "a read was refused");
     assert!(!exists(&mut world, "refused"));
 
     // Neither a restart nor waiting frees space.
-    world.act(Action::Crash { node: 0 }).unwrap();
-    world.act(Action::Restart { node: 0 }).unwrap();
-    pass(&mut world, 5 * SECOND);
+    act(&mut world, "crash n1; restart n1");
+    pass(&mut world, 5_000);
     if world.is_up(0) {
         assert_eq!(put(&mut world, "refused", 10_000).0, Err(RequestError::Full));
     }
@@ -92,40 +96,18 @@ fn a_full_disk_refuses_writes_and_serves_reads_until_there_is_room() {
     if !world.is_up(0) {
         world.act(Action::Restart { node: 0 }).unwrap();
     }
-    pass(&mut world, 5 * SECOND);
-    for number in 0..30 {
-        put(&mut world, &format!("after{number}"), 10_000).0.unwrap();
-    }
-    assert!(
-        acknowledged.iter().all(|key| exists(&mut world, key)),
-        "an acknowledged write is lost"
-    );
+    pass(&mut world, 5_000);
+    assert_recovered(&mut world, &acknowledged);
 }
 
 #[test]
 fn a_node_without_file_descriptors_refuses_writes_until_it_has_some_again() {
     let mut world = cluster(1, 1);
     world.act(Action::Exhaust { node: 0 }).unwrap();
-    let mut acknowledged = Vec::new();
-    let refused = loop {
-        let key = format!("k{}", acknowledged.len());
-        match put(&mut world, &key, 10_000).0 {
-            Ok(_) => acknowledged.push(key),
-            Err(refused) => break refused,
-        }
-        assert!(acknowledged.len() < 100, "a node without file descriptors accepts all writes");
-    };
-    assert_eq!(refused, RequestError::Busy);
+    let acknowledged = write_until(&mut world, &RequestError::Busy);
     assert!(world.node(0).unwrap().halted().is_none());
-    assert!(acknowledged.iter().all(|key| exists(&mut world, key)), "a read was refused");
     world.act(Action::Free { node: 0 }).unwrap();
-    for number in 0..30 {
-        put(&mut world, &format!("after{number}"), 10_000).0.unwrap();
-    }
-    assert!(
-        acknowledged.iter().all(|key| exists(&mut world, key)),
-        "an acknowledged write is lost"
-    );
+    assert_recovered(&mut world, &acknowledged);
 }
 
 #[test]
@@ -136,12 +118,10 @@ fn a_slow_disk_delays_writes_but_not_reads() {
     world.act(Action::Slow { node: 0, wait }).unwrap();
     let (written, took) = put(&mut world, "k", 10);
     assert!(written.is_ok() && wait <= took, "{took:?}");
-    let read =
-        request(&mut world, ClientOperation::get(Keyspace::Eventual, Bytes::from_static(b"k")));
+    let read = request(&mut world, ClientOperation::get(Keyspace::Eventual, "k".into()));
     assert!(read.0.is_ok() && read.1 < wait, "{:?}", read.1);
-    let wait = world.config().sync;
-    world.act(Action::Slow { node: 0, wait }).unwrap();
-    assert!(put(&mut world, "k", 10).1 < Micros::from_millis(300));
+    world.act(Action::Slow { node: 0, wait: world.config().sync }).unwrap();
+    assert!(put(&mut world, "k", 10).1 < wait);
 }
 
 /// A node with a flipped bit refuses to start, refuses the read, or returns the correct value.
@@ -164,17 +144,11 @@ fn a_flipped_bit_is_detected_or_harmless() {
                 reported += 1;
                 continue;
             }
-            pass(&mut world, 3 * SECOND);
+            pass(&mut world, 3_000);
             for number in 0..10 {
-                let key = Bytes::from(format!("k{number}"));
-                match request(&mut world, ClientOperation::get(Keyspace::Eventual, key)).0 {
-                    Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
-                        assert_eq!(values.len(), 1, "{file} at {offset}: k{number}");
-                        assert!(values[0].value.iter().all(|byte| *byte == b'v'));
-                    }
-                    Ok(other) => panic!("{other:?}"),
-                    Err(_) => reported += 1,
-                }
+                let found = read(&mut world, &format!("k{number}"));
+                assert!(matches!(found, Ok(1) | Err(_)), "{file} at {offset}: k{number}");
+                reported += u32::from(found.is_err());
             }
         }
     }
@@ -189,7 +163,7 @@ fn a_misdirected_read_is_detected() {
         put(&mut world, &format!("k{number}"), 9_000).0.unwrap();
     }
     assert!(files(&world, FileKind::Table).len() > 1, "there must be several tables to mix up");
-    let (mut refused_at_start, mut refused) = (0, 0);
+    let mut refused = 0;
     for number in 0..20 {
         for at_opening in [true, false] {
             let mut world = world.clone();
@@ -200,24 +174,18 @@ fn a_misdirected_read_is_detected() {
             world.act(Action::Restart { node: 0 }).unwrap();
             if let Some(reason) = world.failure(0) {
                 assert!(at_opening && reason.contains("damaged"), "{reason}");
-                refused_at_start += 1;
+                refused += 1;
                 continue;
             }
             if !at_opening {
                 world.act(Action::Misread { node: 0 }).unwrap();
             }
-            let key = Bytes::from(format!("k{number}"));
-            match request(&mut world, ClientOperation::get(Keyspace::Eventual, key)).0 {
-                Ok(Reply::Eventual(EventualReply::Read { values, .. })) => {
-                    assert_eq!(values.len(), 1, "k{number}");
-                    assert!(values[0].value.iter().all(|byte| *byte == b'v'));
-                }
-                Ok(other) => panic!("{other:?}"),
-                Err(_) => refused += 1,
-            }
+            let found = read(&mut world, &format!("k{number}"));
+            assert!(matches!(found, Ok(1) | Err(_)), "k{number}");
+            refused += u32::from(found.is_err());
         }
     }
-    assert!(refused_at_start + refused > 0, "{refused_at_start} and {refused}");
+    assert!(refused > 0);
 }
 
 #[test]
@@ -227,25 +195,17 @@ fn a_failed_sync_halts_the_node_and_loses_no_acknowledged_write() {
         for number in 0..4 {
             put(&mut world, &format!("k{number}"), 9_000).0.unwrap();
         }
-        let (key, value) = ("k4".into(), vec![b'v'; 9_000].into());
-        world
-            .act(Action::Client {
-                client: None,
-                node: 0,
-                operation: ClientOperation::put(Keyspace::Eventual, key, value),
-            })
-            .unwrap();
+        act(&mut world, &format!("put n1 k4 {}", "v".repeat(9_000)));
         // Depending on the seed, the next sync is that of the log, of a table, or of the root that refers to
         // the table.
-        pass(&mut world, seed * 500);
+        world.run_until(world.now() + Micros(seed * 500), u64::MAX);
         world.act(Action::FailSync { node: 0 }).unwrap();
         for number in 5..9 {
             drop(put(&mut world, &format!("k{number}"), 9_000));
         }
         assert!(world.node(0).unwrap().halted().is_some(), "seed {seed}");
-        world.act(Action::Crash { node: 0 }).unwrap();
-        world.act(Action::Restart { node: 0 }).unwrap();
-        pass(&mut world, 3 * SECOND);
+        act(&mut world, "crash n1; restart n1");
+        pass(&mut world, 3_000);
         assert!((0..4).all(|number| exists(&mut world, &format!("k{number}"))), "seed {seed}");
         put(&mut world, "after", 10).0.unwrap();
     }
@@ -260,7 +220,7 @@ fn files_of_jobs_interrupted_by_a_crash_are_removed_at_the_next_start() {
             Workload { clients: 500, per_second: 2_000, keys: 5_000, ..Workload::default() };
         world.act(Action::Workload(workload)).unwrap();
         world.act(Action::Slow { node: 0, wait: Micros::from_millis(100) }).unwrap();
-        pass(&mut world, SECOND + seed * 50_000);
+        pass(&mut world, 1_000 + seed * 50);
         world.act(Action::Crash { node: 0 }).unwrap();
         let before: BTreeSet<_> = files(&world, FileKind::Table).into_iter().collect();
         left += usize::from(!before.is_empty());
@@ -290,31 +250,24 @@ fn exists_in_strong(world: &mut World, number: usize) -> bool {
 fn a_full_disk_refuses_strong_writes_and_serves_strong_reads() {
     let mut world = cluster(1, 1);
     world.act(Action::Fill { node: 0, free: 1_000 }).unwrap();
-    let (mut acknowledged, mut refused) = (Vec::new(), 0);
+    let mut acknowledged = Vec::new();
     for number in 0..40 {
         match put_in_strong(&mut world, number) {
             Ok(_) => acknowledged.push(number),
-            Err(error) => {
-                assert_eq!(error, RequestError::Full);
-                refused += 1;
-            }
+            Err(error) => assert_eq!(error, RequestError::Full),
         }
     }
-    assert!(!acknowledged.is_empty() && refused > 5, "{acknowledged:?}");
+    assert!((1..35).contains(&acknowledged.len()), "{acknowledged:?}");
     for restarts in [false, true] {
         if restarts {
-            world.act(Action::Crash { node: 0 }).unwrap();
-            world.act(Action::Restart { node: 0 }).unwrap();
-            pass(&mut world, 5 * SECOND);
+            act(&mut world, "crash n1; restart n1");
+            pass(&mut world, 5_000);
         }
-        assert!(
-            acknowledged.iter().all(|number| exists_in_strong(&mut world, *number)),
-            "a read was refused"
-        );
+        assert!(acknowledged.iter().all(|number| exists_in_strong(&mut world, *number)));
         assert!(!exists_in_strong(&mut world, 39), "a refused write has taken effect");
     }
     world.act(Action::Free { node: 0 }).unwrap();
-    pass(&mut world, 5 * SECOND);
+    pass(&mut world, 5_000);
     for number in 100..130 {
         put_in_strong(&mut world, number).unwrap();
     }

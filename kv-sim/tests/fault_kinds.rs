@@ -12,6 +12,7 @@ use kv_sim::fault::KINDS;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
 
+use crate::bugs::sloppy;
 use crate::test_or_soak;
 
 #[test]
@@ -25,11 +26,8 @@ fn there_is_no_violation_with_all_kinds_of_faults_and_requests() {
 
 #[test]
 fn there_is_no_violation_while_partitions_move() {
-    check_seeds(
-        "moving partitions",
-        seeds(30),
-        &Plan { moves: true, varied: true, ..Plan::default() },
-    );
+    let plan = Plan { moves: true, varied: true, ..Plan::default() };
+    check_seeds("moving partitions", seeds(30), &plan);
 }
 
 #[test]
@@ -41,18 +39,7 @@ fn there_is_no_violation_while_settings_change_all_the_time() {
 /// Reads may then miss writes, but no acknowledged write is lost, and all owners converge.
 #[test]
 fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
-    let settings = vec![
-        (Setting::SloppyQuorum, 1),
-        (Setting::RequestTimeoutMs, 500),
-        (Setting::AntiEntropyIntervalMs, 500),
-    ];
-    let plan = Plan {
-        faults: "crash,pause,cut,loss,drift".parse().unwrap(),
-        nodes: Some(5),
-        settings: Some(settings),
-        requirements: Requirements { properties: Vec::new(), recovers: true },
-        ..Plan::default()
-    };
+    let plan = Plan { faults: "crash,pause,cut,loss,drift".parse().unwrap(), ..sloppy(2) };
     check_seeds("sloppy quorums", seeds(30), &plan);
 }
 

@@ -1,17 +1,14 @@
 //! Gossip in large clusters: news spreads quickly, and healthy nodes are not suspected.
 
 use kv_core::model::settings::Setting;
-use kv_core::model::time::Micros;
-use kv_sim::{Action, NetworkConfig, SimConfig, World};
+use kv_sim::{Action, SimConfig, World};
+
+use crate::{act, pass};
 
 fn cluster(nodes: u16) -> World {
     let mut world = World::new(SimConfig { nodes, ..SimConfig::default() }).unwrap();
     pass(&mut world, 8_000);
     world
-}
-
-fn pass(world: &mut World, millis: u64) {
-    world.run_until(world.now() + Micros::from_millis(millis), u64::MAX);
 }
 
 /// How often an event has happened on all running nodes together.
@@ -23,9 +20,7 @@ fn count(world: &World, event: &str) -> u64 {
 #[test]
 fn a_hundred_nodes_with_slow_links_do_not_suspect_each_other() {
     let mut world = cluster(100);
-    let latency = Micros::from_millis(220);
-    let network = NetworkConfig { latency_min: latency, latency_max: latency, ..world.network() };
-    world.act(Action::Network(network)).unwrap();
+    act(&mut world, "network latency=220ms");
     pass(&mut world, 30_000);
     assert_eq!(count(&world, "suspected"), 0);
 }

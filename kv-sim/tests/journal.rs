@@ -38,19 +38,14 @@ fn every_journal_is_replayed_to_the_same_hash() {
         for recorder in journals(&world) {
             let replayed = replay(&recorder.ended())
                 .unwrap_or_else(|error| panic!("seed {seed}, opening {openings}: {error}"));
-            assert_eq!(
-                (replayed.hash, replayed.end),
-                (recorder.hash(), End::Complete),
-                "seed {seed}"
-            );
+            assert_eq!(replayed.hash, recorder.hash(), "seed {seed}");
+            assert_eq!(replayed.end, End::Complete, "seed {seed}");
             openings += 1;
             inputs += replayed.inputs;
         }
     }
-    assert!(
-        openings > 125 * scale && inputs > 12_500 * scale,
-        "{openings} openings, {inputs} inputs"
-    );
+    assert!(openings > 125 * scale, "{openings} openings");
+    assert!(inputs > 12_500 * scale, "{inputs} inputs");
 }
 
 #[test]
@@ -169,12 +164,9 @@ fn a_difference_is_reported_with_its_first_input() {
     assert!(opening.to_string().starts_with("after input 0, the opening of n1, "), "{opening}");
     let has_outputs = |input: &u64| single_node(9, u64::MAX, Some(*input)).hash() != journal.hash();
     let input = (1..9).find(has_outputs).expect("some input has outputs");
-    let differs = replay(single_node(9, u64::MAX, Some(input)).bytes()).unwrap_err();
-    assert!(differs.to_string().starts_with(&format!("after input {input}, ")), "{differs}");
-    assert!(
-        differs.to_string().contains("the node behaves differently than recorded"),
-        "{differs}"
-    );
+    let differs = replay(single_node(9, u64::MAX, Some(input)).bytes()).unwrap_err().to_string();
+    assert!(differs.starts_with(&format!("after input {input}, ")), "{differs}");
+    assert!(differs.contains("the node behaves differently than recorded"), "{differs}");
 }
 
 #[test]

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kv_core::model::time::Micros;
 use kv_core::raft::RaftRole;
 use kv_sim::{Action, InFlight, SimConfig, World};
+
+use crate::pass;
 
 const NODES: u16 = 20;
 
@@ -12,10 +13,6 @@ fn idle_cluster(seed: u64) -> World {
     let mut world = World::new(SimConfig { nodes: NODES, seed, ..SimConfig::default() }).unwrap();
     pass(&mut world, 12_000 + 330 * seed);
     world
-}
-
-fn pass(world: &mut World, millis: u64) {
-    world.run_until(world.now() + Micros::from_millis(millis), u64::MAX);
 }
 
 /// The messages of one kind that are sent in the next four seconds.
@@ -102,12 +99,9 @@ fn members_on_the_same_side_of_a_partition_trust_each_other() {
         let groups = (0..sides).cycle().take(NODES.into()).collect();
         world.act(Action::Partition { groups }).unwrap();
         pass(&mut world, 10_000);
+        let size = usize::from(NODES) / usize::from(sides);
         for node in 0..NODES {
-            assert_eq!(
-                trusted(&world, node),
-                usize::from(NODES) / usize::from(sides),
-                "{node} of {sides} sides"
-            );
+            assert_eq!(trusted(&world, node), size, "{node} of {sides} sides");
         }
     }
 }

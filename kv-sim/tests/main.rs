@@ -15,6 +15,18 @@ mod script_runner;
 mod scripts;
 mod world;
 
+use kv_core::model::time::Micros;
+use kv_sim::{Action, World};
+
+fn pass(world: &mut World, millis: u64) {
+    assert!(world.run_until(world.now() + Micros::from_millis(millis), u64::MAX));
+}
+
+/// Carries out commands that are separated by semicolons.
+fn act(world: &mut World, commands: &str) {
+    commands.split(';').for_each(|it| world.act(Action::parse(world, it).unwrap()).expect(it));
+}
+
 /// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
 fn test_or_soak<T>(small: T, full: T) -> T {
     if std::env::var_os("KV_SOAK").is_some() { full } else { small }

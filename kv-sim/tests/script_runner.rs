@@ -2,12 +2,13 @@
 
 use std::error::Error;
 use std::fmt::Write as _;
+use std::iter;
 
 use goldenscript::{Command, Context, Runner};
 use kv_core::model::event::{EventKind, Severity};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::node::PeerView;
+use kv_core::node::{NodeView, PeerView};
 use kv_sim::action::command::{is_operation, settings_of};
 use kv_sim::transcript::{self, Names};
 use kv_sim::{Action, NetworkConfig, OperationRecord, SimConfig, World, scenario};
@@ -26,6 +27,8 @@ pub(crate) struct ScriptRunner {
     names: Names,
 }
 
+const NO_WORLD: &str = "the script must begin with `cluster`, `nodes` or `begin`";
+
 type CommandResult = Result<String, Box<dyn Error>>;
 
 impl Runner for ScriptRunner {
@@ -36,14 +39,8 @@ impl Runner for ScriptRunner {
             self.names.learn(world);
         }
         let mut consumer = command.consume_args();
-        let mut arguments = Vec::new();
-        while let Some(argument) = consumer.next_pos() {
-            arguments.push(argument);
-        }
-        let mut pairs = Vec::new();
-        while let Some(pair) = consumer.next_key() {
-            pairs.push(pair);
-        }
+        let arguments: Vec<_> = iter::from_fn(|| consumer.next_pos()).collect();
+        let pairs: Vec<_> = iter::from_fn(|| consumer.next_key()).collect();
         if let Some(at) = &context.prefix {
             // A command with a time is carried out at that time, without waiting for an answer.
             let action = Action::of_command(self.world()?, &command.name, &arguments, &pairs)?;
@@ -57,24 +54,15 @@ impl Runner for ScriptRunner {
                 Ok(String::new())
             }
             ("cluster", [], pairs) => self.cluster(pairs),
-            ("nodes", [count], pairs) => {
-                self.begin(count, pairs)?;
-                Ok(String::new())
-            }
+            ("nodes", [count], pairs) => self.begin(count, pairs),
             (name, arguments, pairs) if is_operation(name) => {
                 let action = Action::of_command(self.world()?, &command.name, arguments, pairs)?;
                 self.ask(action, context)
             }
             ("answers", [], []) => self.answers(),
             ("check", [], []) => Ok(scenario::check(self.world()?)),
-            ("run", [span], []) => {
-                self.pass(span.parse()?)?;
-                Ok(String::new())
-            }
-            ("run", [], [("until", at)]) => {
-                self.pass_until(Mono(at.parse::<Micros>()?.0))?;
-                Ok(String::new())
-            }
+            ("run", [span], []) => self.pass(span.parse()?),
+            ("run", [], [("until", at)]) => self.pass_until(Mono(at.parse::<Micros>()?.0)),
             ("key", [key], []) => self.key(key),
             ("context", [client], []) => Ok(format!(
                 "entries in the context: {}",
@@ -94,31 +82,23 @@ impl Runner for ScriptRunner {
 
 impl ScriptRunner {
     fn world(&self) -> Result<&World, Box<dyn Error>> {
-        self.world
-            .as_ref()
-            .ok_or_else(|| "the script must begin with `cluster`, `nodes` or `begin`".into())
+        self.world.as_ref().ok_or_else(|| NO_WORLD.into())
     }
 
     fn world_mut(&mut self) -> Result<&mut World, Box<dyn Error>> {
-        self.world
-            .as_mut()
-            .ok_or_else(|| "the script must begin with `cluster`, `nodes` or `begin`".into())
+        self.world.as_mut().ok_or_else(|| NO_WORLD.into())
     }
 
-    fn begin(&mut self, nodes: &str, pairs: &[(&str, &str)]) -> Result<(), Box<dyn Error>> {
+    fn begin(&mut self, nodes: &str, pairs: &[(&str, &str)]) -> CommandResult {
         let settings = settings_of(pairs)?;
         let nodes = nodes.parse()?;
         // All messages have the same latency, so that transcripts do not change if the core sends one message
         // more or less.
-        let latency = Micros::from_millis(5);
-        let network = NetworkConfig {
-            latency_min: latency,
-            latency_max: latency,
-            ..NetworkConfig::default()
-        };
+        let (latency_min, latency_max) = (Micros::from_millis(5), Micros::from_millis(5));
+        let network = NetworkConfig { latency_min, latency_max, ..NetworkConfig::default() };
         let config = SimConfig { nodes, partitions: 8, network, settings, ..SimConfig::default() };
         self.world = Some(World::new(config)?);
-        Ok(())
+        Ok(String::new())
     }
 
     fn cluster(&mut self, pairs: &[(&str, &str)]) -> CommandResult {
@@ -127,21 +107,15 @@ impl ScriptRunner {
         };
         self.begin(nodes, settings)?;
         let wanted = settings_of(settings)?;
-        let ready = |world: &World| {
-            (0..world.nodes()).all(|index| {
-                let view = world.view(index);
-                view.is_some_and(|view| {
-                    view.layout.is_some_and(|layout| {
-                        layout.moving.is_none()
-                            && layout.members.len() == usize::from(world.nodes())
-                    }) && wanted
-                        .iter()
-                        .all(|(setting, value)| view.settings.get(*setting) == *value)
-                        && view.peers.iter().all(|peer| peer.alive)
-                })
-            })
+        let nodes = self.world()?.nodes();
+        let is_ready = |view: NodeView| {
+            view.layout.is_some_and(|it| it.moving.is_none() && it.members.len() == nodes as usize)
+                && wanted.iter().all(|(setting, value)| view.settings.get(*setting) == *value)
+                && view.peers.iter().all(|peer| peer.alive)
         };
-        while !ready(self.world()?) {
+        let all_are_ready =
+            |world: &World| (0..nodes).all(|it| world.view(it).is_some_and(is_ready));
+        while !all_are_ready(self.world()?) {
             self.pass(Micros::from_millis(50))?;
             if self.world()?.now() > Mono(20_000_000) {
                 return Err("not all nodes joined the cluster within 20 seconds".into());
@@ -151,19 +125,17 @@ impl ScriptRunner {
         Ok(String::new())
     }
 
-    fn pass(&mut self, span: Micros) -> Result<(), Box<dyn Error>> {
-        let world = self.world_mut()?;
-        world.run_until(world.now() + span, u64::MAX);
-        Ok(())
+    fn pass(&mut self, span: Micros) -> CommandResult {
+        self.pass_until(self.world()?.now() + span)
     }
 
-    fn pass_until(&mut self, at: Mono) -> Result<(), Box<dyn Error>> {
+    fn pass_until(&mut self, at: Mono) -> CommandResult {
         let world = self.world_mut()?;
         if at < world.now() {
             return Err("this time has already passed".into());
         }
         world.run_until(at, u64::MAX);
-        Ok(())
+        Ok(String::new())
     }
 
     fn ask(&mut self, action: Action, context: &Context) -> CommandResult {
@@ -242,12 +214,8 @@ impl ScriptRunner {
                 peers => self.names.list(peers.iter().map(|peer| &peer.node)),
             };
             let (alive, dead) = (names(alive), names(dead));
-            writeln!(
-                text,
-                "n{} knows {} members{moving}, hears from {alive}, suspects {dead}",
-                index + 1,
-                layout.members.len()
-            )?;
+            let known = format!("{} members{moving}", layout.members.len());
+            writeln!(text, "n{} knows {known}, hears from {alive}, suspects {dead}", index + 1)?;
         }
         Ok(text)
     }
@@ -269,19 +237,14 @@ impl ScriptRunner {
 
     /// Prints the events since the last call, without those of single requests, messages and links.
     fn events(&mut self) -> CommandResult {
-        let from = self.next_event;
         let world = self.world()?;
         let mut text = String::new();
-        for entry in world.trace_since(from) {
+        for entry in world.trace_since(self.next_event) {
             let kind = &entry.event.kind;
             let link = matches!(kind, EventKind::LinkUp(_) | EventKind::LinkDown(_));
             if kind.severity() > Severity::Trace && !link {
-                writeln!(
-                    text,
-                    "n{} {}",
-                    entry.node + 1,
-                    self.names.replace_ids(&kind.to_string())
-                )?;
+                let event = self.names.replace_ids(&kind.to_string());
+                writeln!(text, "n{} {event}", entry.node + 1)?;
             }
         }
         self.next_event = self.world()?.trace_len();

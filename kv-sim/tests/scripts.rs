@@ -34,15 +34,13 @@
 //! | `members`, `settings NAME` | prints how each node sees the others, and its value of a setting |
 //! | `events` | prints the events since the last call |
 
-use crate::script_runner;
-
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use kv_sim::scenario;
 use kv_sim::trial::{self, Plan, Requirements, Schedule};
 
-use script_runner::ScriptRunner;
+use crate::script_runner::ScriptRunner;
 
 #[test]
 fn quorum() {
@@ -88,11 +86,8 @@ fn a_trial_can_be_converted_to_a_script() {
         let script = scenario::of(&report).unwrap();
         let mut runner = ScriptRunner::default();
         assert_eq!(goldenscript::generate(&mut runner, &script).unwrap(), script, "seed {seed}");
-        let again = trial::of_schedule(
-            &Schedule::of(&runner.world.unwrap().run()),
-            &Requirements::default(),
-        )
-        .unwrap();
+        let schedule = Schedule::of(&runner.world.unwrap().run());
+        let again = trial::of_schedule(&schedule, &Requirements::default()).unwrap();
         assert_eq!(again.run.hash, report.run.hash, "seed {seed}");
     }
 }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
-use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::FileId;
@@ -13,9 +11,11 @@ use kv_core::rng::{Ratio, Rng};
 use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::trial::Plan;
 use kv_sim::{
-    Action, ClientOperation, NetworkConfig, OperationRecord, Run, SimConfig, TimedAction, Workload,
-    World, share_link,
+    Action, NetworkConfig, OperationRecord, Run, SimConfig, TimedAction, Workload, World,
+    share_link,
 };
+
+use crate::{act, pass};
 
 const SECOND: u64 = 1_000_000;
 
@@ -32,14 +32,6 @@ fn after_seconds(seconds: u64, config: SimConfig) -> World {
     let mut world = world(config);
     world.run_until(Mono(seconds * SECOND), u64::MAX);
     world
-}
-
-fn get(node: u16, key: &'static str) -> Action {
-    Action::Client {
-        client: None,
-        node,
-        operation: ClientOperation::get(Keyspace::Eventual, Bytes::from_static(key.as_bytes())),
-    }
 }
 
 /// Numbers that are equal only if two worlds took the same course.
@@ -106,7 +98,7 @@ fn a_clone_takes_the_same_course_if_it_gets_the_same_actions() {
         world.run_until(Mono(2 * SECOND), u64::MAX);
     }
     assert_eq!(state(&clone), state(&world));
-    world.act(get(0, "k1")).unwrap();
+    act(&mut world, "get n1 k1");
     assert_ne!(state(&clone), state(&world));
 }
 
@@ -124,7 +116,7 @@ fn an_interactive_run_can_be_replayed_from_its_share_link() {
                 live.step();
             }
             let node = rng.below(u64::from(live.nodes())) as u16;
-            live.act(get(node, "k1")).unwrap();
+            act(&mut live, &format!("get n{} k1", node + 1));
             nemesis.play_round(&mut live);
             for _ in 0..rng.below(3) {
                 live.step();
@@ -134,15 +126,13 @@ fn an_interactive_run_can_be_replayed_from_its_share_link() {
         let text = share_link::encode(&run);
         let linked = share_link::decode(&text).unwrap().run;
         assert_eq!(linked, run);
-        let replayed = World::replay(&linked).unwrap();
+        let mut replayed = World::replay(&linked).unwrap();
         assert_eq!(state(&replayed), state(&live), "seed {seed}");
         assert_eq!(replayed.actions(), live.actions());
         // Both continue in the same way.
-        let mut both = [replayed, live];
-        for world in &mut both {
-            world.run_until(Mono(run.until.0 + SECOND), u64::MAX);
-        }
-        assert_eq!(state(&both[0]), state(&both[1]), "seed {seed}");
+        pass(&mut replayed, 1_000);
+        pass(&mut live, 1_000);
+        assert_eq!(state(&replayed), state(&live), "seed {seed}");
     }
 }
 
@@ -227,9 +217,7 @@ fn a_client_does_one_operation_at_a_time_and_writes_unique_values() {
 #[test]
 fn only_requests_to_a_crashed_node_have_an_unknown_outcome() {
     let mut world = after_seconds(3, SimConfig::default());
-    world.act(get(0, "k")).unwrap();
-    world.act(get(1, "k")).unwrap();
-    world.act(Action::Crash { node: 1 }).unwrap();
+    act(&mut world, "get n1 k; get n2 k; crash n2");
     let unknown = |record: &OperationRecord| match &record.outcome {
         Some((at, outcome)) => {
             assert!(matches!(outcome, Err(RequestError::Unknown(_))) && *at == world.now());
@@ -257,9 +245,8 @@ fn a_run_begins_with_the_configured_settings() {
 
 #[test]
 fn lost_messages_stay_listed_until_they_would_have_arrived() {
-    let loss = Ratio::per_mille(1_000);
     let mut world = after_seconds(2, SimConfig::default());
-    world.act(Action::Network(NetworkConfig { loss, ..NetworkConfig::default() })).unwrap();
+    act(&mut world, "network lose=1");
     let before: Vec<u64> = world.in_flight().map(|message| message.number).collect();
     let mut seen = 0;
     for _ in 0..2_000 {
@@ -285,12 +272,8 @@ fn events_and_operations_are_numbered_without_gaps() {
     let numbers: Vec<u64> = world.operations().map(|record| record.number).collect();
     assert!(numbers.len() >= 1_000 && numbers[0] > 0);
     assert!(numbers.windows(2).all(|pair| pair[0] + 1 == pair[1]));
-    assert!(
-        world
-            .operations_since(numbers[10])
-            .map(|record| record.number)
-            .eq(numbers[10..].iter().copied())
-    );
+    let later = world.operations_since(numbers[10]).map(|record| record.number);
+    assert_eq!(Vec::from_iter(later), numbers[10..]);
 }
 
 /// Checks that a command is understood, but refused for this reason, and that it changes nothing.
@@ -304,8 +287,7 @@ fn assert_refused(world: &mut World, command: &str, reason: &str) {
 #[test]
 fn an_impossible_action_is_refused_with_a_reason_and_changes_nothing() {
     let mut world = after_seconds(2, SimConfig { nodes: 3, ..SimConfig::default() });
-    world.act(Action::Crash { node: 2 }).unwrap();
-    world.act(Action::Cut { from: 0, to: 1 }).unwrap();
+    act(&mut world, "crash n3; cut n1 n2");
     let (table, log) = (FileId::table(77).0, FileId::log(1).0);
     for (command, reason) in [
         ("crash n3", "n3 is already down"),
@@ -383,12 +365,7 @@ fn an_impossible_fault_is_refused_with_a_reason_and_changes_nothing() {
 #[test]
 fn a_single_message_can_be_lost_or_delayed() {
     let mut world = after_seconds(3, SimConfig { nodes: 3, ..SimConfig::default() });
-    let put = Action::Client {
-        client: None,
-        node: 0,
-        operation: ClientOperation::put(Keyspace::Eventual, "k".into(), "v".into()),
-    };
-    world.act(put).unwrap();
+    act(&mut world, "put n1 k v");
     let stores = loop {
         world.step();
         let stores: Vec<_> =
@@ -415,13 +392,9 @@ fn a_single_message_can_be_lost_or_delayed() {
 fn messages_to_a_paused_node_stay_under_way_until_it_resumes_or_crashes() {
     for end in [Action::Resume { node: 1 }, Action::Crash { node: 1 }, Action::Wipe { node: 1 }] {
         let mut world = after_seconds(3, busy(6));
-        world.act(Action::Pause { node: 1 }).unwrap();
-        world.act(Action::Cut { from: 0, to: 1 }).unwrap();
+        act(&mut world, "pause n2; cut n1 n2");
         world.run_until(Mono(4 * SECOND), u64::MAX);
-        let late = |world: &World| {
-            let now = world.now();
-            world.in_flight().filter(|message| message.arrives < now).count()
-        };
+        let late = |world: &World| world.in_flight().filter(|it| it.arrives < world.now()).count();
         assert!(world.is_up(1) && world.is_paused(1) && late(&world) > 10);
         world.act(end).unwrap();
         assert!(!world.is_paused(1));
@@ -463,8 +436,7 @@ fn a_fast_clock_makes_requests_time_out_early_and_a_slow_one_late() {
         let settings = vec![(Setting::RequestTimeoutMs, 500)];
         let mut world = after_seconds(3, SimConfig { nodes: 3, settings, ..SimConfig::default() });
         world.act(Action::Drift { node: 0, ppm }).unwrap();
-        world.act(Action::Partition { groups: vec![0, 1, 1] }).unwrap();
-        world.act(get(0, "k")).unwrap();
+        act(&mut world, "partition n1 n2-n3; get n1 k");
         world.run_until(Mono(5 * SECOND), u64::MAX);
         let record = world.operations().last().unwrap();
         (record.outcome.as_ref().unwrap().0 - record.called).0
@@ -493,19 +465,13 @@ fn an_invalid_configuration_is_refused_with_a_reason() {
 
 #[test]
 fn a_run_with_impossible_actions_cannot_be_replayed() {
-    let run = |actions: &[(u64, Action)]| {
-        let timed =
-            |(at, action): &(u64, Action)| TimedAction { at: Mono(*at), action: action.clone() };
-        let run = Run {
-            config: SimConfig::default(),
-            actions: actions.iter().map(timed).collect(),
-            until: Mono(SECOND),
-            steps: 1_000_000,
-            hash: 0,
-        };
-        World::replay(&run)
+    let message = |actions: &[(u64, Action)]| {
+        let timed = |(at, action)| TimedAction { at: Mono(at), action };
+        let (config, actions) =
+            (SimConfig::default(), actions.iter().cloned().map(timed).collect());
+        let run = Run { config, actions, until: Mono(SECOND), steps: 1_000_000, hash: 0 };
+        World::replay(&run).unwrap_err().0
     };
-    let message = |actions| run(actions).unwrap_err().0;
     assert!(message(&[(5, Action::Restart { node: 0 })]).contains("running"));
     assert!(message(&[(5, Action::Cut { from: 0, to: 77 })]).contains("no node number 77"));
     assert!(message(&[(5, Action::Heal), (4, Action::Heal)]).contains("not sorted by time"));

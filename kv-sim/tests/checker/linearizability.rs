@@ -5,11 +5,12 @@ use bytes::Bytes;
 use kv_core::model::time::Mono;
 use kv_core::rng::Rng;
 use kv_sim::checker::linearizability::{Bounds, check};
-use kv_sim::checker::{End, Kind, Operation, Outcome, Verdict, Violation};
+use kv_sim::checker::{Kind, Operation, Outcome, Verdict, Violation};
 
 use super::register::{self, Workload};
 use super::{
-    any_value, counterexample, done, each_without_one, expected, known_before, value, written,
+    any_value, counterexample, done, each_without_one, expected, known_before, operation, value,
+    written,
 };
 
 fn verdict_of(history: &[Operation]) -> Verdict {
@@ -60,11 +61,8 @@ fn a_single_wrong_answer_of_an_atomic_register_is_found() {
         let number = changed.number;
         let verdict = verdict_of(&history);
         let violation = verdict.violation().unwrap_or_else(|| panic!("round {round}: {verdict:?}"));
-        assert_eq!(
-            (violation.operations.as_slice(), violation.at),
-            (&[number][..], at),
-            "{violation}"
-        );
+        assert_eq!(violation.operations, [number], "{violation}");
+        assert_eq!(violation.at, at, "{violation}");
     }
 }
 
@@ -149,11 +147,6 @@ fn any_number_of_operations_that_do_not_overlap_is_decided() {
     }
 }
 
-fn operation(number: u64, client: u64, kind: Kind, called: u64, end: End) -> Operation {
-    let (key, called) = (value("k"), Mono(called));
-    Operation { number, client, key, kind, called, end: Some(end) }
-}
-
 /// The steps that are needed for the verdict also suffice to find a small counterexample.
 #[test]
 fn a_long_history_has_a_small_counterexample_even_with_few_steps() {
@@ -190,13 +183,8 @@ fn a_search_with_many_equal_values_ends_at_its_limit_of_steps() {
         let text = value(&format!("u{round}"));
         let write = Kind::Write(text.clone());
         history.push(operation(number, count * 3, write, at, done(at + 10, vec![])));
-        history.push(operation(
-            number + 1,
-            count * 3 + 1,
-            Kind::Read,
-            at,
-            done(at + 10, vec![text]),
-        ));
+        let end = done(at + 10, vec![text]);
+        history.push(operation(number + 1, count * 3 + 1, Kind::Read, at, end));
     }
     let verdict = check(&history, Bounds { steps: 200_000, ..Bounds::default() });
     assert!(matches!(verdict, Verdict::Undecided(_)), "{verdict:?}");

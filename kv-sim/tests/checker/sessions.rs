@@ -8,7 +8,7 @@ use kv_sim::checker::sessions::check;
 use kv_sim::checker::{Kind, Operation, Outcome, Verdict, Violation};
 
 use super::register::{self, Workload};
-use super::{any_value, counterexample, done, each_without_one, known_before, value};
+use super::{any_value, counterexample, done, each_without_one, known_before, operation, value};
 
 #[test]
 fn the_verdict_is_the_same_as_after_trying_every_order_of_the_values() {
@@ -61,9 +61,8 @@ fn every_counterexample_is_minimal() {
 fn a_long_cycle_is_shortened() {
     let (count, last) = (5_000, 6_000);
     let read = |number, client, text| {
-        let end = Some(done(number + 1, vec![value(&format!("v{text}"))]));
-        let (key, called) = (value("k"), Mono(number));
-        Operation { number, client, key, kind: Kind::Read, called, end }
+        let end = done(number + 1, vec![value(&format!("v{text}"))]);
+        operation(number, client, Kind::Read, number, end)
     };
     let mut history: Vec<Operation> = (0..count).map(|number| read(number, 1, number)).collect();
     history.extend([read(last, 2, count - 1), read(last + 1, 2, 0)]);
@@ -82,9 +81,8 @@ fn the_description_of_a_violation_has_a_limited_length() {
     for client in 0..clients {
         for (step, text) in [client, (client + 1) % clients].into_iter().enumerate() {
             let number = 2 * client + step as u64;
-            let end = Some(done(number, vec![value(&format!("{text}{}", "v".repeat(100)))]));
-            let (key, kind, called) = (value("k"), Kind::Read, Mono(number));
-            history.push(Operation { number, client, key, kind, called, end });
+            let end = done(number, vec![value(&format!("{text}{}", "v".repeat(100)))]);
+            history.push(operation(number, client, Kind::Read, number, end));
         }
     }
     let verdict = check(&history);
@@ -145,9 +143,7 @@ fn small(rng: &mut Rng) -> Vec<Operation> {
         };
         let seen = rng.below(written + 1).checked_sub(1).map(|seen| value(&format!("v{seen}")));
         let found = if kind == Kind::Read { seen } else { None };
-        let end = Some(done(number + 1, found.into_iter().collect()));
-        let (client, key) = (rng.below(clients), value("k"));
-        Operation { number, client, key, kind, called: Mono(number), end }
+        operation(number, rng.below(clients), kind, number, done(number + 1, Vec::from_iter(found)))
     };
     (0..operations).map(one).collect()
 }

@@ -10,46 +10,39 @@ use kv_sim::checker::{
 
 use super::{any_value, counterexample, each_without_one, value};
 
-/// Checks `rounds` random histories, and returns how many are wrong. Every counterexample must be minimal,
+/// Checks random histories, of which some must be wrong. Every counterexample must be minimal,
 /// except that it names all failed writes with the same value.
-fn count_wrong(rounds: u64, verdict_of: fn(&[Operation]) -> Verdict) -> u64 {
+fn check_minimal(verdict_of: fn(&[Operation]) -> Verdict) {
     let mut rng = Rng::new(31);
     let mut wrong = 0;
-    for _ in 0..rounds {
+    for _ in 0..20_000 {
         let history = small(&mut rng);
         let verdict = verdict_of(&history);
         let Some(violation) = verdict.violation() else { continue };
         wrong += 1;
         for (removed, rest) in each_without_one(&counterexample(&history, violation, verdict_of)) {
             let like = |other: &Operation| other.failed() && other.kind == removed.kind;
-            if !removed.failed() || !rest.iter().any(like) {
-                assert_eq!(
-                    verdict_of(&rest),
-                    Verdict::Holds,
-                    "{removed} is not needed in {violation}"
-                );
-            }
+            let is_exempt = removed.failed() && rest.iter().any(like);
+            let is_needed = verdict_of(&rest) == Verdict::Holds;
+            assert!(is_exempt || is_needed, "{removed} is not needed in {violation}");
         }
     }
-    wrong
+    assert!((2_000..19_000).contains(&wrong), "{wrong} of 20,000 are wrong");
 }
 
 #[test]
 fn counterexamples_of_versions_are_minimal() {
-    let wrong = count_wrong(20_000, versions::check);
-    assert!((2_000..19_000).contains(&wrong), "{wrong} of 20,000 are wrong");
+    check_minimal(versions::check);
 }
 
 #[test]
 fn counterexamples_of_lost_and_reappearing_values_are_minimal() {
-    let wrong = count_wrong(20_000, versions::check_overlapping);
-    assert!((2_000..19_000).contains(&wrong), "{wrong} of 20,000 are wrong");
+    check_minimal(versions::check_overlapping);
 }
 
 #[test]
 fn counterexamples_of_sessions_with_versions_are_minimal() {
-    let wrong = count_wrong(20_000, sessions::check);
-    assert!((2_000..19_000).contains(&wrong), "{wrong} of 20,000 are wrong");
+    check_minimal(sessions::check);
 }
 
 /// A random history of two or three clients, with few values and dots. Each write has its own dot.
@@ -68,18 +61,15 @@ fn small(rng: &mut Rng) -> Vec<Operation> {
             2 => Kind::Delete,
             _ => Kind::Read,
         };
-        let mut dots = Vec::new();
+        let (mut dots, mut values) = (Vec::new(), Vec::new());
         if kind == Kind::Read {
             dots.extend(written.iter().copied().filter(|_| rng.below(3) == 0));
+            values.extend(dots.iter().map(|_| any_value(rng, 2).unwrap_or_else(|| value("a"))));
         } else {
             let actor = Incarnation(rng.between(1, 2));
             let counter = written.iter().filter(|dot| dot.actor == actor).count() as u64 + 1;
             dots.push(Dot { actor, counter });
             written.extend(&dots);
-        }
-        let mut values = Vec::new();
-        if kind == Kind::Read {
-            values.extend(dots.iter().map(|_| any_value(rng, 2).unwrap_or_else(|| value("a"))));
         }
         let mut clock = Clock::default();
         let known = written.iter().filter(|_| rng.below(3) > 0);
