@@ -2,8 +2,8 @@
 //!
 //! `kv play`, `kv sandbox` and `kv mgmt` use it, and so do the tests and the benchmarks.
 
+mod child_process;
 mod log;
-mod process;
 mod settled;
 
 use std::thread::sleep;
@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 pub use rustix::process::Signal;
 
+pub use self::child_process::{Process, processes_using};
 pub use self::log::Log;
-pub use self::process::{Process, processes_using};
 pub use self::settled::{has_all_voters, settled};
 
 /// The longest pause between two attempts.

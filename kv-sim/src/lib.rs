@@ -43,7 +43,7 @@ pub use self::{search::plan::Faults, search::trial, testbed::config::ActionRefus
 pub use self::{
     clients::{history::History, operations::OperationRecord, requests::Outcome},
     record::{share_link, transcript},
-    search::{drill, fault, nemesis, scenario, shrink},
+    search::{drill, fault_table, nemesis, scenario, shrink},
     testbed::action::{ACTIONS_MAX, Action, ClientOperation, Run, TimedAction, Verb},
     testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload},
     testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, journal, network::InFlight},

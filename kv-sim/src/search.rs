@@ -4,7 +4,7 @@
 //! failed trial small, and [`scenario`] turns it into a script.
 
 pub mod drill;
-pub mod fault;
+pub mod fault_table;
 pub mod nemesis;
 pub(crate) mod plan;
 pub mod scenario;

@@ -16,8 +16,8 @@ use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::Envelope;
 use kv_core::model::time::{Mono, Wall};
 
+use crate::check::consistency::Violation;
 use crate::check::monitor::Monitor;
-use crate::checker::Violation;
 use crate::clients::Clients;
 use crate::clients::client::{ClientId, Question};
 use crate::clients::history::Exchange;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_sim::checker::Property;
-use kv_sim::fault::KINDS;
+use kv_sim::fault_table::KINDS;
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
 

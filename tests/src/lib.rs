@@ -10,7 +10,7 @@ pub mod history;
 mod http;
 pub mod load;
 pub mod mgmt;
-mod process;
+mod node_process;
 mod programs;
 mod requests;
 pub mod strong_load;
@@ -20,7 +20,7 @@ pub use cluster::{Cluster, addresses_of};
 pub use events::{Event, Events};
 pub use http::{Answer, HttpClient, call, call_within};
 pub use load::{StopOnDrop, noise};
-pub use process::{NodeProcess, free_address, free_port, free_ports, send_signal};
+pub use node_process::{NodeProcess, free_address, free_port, free_ports, send_signal};
 pub use programs::{Execute, Ran, cargo, command, command_of, kv, kv_path, new_secret, python};
 pub use wait::{TIMEOUT, eventually, wait_for, wait_for_text, wait_until, while_progressing};
 

@@ -5,8 +5,8 @@
 //! logs stay in one folder, and the next start continues from there.
 
 mod gateway;
+mod play_node;
 mod playground;
-mod process;
 mod relay;
 
 use std::net::TcpListener as Probe;
@@ -23,9 +23,9 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
+pub(super) use self::play_node::State;
 use self::playground::Playground;
 pub(super) use self::playground::{Description, Move};
-pub(super) use self::process::State;
 pub(super) use self::relay::LinkFault;
 use super::{Exit, say};
 use crate::api::http::files::PageFiles;

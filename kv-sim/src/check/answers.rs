@@ -7,7 +7,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::time::Micros;
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::{Exchange, NEVER};
 use crate::clients::mixed::strong_watch::{COMPLETE, PLAIN};
 use crate::clients::operations::OperationRecord;

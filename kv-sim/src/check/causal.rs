@@ -9,7 +9,7 @@ use kv_core::model::Keyspace;
 use kv_core::model::causality::{Version, partition_of};
 use kv_core::model::error::RequestError;
 
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::History;
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;

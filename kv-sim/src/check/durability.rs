@@ -37,7 +37,7 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::{Dot, Object};
 use kv_core::raft::GroupView;
 
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::testbed::durable_disk::Image;
 use crate::testbed::machine::Machine;
 use raft::Sent;

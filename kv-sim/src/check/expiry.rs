@@ -13,7 +13,7 @@ use kv_core::model::request::strong::{SESSION_TTL, StrongReply};
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::History;
 use crate::clients::operations::OperationRecord;
 use crate::testbed::action::Verb;

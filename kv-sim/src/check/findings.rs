@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 
-use crate::checker::{Verdict, Violation};
+use crate::check::consistency::{Verdict, Violation};
 
 #[derive(Debug, Default)]
 pub(crate) struct Findings {

@@ -15,7 +15,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::operations::OperationRecord;
 use crate::testbed::action::Verb;
 

@@ -12,8 +12,8 @@ use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Reply;
 use kv_core::raft::RaftEvent;
 
+use crate::check::consistency::Violation;
 use crate::check::durability::{DurabilityChecker, Sender};
-use crate::checker::Violation;
 use crate::clients::requests::Outcome;
 use crate::testbed::Testbed;
 use crate::testbed::action::{Action, TimedAction};

@@ -13,7 +13,7 @@ use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Context, Dot};
 
-use crate::checker::{Answer, End, Kind, Operation, Outcome, Property, Versions};
+use crate::check::consistency::{Answer, End, Kind, Operation, Outcome, Property, Versions};
 use crate::clients::history::History;
 use crate::clients::operations::OperationRecord;
 use crate::testbed::action::Verb;
@@ -169,7 +169,7 @@ mod tests {
     use kv_core::rng::Ratio;
 
     use super::*;
-    use crate::checker::{Guarantee, Verdict, versions};
+    use crate::check::consistency::{Guarantee, Verdict, versions};
     use crate::testbed::config::{SimConfig, Workload};
     use crate::world::World;
 

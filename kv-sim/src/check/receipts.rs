@@ -8,7 +8,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::History;
 
 /// Checks that each answer rests on as many different nodes as its quorum needed.

@@ -15,7 +15,7 @@ use kv_core::model::request::{Coverage, Request};
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::{Exchange, History};
 use crate::clients::mixed::scans::page;
 use crate::testbed::action::Action;

@@ -21,7 +21,7 @@ use kv_core::model::request::strong::{
 };
 
 use crate::check::Evidence;
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::clients::history::Exchange;
 use crate::clients::mixed::strong_watch::{COMPLETE, PLAIN};
 use model::{Run, are_alike, bare, is_in_page, is_met, list, timeless, without_time};

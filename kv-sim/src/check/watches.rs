@@ -12,8 +12,8 @@ use kv_core::model::request::eventual::watch::WatchRequest;
 use kv_core::model::request::eventual::{EventualReply, EventualRequest};
 use kv_core::model::request::{Reply, Request};
 
+use crate::check::consistency::{Guarantee, Violation};
 use crate::check::{Evidence, scans};
-use crate::checker::{Guarantee, Violation};
 use crate::clients::history::{Exchange, History};
 use crate::clients::mixed::strong_watch::{COMPLETE, PLAIN};
 

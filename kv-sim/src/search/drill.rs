@@ -3,7 +3,7 @@
 //! A [trial](crate::trial) attacks at random, and asks whether any answer was wrong. A cluster that serves nothing
 //! passes that. A drill stages one incident, and requires that the cluster keeps serving, keeps its copies, cleans up,
 //! and tells the truth about itself. Its seed chooses the number of nodes, their zones and weights, the shards, the
-//! latency and the victim. It aims its actions itself, often beyond what a random [fault](crate::fault) may do.
+//! latency and the victim. It aims its actions itself, often beyond what a random [fault](crate::fault_table) may do.
 
 mod agreement;
 mod answers;
@@ -30,7 +30,7 @@ use alloc::vec::Vec;
 
 use cluster::{Cluster, Setup};
 
-use crate::checker::{Guarantee, Violation};
+use crate::check::consistency::{Guarantee, Violation};
 use crate::testbed::TraceEntry;
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::time::Mono;

@@ -1,4 +1,4 @@
-//! The nemesis: a seeded adversary that injects the faults of [the table](crate::fault), and repairs them again.
+//! The nemesis: a seeded adversary that injects the faults of [the table](crate::fault_table), and repairs them again.
 //!
 //! It acts on a [`World`] only through actions, as a person on the page does. Every fault ends at some time,
 //! but any number of them may overlap, so a cluster may lose every node at once. [`run`] plays a whole run
@@ -10,7 +10,7 @@ use core::iter;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::{Ratio, Rng};
 
-use crate::search::fault::{self, Chance, Draw, FAULTS, Memory, Round};
+use crate::search::fault_table::{self, Chance, Draw, FAULTS, Memory, Round};
 use crate::search::plan::Plan;
 use crate::search::shape::{DiskDamage, Shape, one_of};
 use crate::testbed::action::Action;
@@ -97,7 +97,7 @@ impl Nemesis {
 
     /// Changes a setting between two rounds.
     pub(super) fn change_setting(&mut self, world: &mut World) {
-        self.play_one_of(world, &[fault::change_settings]);
+        self.play_one_of(world, &[fault_table::change_settings]);
     }
 
     fn play_one_of(&mut self, world: &mut World, draws: &[Draw]) {

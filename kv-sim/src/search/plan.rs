@@ -8,7 +8,7 @@ use core::str::FromStr;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
-use crate::checker::Property;
+use crate::check::consistency::Property;
 
 /// How to attack a cluster, and what to check. The nemesis chooses every value that is `None`.
 #[derive(Clone, Debug, PartialEq, Eq)]

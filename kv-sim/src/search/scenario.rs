@@ -10,7 +10,7 @@ use alloc::string::String;
 
 use kv_core::model::time::Mono;
 
-use crate::checker::Violation;
+use crate::check::consistency::Violation;
 use crate::record::transcript::{self, Names};
 use crate::search::trial::{self, Report, Requirements, Schedule};
 use crate::testbed::action::TimedAction;

@@ -6,7 +6,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::rng::{Ratio, Rng};
 
-use crate::checker::Property;
+use crate::check::consistency::Property;
 use crate::search::plan::{Faults, Plan};
 use crate::testbed::config::{NetworkConfig, SimConfig, Workload};
 

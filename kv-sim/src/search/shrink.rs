@@ -12,7 +12,7 @@
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
 
-use crate::checker::Guarantee;
+use crate::check::consistency::Guarantee;
 use crate::search::trial::{self, Report, Schedule};
 use crate::testbed::action::{Action, TimedAction};
 use crate::testbed::config::{NetworkConfig, Workload};

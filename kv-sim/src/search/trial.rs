@@ -20,13 +20,13 @@ use bytes::Bytes;
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::answers::ANSWER_LIMIT;
+use crate::check::consistency::{Guarantee, Property, Verdict, Violation};
 use crate::check::findings::Findings;
 use crate::check::{self, Check, Evidence};
-use crate::checker::{Guarantee, Property, Verdict, Violation};
 use crate::clients::history::History;
 use crate::clients::mixed;
 use crate::clients::operations::OperationRecord;
-use crate::search::fault;
+use crate::search::fault_table;
 use crate::search::nemesis::Nemesis;
 pub use crate::search::plan::{Plan, Requirements};
 use crate::testbed::action::{ACTIONS_MAX, Action, Run, TimedAction};
@@ -212,7 +212,7 @@ impl Trial {
     }
 
     fn finish(mut self) -> Report {
-        let (schedule, faults) = (Schedule::of(&self.world.run()), fault::count(&self.world));
+        let (schedule, faults) = (Schedule::of(&self.world.run()), fault_table::count(&self.world));
         if self.requirements.recovers {
             self.recover();
         } else {

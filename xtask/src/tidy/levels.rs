@@ -58,7 +58,16 @@ const SIM: [(&str, &[Level]); 3] = [
     ("crate::record", &[Independent(&["command", "share_link", "transcript"])]),
     (
         "crate::search",
-        &[Ordered(&["plan", "shape", "fault", "nemesis", "trial", "shrink", "scenario", "drill"])],
+        &[Ordered(&[
+            "plan",
+            "shape",
+            "fault_table",
+            "nemesis",
+            "trial",
+            "shrink",
+            "scenario",
+            "drill",
+        ])],
     ),
 ];
 

@@ -15,7 +15,7 @@ use tokio::task::block_in_place;
 use tokio::time::sleep;
 
 use super::PlayArgs;
-use super::process::{self, Ended, PlayNode, State};
+use super::play_node::{self, Ended, PlayNode, State};
 use super::relay::{self, LinkFault, LinkFaults};
 use crate::cli::Exit;
 use crate::client;
@@ -88,7 +88,7 @@ impl Playground {
 
     pub(super) async fn stop(&self) {
         let nodes = std::mem::take(&mut *self.nodes.lock().await);
-        block_in_place(|| process::stop(nodes));
+        block_in_place(|| play_node::stop(nodes));
     }
 
     /// Waits until a node ends by itself. `children` receives SIGCHLD.

@@ -12,8 +12,8 @@ use kv_core::model::time::Micros;
 
 use super::{RECOVERY, Trial};
 use crate::check::answers::ANSWER_LIMIT;
+use crate::check::consistency::Guarantee;
 use crate::check::end_state;
-use crate::checker::Guarantee;
 use crate::clients::operations::OperationRecord;
 use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation, Verb};

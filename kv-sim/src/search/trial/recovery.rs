@@ -12,8 +12,8 @@ use kv_core::model::time::{Micros, Mono};
 
 use super::{HISTORY_INTERVAL, RECOVERY, Trial};
 use crate::check::answers::ANSWER_LIMIT;
+use crate::check::consistency::{Guarantee, Violation};
 use crate::check::{self, Evidence, causal, end_state, receipts, scans, watches};
-use crate::checker::{Guarantee, Violation};
 use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation};
 use crate::testbed::config::Workload;

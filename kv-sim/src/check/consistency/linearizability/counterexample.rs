@@ -22,9 +22,9 @@ use kv_core::model::time::Mono;
 use super::item::{Item, Value};
 use super::search::{Found, search};
 use super::{Bounds, Task};
-use crate::checker::counterexample::{first_moment, shrink};
-use crate::checker::history::{Kind, Operation, value_text};
-use crate::checker::{Guarantee, Violation, list};
+use crate::check::consistency::counterexample::{first_moment, shrink};
+use crate::check::consistency::history::{Kind, Operation, value_text};
+use crate::check::consistency::{Guarantee, Violation, list};
 
 /// Each of three steps may use this many times the limits of the check itself: finding the moment, removing
 /// operations, and finding the relevant failures.

@@ -26,9 +26,9 @@ use kv_core::collections;
 use kv_core::model::time::Mono;
 
 use super::{clients, guarantee_of};
-use crate::checker::counterexample::{first_moment, shrink};
-use crate::checker::history::{Kind, Operation, value_text};
-use crate::checker::{Guarantee, Verdict, Violation, list};
+use crate::check::consistency::counterexample::{first_moment, shrink};
+use crate::check::consistency::history::{Kind, Operation, value_text};
+use crate::check::consistency::{Guarantee, Verdict, Violation, list};
 
 /// How many operations may be examined to shorten the description of a violation.
 const STEPS_MAX: u64 = 20_000_000;

@@ -18,8 +18,8 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
 
 use super::{clients, guarantee_of};
-use crate::checker::history::{Kind, Operation, Versions, value_text};
-use crate::checker::{Guarantee, Verdict, Violation};
+use crate::check::consistency::history::{Kind, Operation, Versions, value_text};
+use crate::check::consistency::{Guarantee, Verdict, Violation};
 
 pub(super) fn check(key: &Bytes, operations: &[&Operation]) -> Verdict {
     let mut verdict = Verdict::Holds;

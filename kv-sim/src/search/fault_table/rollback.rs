@@ -111,7 +111,7 @@ fn can_prove(world: &World, member: u16, node: u16, left: &Past) -> bool {
 mod tests {
     use super::*;
     use crate::SimConfig;
-    use crate::search::{fault::Memory, plan::Plan, shape::Shape};
+    use crate::search::{fault_table::Memory, plan::Plan, shape::Shape};
 
     /// Whether the only node may return to its image after these commands.
     fn may_revert_after(script: &str) -> bool {
