@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::HumanCount;
 use kv_core::model::time::Micros;
-use kv_sim::fault;
+use kv_sim::fault_table;
 use kv_sim::trial::Report;
 use serde_json::{Map, Value, json};
 
@@ -90,7 +90,7 @@ impl Totals {
             self.simulated.0 / 3_600_000_000,
         );
         text.push_str("| fault | times | in runs |\n| --- | ---: | ---: |\n");
-        for kind in fault::names() {
+        for kind in fault_table::names() {
             let (times, runs) = self.faults.get(kind).copied().unwrap_or_default();
             let (times, runs) = (HumanCount(times), HumanCount(runs));
             let _ = writeln!(text, "| {kind} | {times} | {runs} |");
