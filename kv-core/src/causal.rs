@@ -2,16 +2,16 @@
 //!
 //! One rule gives this guarantee, whatever the shards are and whoever knows them: a replica serves a request
 //! only if it has everything in the request's context that concerns the key's partition ([`replica`]). Until
-//! then, the request waits ([`forward`]). All else only makes sure that the wait ends:
+//! then, the request waits ([`wait_or_forward`]). All else only makes sure that the wait ends:
 //!
 //! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
 //!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).
-//! - A replica that is far behind, or begins a new generation, copies its partitions ([`copy`]).
+//! - A replica that is far behind, or begins a new generation, copies its partitions ([`partition_transfer`]).
 //! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
 //!
-//! A complete scan waits for the writes of all replicas ([`barrier`]). A node knows how far it is behind ([`lag`]).
-//! Contexts drop what every replica has ([`stable`]), and stores drop the deletes among it ([`tombstones`]).
-//! Shards change through the metadata group ([`changes`]). Until somebody uses the keyspace, it has no shards,
+//! A complete scan waits for the writes of all replicas ([`scan_barrier`]). A node knows how far it is behind ([`lag`]).
+//! Contexts drop what every replica has ([`stable_writes`]), and stores drop the deletes among it ([`tombstones`]).
+//! Shards change through the metadata group ([`reshard_proposals`]). Until somebody uses the keyspace, it has no shards,
 //! no timers and no messages.
 //!
 //! [`Causal`] only passes each input on: the [`Router`] has the requests that wait, the [`Replica`] has the data, and
@@ -20,18 +20,18 @@
 //! After Ladin et al., "Providing High Availability Using Lazy Replication" (1992), and Lloyd et al., "Don't
 //! Settle for Eventual" (2011).
 
-mod barrier;
 mod broadcast;
-mod changes;
-mod copy;
-mod forward;
 mod lag;
+mod partition_transfer;
 mod replica;
-mod stable;
+mod reshard_proposals;
+mod scan_barrier;
+mod stable_writes;
 mod state;
 pub mod stored;
 mod timers;
 mod tombstones;
+mod wait_or_forward;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -54,9 +54,9 @@ use crate::pins::Pins;
 use crate::requests::{Origin, correlation_base};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use changes::Changes;
-use forward::Router;
 use replica::Replica;
+use reshard_proposals::Changes;
+use wait_or_forward::Router;
 
 /// The maximum number of requests that wait on a node.
 pub const OPERATIONS_MAX: usize = 10_000;
@@ -117,7 +117,7 @@ impl Causal {
     ) {
         let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
         let change = match request {
-            CausalRequest::Reshard(count) => changes::reshard(env, count as usize),
+            CausalRequest::Reshard(count) => reshard_proposals::reshard(env, count as usize),
             CausalRequest::Change(change) => Ok(change),
             request => {
                 let origin = Origin::Client(id);

@@ -3,7 +3,7 @@
 //! Raft assumes that equal entries give equal states. A bug, bad memory or a disk that loses data breaks that, and no
 //! checksum notices. So from time to time, the leader names an entry and a part of the state ([`rounds`]). When a
 //! replica has applied exactly that entry, it hashes the part and its latest entries ([`digest`]). The leader compares
-//! the digests ([`tally`]), and tells each replica whether it must stop ([`stops`]):
+//! the digests ([`compare_digests`]), and tells each replica whether it must stop ([`stopped_replicas`]):
 //!
 //! | a replica | stops until |
 //! | --- | --- |
@@ -17,10 +17,10 @@
 //! The owners of the state machines call [`Checks::digest_range`] or [`Checks::digest_value`] when their state is at the
 //! entry that is [wanted](Checks::wanted_at), and rebuild what [differs](Checks::differing).
 
+mod compare_digests;
 mod digest;
 mod rounds;
-mod stops;
-mod tally;
+mod stopped_replicas;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -30,7 +30,7 @@ use bytes::Bytes;
 
 use self::digest::{Hashing, PartDigest};
 use self::rounds::{Messages, PART_BYTES, Rounds, TIMEOUT};
-use self::stops::Stops;
+use self::stopped_replicas::Stops;
 use crate::format::check::StopReason;
 use crate::model::event::EventKind;
 use crate::model::event::check::CheckEvent;

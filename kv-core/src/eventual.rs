@@ -1,6 +1,6 @@
 //! The eventually consistent keyspace: Dynamo's quorums over dotted version vectors.
 //!
-//! The partition of a key determines its owners. A read asks them, waits for R answers, merges these [`copies`] and
+//! The partition of a key determines its owners. A read asks them, waits for R answers, [merges](merge_copies) these copies and
 //! repairs stale replicas. A write is coordinated by an owner. It names the write with a dot that is never used
 //! again, writes to its own log first, sends the merged object to the other owners, and waits until W nodes have it
 //! on disk.
@@ -10,7 +10,7 @@
 //! - The [`replica`] is what this node holds. All other parts borrow it.
 //! - The [`coordinator`] carries out reads and writes, and [`scan`] lists the keys of the whole keyspace.
 //! - [`repair`] brings owners what they have missed or lost, and cleans up, in the background.
-//! - [`moving`] hands objects over when the owners change.
+//! - [`partition_handoff`] hands objects over when the owners change.
 //!
 //! An operation has one of three outcomes: it succeeds, it fails without changing anything, or its
 //! outcome is unknown. A write that does not reach W nodes in time is unknown: the copies that were made
@@ -19,9 +19,9 @@
 //! After DeCandia et al., "Dynamo" (2007), sections 4.4 to 4.7.
 
 mod coordinator;
-mod copies;
-mod moving;
+mod merge_copies;
 mod objects;
+mod partition_handoff;
 mod repair;
 mod replica;
 mod scan;
@@ -34,8 +34,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use self::coordinator::Coordinator;
-use self::moving::HandOff;
 use self::objects::decode;
+use self::partition_handoff::HandOff;
 use self::repair::Repairs;
 use self::replica::Replica;
 use self::replica::answers::{Sender, answer_store, refuses_epoch};
@@ -61,10 +61,10 @@ use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::timers::earliest;
 
-pub(crate) use self::copies::values_of;
+pub(crate) use self::merge_copies::values_of;
 pub use self::objects::{object_key, parse_object_key};
 pub use self::repair::view::{ComparisonView, RepairView, TreeView};
-pub use self::replica::counters::{Counters, parse_reservation, parse_reservation_key};
+pub use self::replica::dot_counters::{Counters, parse_reservation, parse_reservation_key};
 pub use self::replica::partition_clock::{PartitionClocks, parse_clock_key};
 pub use crate::format::keys::OBJECTS;
 
@@ -187,15 +187,15 @@ impl Eventual {
             EventualMessage::HandOff { correlation, epoch, objects } => {
                 // A node that does not know of the move would take the objects for hints, and remove them again.
                 // Without an answer, the sender tries again.
-                if moving::is_copying_since(env.layout, epoch)
+                if partition_handoff::is_copying_since(env.layout, epoch)
                     && let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects)
                 {
                     let confirmation = EventualMessage::HandedOff { correlation };
-                    env.out.send(from, None, moving::confirmed_after(at), confirmation);
+                    env.out.send(from, None, partition_handoff::confirmed_after(at), confirmation);
                 }
             }
             EventualMessage::HandOffClock { epoch, versions } => {
-                moving::on_clock(env, replica, from, epoch, versions)
+                partition_handoff::on_clock(env, replica, from, epoch, versions)
             }
             EventualMessage::HandedOff { correlation } => {
                 if let Some(handoff) = handoff {

@@ -94,6 +94,8 @@ pub mod node;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod outbox;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod outdated_detection;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod pins;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod raft;
@@ -103,8 +105,6 @@ pub mod rng;
 pub mod strong;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod text;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod witness;
 
 mod catch_up;
 mod requests;

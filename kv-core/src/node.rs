@@ -10,23 +10,23 @@
 //! Left out: the decisions of the protocols, and which part gets a message or a request ([`dispatch`]).
 
 mod admin;
-mod adoption;
-mod condition;
-pub mod describe;
+pub mod describe_entries;
 mod dispatch;
 mod early_requests;
 mod inputs;
 mod inspect;
 mod known_users;
+mod layout_switch;
 pub mod metadata;
+pub mod offline_recovery;
 mod opening;
 mod queues;
 mod readiness;
 mod report;
 mod settings;
 mod status;
-pub mod survivor;
-mod upkeep;
+mod step_aside;
+mod store_maintenance;
 mod view;
 
 use alloc::collections::BTreeSet;
@@ -36,12 +36,12 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use self::admin::Admin;
-use self::condition::Condition;
 use self::early_requests::EarlyRequests;
 use self::known_users::KnownUsers;
 use self::metadata::{METADATA, Metadata, Received};
 use self::settings::SettingsInForce;
-use self::upkeep::Upkeep;
+use self::step_aside::Condition;
+use self::store_maintenance::Upkeep;
 use crate::causal::{self, Causal};
 use crate::checks::{self, Checks};
 use crate::cluster::{Adoption, Cluster};
@@ -60,6 +60,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, SettingsDocument};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
+use crate::outdated_detection::{self, Witness};
 use crate::pins::Pins;
 use crate::raft::RaftEvent;
 use crate::raft::groups::Groups;
@@ -68,7 +69,6 @@ use crate::storage::disk::{Disk, DiskError};
 use crate::storage::{Batch, JobResult, Outcome, Store};
 use crate::strong::{self, Strong};
 use crate::timers::earliest;
-use crate::witness::{self, Witness};
 
 pub use opening::OpenError;
 pub use queues::Queue;
@@ -321,11 +321,11 @@ impl Node {
     fn with_witness<R>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut Witness, &mut witness::Env<'_>) -> R,
+        run: impl FnOnce(&mut Witness, &mut outdated_detection::Env<'_>) -> R,
     ) -> R {
         let Self { witness, cluster, store, out, .. } = self;
         let (me, layout) = (cluster.hello(), cluster.layout());
-        run(witness, &mut witness::Env { now: now.mono, me, layout, store, out })
+        run(witness, &mut outdated_detection::Env { now: now.mono, me, layout, store, out })
     }
 
     fn with_settings<R>(
@@ -400,7 +400,7 @@ impl Node {
             self.eventual.check_file(file, &self.store);
             self.with_causal(now, disk, |causal, env| causal.on_damaged_file(env, file));
         }
-        upkeep::report(outcome, &mut self.out);
+        store_maintenance::report(outcome, &mut self.out);
     }
 
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
@@ -587,7 +587,7 @@ impl Node {
         if !self.check_version(adoption.layout.version) {
             return false;
         }
-        let mut batch = adoption::batch(self.cluster.layout(), &adoption);
+        let mut batch = layout_switch::batch(self.cluster.layout(), &adoption);
         let is_new_era =
             self.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
         let group = (adoption.switched || is_new_era).then(|| {
@@ -597,7 +597,8 @@ impl Node {
         if adoption.switched {
             self.with_strong(now, disk, |it, env| it.forget_shards(env, &mut batch));
         }
-        let founds = adoption.switched && adoption::is_founder(&adoption.layout, self.replica());
+        let founds =
+            adoption.switched && layout_switch::is_founder(&adoption.layout, self.replica());
         let shards = self.with_strong_in(now, Some(&adoption.layout), disk, |_, env| {
             if founds { strong::create_shards(env, &mut batch) } else { Vec::new() }
         });
@@ -611,12 +612,12 @@ impl Node {
             strong.insert_shards(env, shards.unwrap_or_default(), at);
         });
         let (layout, switched) = (adoption.layout.clone(), adoption.switched);
-        let newcomers = adoption::newcomers(&layout, &self.cluster, &self.groups);
+        let newcomers = layout_switch::newcomers(&layout, &self.cluster, &self.groups);
         self.out.send_as_member_of(layout.cluster, at);
         if switched && self.cluster.layout().is_some() {
             self.gossip.replace_document(SettingsDocument::default());
         }
-        adoption::report(self.cluster.layout(), &adoption, self.replica().node, &mut self.out);
+        layout_switch::report(self.cluster.layout(), &adoption, self.replica().node, &mut self.out);
         self.cluster.adopted(now, adoption, at, &mut self.out);
         self.note_users(now, switched);
         for node in newcomers {

@@ -39,12 +39,13 @@
 
 mod candidate;
 mod compaction;
-mod conflict;
 mod core;
+mod diverged_log;
 mod follower;
+mod forced_recovery;
 pub mod groups;
-mod hand_over;
 mod leader;
+mod leadership_transfer;
 pub mod log;
 mod persist;
 mod progress;
@@ -53,7 +54,6 @@ mod quorum;
 mod snapshot;
 mod snapshot_calls;
 mod step;
-mod take_over;
 mod view;
 
 use alloc::collections::VecDeque;
@@ -64,10 +64,10 @@ use bytes::Bytes;
 use self::candidate::{Candidate, Stage};
 use self::core::{After, Core, Outgoing, Unwritten};
 use self::follower::Follower;
+pub use self::forced_recovery::is_quorum;
 use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
-pub use self::take_over::is_quorum;
 pub use self::view::{GroupView, PeerView};
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -13,7 +13,7 @@
 //! The store numbers batches, and single changes too. The number of a batch is its sequence number (`seq`),
 //! and the number of a change is its serial number (`serial`).
 //!
-//! Read in this order: `batch`, `record`, `log`, `recovery`; `memtable`, `range_tombstones`; `table` and its
+//! Read in this order: `batch`, `log_record`, `log_writer`, `log_recovery`; `memtable`, `range_tombstones`; `table` and its
 //! submodules; `merge`, `compaction`; `root`; `store` and its submodules.
 //!
 //! # The log
@@ -49,39 +49,41 @@
 //! keys are affected ([`StoreView::suspects`]).
 
 mod batch;
+mod bloom_filter;
 mod cache;
 mod compaction;
 pub mod disk;
-mod filter;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod inspect;
 mod job;
-mod log;
+mod log_reader;
+mod log_record;
+mod log_recovery;
+mod log_writer;
 mod memtable;
 mod merge;
 mod options;
 mod range_tombstones;
-mod reader;
-mod record;
-mod recovery;
 mod root;
+mod scrub;
 mod store;
 mod sweep;
 mod table;
 mod varint;
-mod verify;
 
 pub use batch::{Batch, Change};
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use compaction::Compaction;
 pub use job::{Job, JobResult};
-pub use log::StoreError;
+pub use log_recovery::{Cut, Damage, Fault, OpenError, Recovery};
+pub use log_writer::StoreError;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use memtable::Memtable;
 pub use merge::Direction;
 pub use options::{StoreOptions, TableForm};
-pub use recovery::{Cut, Damage, Fault, OpenError, Recovery};
 pub use root::Suspect;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub use scrub::verify_segment;
 pub use store::{
     Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Probe, Scan,
     Snapshot, Step, Store, StoreView, TableView,
@@ -91,5 +93,3 @@ pub use sweep::Sweep;
 pub use table::reader::Unreadable;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use table::{Properties, TableMeta};
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub use verify::verify_segment;

@@ -15,7 +15,7 @@
 //! - [`placement`] creates and removes these replicas, and changes who votes in their groups. It also lets a shard
 //!   go on after it has lost its majority.
 //! - [`turn`] passes writes and reads to the groups, and applies what they have committed.
-//! - [`recovery`] replaces damaged state with a snapshot, and state that differs from that of the other replicas.
+//! - [`rebuild_replica`] replaces damaged state with a snapshot, and state that differs from that of the other replicas.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
 //! - [`offline`] applies the log of a stopped node, for a backup.
 //!
@@ -31,7 +31,7 @@ mod command;
 mod full_disk;
 mod offline;
 mod placement;
-mod recovery;
+mod rebuild_replica;
 mod requests;
 mod sessions;
 mod shard;
@@ -49,8 +49,8 @@ pub use self::placement::limits::limits;
 pub use self::placement::{NewShard, create_shards};
 use self::requests::Operations;
 pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
-pub use self::shard::records::{digest, peek};
-use self::shard::{Shards, records};
+pub use self::shard::state_location::{digest, peek};
+use self::shard::{Shards, state_location};
 pub use self::store_key::{data as data_key, describe_key, value_of};
 use alloc::collections::BTreeSet;
 
@@ -245,7 +245,7 @@ impl Strong {
 
     /// Describes the replicas on this node, so that another one can find out which shards have lost their majority.
     pub fn report_replicas(&self, groups: &Groups) -> Vec<ReplicaReport> {
-        placement::era::report_replicas(groups, &self.shards)
+        placement::lost_majority::report_replicas(groups, &self.shards)
     }
 
     /// Whether a read or write waits for the answer of a node.
@@ -257,7 +257,7 @@ impl Strong {
     /// The range of store keys that contains the state of a shard. The end is exclusive.
     #[must_use]
     pub fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {
-        records::range(shard)
+        state_location::range(shard)
     }
 
     /// The shards on this node.

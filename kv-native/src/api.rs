@@ -29,8 +29,8 @@ use dialect::Dialect;
 use http::app::App;
 use http::error::Failure;
 use http::grpc::is_grpc;
-use http::guard::Guarded;
-use http::{guard, headers};
+use http::origin_guard::Guarded;
+use http::{headers, origin_guard};
 
 /// Answers the requests to a node.
 pub(crate) fn handler(app: App, page: &http::files::PageFiles) -> Handler {
@@ -69,7 +69,7 @@ async fn check_all(
     let dialect = &Dialect::of(&request);
     let serve = |request| headers::serve(request, authorize).map(|it| dialect.translate(it));
     let busy = |message: &str| dialect.translate(Failure::new(Code::Busy, message).into());
-    let mut response = match guard::check(program, peer, &request) {
+    let mut response = match origin_guard::check(program, peer, &request) {
         Ok(()) => {
             let claim = program.identify(peer, &mut request);
             connections::admit(peer, claim, request, busy, serve).await
@@ -78,7 +78,7 @@ async fn check_all(
             connections::refuse(peer, request.version(), dialect.translate(failure.into()))
         }
     };
-    guard::protect(response.headers_mut());
+    origin_guard::protect(response.headers_mut());
     // The router does this for its own answers, but not for refusals.
     if is_head { response.map(|_| Body::empty()) } else { response }
 }

@@ -5,16 +5,16 @@
 mod backup;
 mod check;
 mod client;
+mod help;
 mod mgmt;
-mod outdated;
+mod outdated_restart;
 mod output;
-mod overview;
 mod play;
 mod proxy;
 mod recover;
 mod replay;
+mod run_node;
 mod sandbox;
-mod serve;
 mod simulate;
 mod storage;
 mod table;
@@ -308,7 +308,7 @@ pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
 fn parse(arguments: &[OsString]) -> Result<Command, Exit> {
     let definition = match arguments {
         [_, only] if only == "help" => definition(),
-        _ => definition().help_template(overview::template()),
+        _ => definition().help_template(help::template()),
     };
     let matches = definition.try_get_matches_from(arguments);
     let mut options = arguments.iter().take_while(|argument| *argument != "--");
@@ -351,7 +351,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         }
         Command::Play(args) => play::run(&args, page),
         Command::Sandbox(sandbox) => sandbox.run(),
-        Command::Node(args) => serve::run(&args, page),
+        Command::Node(args) => run_node::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale, revision } => client::get(&key, stale, revision),
         Command::Put { key, value, options } => client::put(&key, value.as_deref(), &options),

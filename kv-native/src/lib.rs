@@ -4,7 +4,7 @@
 //! layer uses only those below it, which `cargo xtask tidy` checks:
 //!
 //! ```text
-//! cli       the commands; `serve` puts a node together
+//! cli       the commands; `run_node` puts a node together
 //! local     starts nodes on this machine, signals them, and waits until they have settled
 //! client    calls nodes; `exit` says how a call or a command has failed
 //! proxy     one address in front of many nodes

@@ -10,12 +10,12 @@
 //! Left out: TLS to the servers. They must accept plain HTTP from the proxy.
 
 mod batches;
-mod follow;
+mod key_migration;
 mod listing;
-mod moves;
 mod placement;
 mod pool;
 mod remote;
+mod ring_discovery;
 mod routes;
 mod server;
 

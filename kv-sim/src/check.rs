@@ -3,19 +3,19 @@
 //! The [`monitor`] watches nodes while they run. The others look at the nodes and the history afterwards. Those of
 //! [`consistency`] know nothing about kv, so they apply to the history of any store.
 
-pub(crate) mod answers;
+pub(crate) mod answer_deadlines;
 pub(crate) mod causal;
 pub mod consistency;
 mod durability;
 pub(crate) mod end_state;
 mod expiry;
-pub(crate) mod findings;
 mod last_write;
 pub(crate) mod monitor;
 mod operations;
 pub(crate) mod receipts;
 pub(crate) mod scans;
 mod strong;
+pub(crate) mod violation_priority;
 pub(crate) mod watches;
 
 use alloc::string::String;
@@ -38,13 +38,13 @@ pub(crate) const OF_SHARDS: &[Check] = &[end_state::equal_shards, end_state::rep
 
 /// The checks of single reads and writes, after the final reads.
 pub(crate) const OF_OPERATIONS: &[Check] =
-    &[answers::check, expiry::check, last_write::check, receipts::check_quorums];
+    &[answer_deadlines::check, expiry::check, last_write::check, receipts::check_quorums];
 
 /// The checks of all other requests, after the mixed clients have used the healthy cluster.
 pub(crate) const OF_EXCHANGES: &[Check] = &[
     |run| scans::check(run, Keyspace::Eventual),
     |run| scans::check(run, Keyspace::Causal),
-    answers::check_failures,
+    answer_deadlines::check_failures,
     strong::check,
     watches::check,
 ];

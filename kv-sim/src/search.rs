@@ -1,6 +1,6 @@
 //! The search for violations.
 //!
-//! In a [`trial`], the [`nemesis`] injects [`fault`]s at random; a [`drill`] stages one incident. [`shrink`] makes a
+//! In a [`trial`], the [`nemesis`] injects [faults](fault_table) at random; a [`drill`] stages one incident. [`shrink`] makes a
 //! failed trial small, and [`scenario`] turns it into a script.
 
 pub mod drill;

@@ -5,5 +5,5 @@ pub(crate) mod condition;
 pub(crate) mod instruction;
 pub mod lesson;
 pub(crate) mod moves;
+pub(crate) mod placeholders;
 pub(crate) mod queue;
-pub(crate) mod roles;

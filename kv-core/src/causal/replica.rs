@@ -7,9 +7,9 @@ mod exchange;
 mod serve;
 
 use super::broadcast::Broadcast;
-use super::copy::Copies;
 use super::lag::Lag;
-use super::stable::Stability;
+use super::partition_transfer::Copies;
+use super::stable_writes::Stability;
 use super::state::Claims;
 use super::timers::Timers;
 use super::tombstones::Tombstones;

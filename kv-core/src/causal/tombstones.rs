@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Env;
-use super::stable::Stability;
+use super::stable_writes::Stability;
 use super::state::Claims;
 use super::stored::{self, EXAMINED_BYTES};
 use super::timers::Timers;

@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::compare_digests;
 use super::digest::LOG_ENTRIES;
-use super::tally;
 use crate::model::id::{Era, GroupId, Index, NodeId, Replica};
 use crate::model::limit::Limit;
 use crate::model::message::check::{Check, CheckBody, CheckMessage, Digests, Verdict};
@@ -158,7 +158,7 @@ impl Rounds {
     pub(super) fn end(&mut self, now: Mono, settings: &Settings) -> Messages {
         let is_over = |round: &mut Round| round.awaited.is_empty() || round.deadline <= now;
         let Some(round) = self.open.take_if(is_over) else { return Vec::new() };
-        let verdicts = tally::verdicts(&round.membership, &round.answers);
+        let verdicts = compare_digests::verdicts(&round.membership, &round.answers);
         let agreeing = verdicts.iter().filter(|(_, verdict)| *verdict == Verdict::Agrees).count();
         let Check { id, at, from, .. } = &round.check;
         let plan = self.plans.entry(round.group).or_default();

@@ -1,20 +1,20 @@
 //! Carries out the reads and writes of clients. This file starts and ends them; [`read`] and [`mod@write`] have the
 //! steps between.
 //!
-//! Each [`operation`] has a fixed [`plan`]. Its [`readers`] and [`writers`] count the answers, and say when they make
-//! a [`quorum`]. A busy coordinator asks only R owners at first ([`hedging`]). The copies of a write that stay
+//! Each [`operation`] has a fixed [`plan`]. Its [`read_quorum`] and [`write_quorum`] count the answers, including
+//! those of [`stand_ins`]. A busy coordinator asks only R owners at first ([`hedging`]). The copies of a write that stay
 //! [`unconfirmed`] become hints. A [`batch`] writes several keys together.
 
 mod batch;
 mod hedging;
 mod operation;
 pub(super) mod plan;
-mod quorum;
 mod read;
-mod readers;
+mod read_quorum;
+mod stand_ins;
 mod unconfirmed;
 mod write;
-mod writers;
+mod write_quorum;
 
 use alloc::boxed::Box;
 

@@ -1,29 +1,29 @@
 //! What this node holds and has seen. The other parts borrow the [`Replica`], and it calls none of them.
 //!
 //! Every change of an object goes through it ([`changes`]), so the [`merkle`] trees, the [`partition_clock`]s, the
-//! [`counters`] and the [`feed`] always agree with the store. It also [`answers`] the reads of other nodes, and
-//! keeps what several parts share: the [`restores`] in progress, and the [`traffic`] of repairs.
+//! [`dot_counters`] and the [`watch_feed`] always agree with the store. It also [`answers`] the reads of other nodes, and
+//! keeps what several parts share: the [restores](damaged_keys) in progress, and the [`repair_traffic`].
 
 pub(super) mod answers;
 pub(super) mod changes;
-pub(super) mod counters;
-pub(super) mod feed;
+pub(super) mod damaged_keys;
+pub(super) mod dot_counters;
 pub(super) mod merkle;
 pub(super) mod partition_clock;
-pub(super) mod restores;
-mod traffic;
+mod repair_traffic;
+pub(super) mod watch_feed;
 
 use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use self::changes::Changes;
-use self::counters::Counters;
-use self::feed::Feed;
+use self::damaged_keys::Restores;
+use self::dot_counters::Counters;
 use self::merkle::{Trees, bucket_of};
 use self::partition_clock::PartitionClocks;
-use self::restores::Restores;
-use self::traffic::Traffic;
+use self::repair_traffic::Traffic;
+use self::watch_feed::Feed;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
 use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};

@@ -19,7 +19,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::coordinator::plan::{check_nodes, timeout};
-use super::copies::{Copy, merge_all, values_of};
+use super::merge_copies::{Copy, merge_all, values_of};
 use super::objects::OnDamage;
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};

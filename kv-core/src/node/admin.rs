@@ -1,15 +1,15 @@
 //! What operators ask of a node: changes of the cluster and its settings, recoveries, upgrades and backups.
 //!
 //! Most requests are checked here ([`removal`], [`upgrade`]), and then wait in the part that they concern. Only
-//! [`surveys`] and [`exports`] ask other members themselves.
+//! [`lost_majority`] and [`backup_pages`] ask other members themselves.
 
-mod exports;
+mod backup_pages;
+mod lost_majority;
 mod removal;
-mod surveys;
 mod upgrade;
 
-use self::exports::Exports;
-use self::surveys::{Purpose, Surveys};
+use self::backup_pages::Exports;
+use self::lost_majority::{Purpose, Surveys};
 use super::{KnownUsers, SettingsInForce, Upkeep, settings};
 use crate::checks::Checks;
 use crate::cluster::{Cluster, PendingChange};
@@ -82,7 +82,7 @@ impl Admin {
             }
             AdminRequest::AddPeer { peer } => env.change(id, PendingChange::Merge(peer)),
             AdminRequest::RemoveMember { node, force: true }
-                if surveys::may_have_lost_shards(layout, reachable) =>
+                if lost_majority::may_have_lost_shards(layout, reachable) =>
             {
                 survey(env, Purpose::Remove(id, node));
             }

@@ -1,6 +1,6 @@
 //! Passes messages, changes of links and requests to the parts that they are for, and drops or refuses the rest.
 //!
-//! A link reaches the protocols only after the [witness](crate::witness) has checked it.
+//! A link reaches the protocols only after the [witness](crate::outdated_detection) has checked it.
 
 use alloc::boxed::Box;
 use alloc::string::ToString;

@@ -1,4 +1,4 @@
-//! The requests that wait until the [witness](crate::witness) has checked data folders, in the order of their arrival.
+//! The requests that wait until the [witness](crate::outdated_detection) has checked data folders, in the order of their arrival.
 
 use alloc::collections::VecDeque;
 

@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::metadata::METADATA;
-use super::{Halt, Node, NodeView, NotReady, Queue, REVIEW, condition, queues, readiness, report};
+use super::{Halt, Node, NodeView, NotReady, Queue, REVIEW, queues, readiness, report, step_aside};
 use crate::causal;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::gossip::HeartbeatView;
@@ -84,7 +84,7 @@ impl Node {
         self.condition.is_stopping()
             && self.dependents().next().is_none()
             && groups.all(|group| group.successor(|node| reachable.contains(&node)).is_none())
-            || condition::skips_hand_over()
+            || step_aside::skips_hand_over()
     }
 
     /// Whether what [`Self::prepare_stop`] has begun is durable.

@@ -216,7 +216,7 @@ pub(super) fn read(
 pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Batch) -> Group {
     Group::remove(METADATA, batch);
     let (me, end) = (env.cluster.hello().replica(), env.store.end());
-    let founded = super::adoption::is_founder(layout, me);
+    let founded = super::layout_switch::is_founder(layout, me);
     let mut opened = empty(me, layout, end);
     if founded {
         let first = EntryId { term: Term(1), index: FOUNDED_AT };

@@ -34,6 +34,7 @@ use crate::model::ring::layout::{Layout, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::outbox::Outbox;
+use crate::outdated_detection::{self, Record, Witness};
 use crate::pins::Pins;
 use crate::raft;
 use crate::raft::groups::Groups;
@@ -41,7 +42,6 @@ use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
 use crate::strong::Strong;
-use crate::witness::{self, Record, Witness};
 
 /// Why a node cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -251,7 +251,7 @@ fn record_start(
         Record::new(stored, Start { boot: identity.boot, id, found: store.last_seq() });
     let mut batch = Batch::default();
     batch.put_record(IDENTITY, identity);
-    if witness::may_store(layout) {
+    if outdated_detection::may_store(layout) {
         record.add_to(&mut batch);
     }
     Ok((record, store.apply_always(&batch, disk).map_err(OpenError::Write)?))

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::describe::{describe_key, describe_last_key};
+use super::describe_entries::{describe_key, describe_last_key};
 use super::{NodeView, PeerView};
 use crate::collections;
 use crate::eventual::RepairView;

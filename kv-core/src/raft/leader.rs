@@ -5,18 +5,18 @@
 //! paper, 5.4.2 and figure 8). It steps down if it does not hear from a quorum for an election timeout,
 //! because another leader may have been elected.
 
-mod change;
-mod reads;
+mod joint_consensus;
+mod read_index;
 mod replicate;
 mod sleep;
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-pub(super) use self::change::Change;
+pub(super) use self::joint_consensus::Change;
 use alloc::collections::BTreeMap;
 
-use self::reads::Reads;
+use self::read_index::Reads;
 use super::core::{After, Core};
 use super::progress::Progress;
 use super::quorum;

@@ -11,7 +11,7 @@ mod verify;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::recovery::{self, Cut, OpenError, Reading};
+use super::log_recovery::{self, Cut, OpenError, Reading};
 use super::root::{self, Root, Slot, Suspect};
 use super::store::TableView;
 use super::table::reader::Table;
@@ -90,7 +90,7 @@ pub fn inspect(disk: &dyn Disk) -> Result<Inspection, OpenError> {
     let slots = root::read(disk)?;
     let installed = slots.root.is_some();
     let root = slots.root.unwrap_or_else(Root::empty);
-    let log = recovery::read(&root, disk);
+    let log = log_recovery::read(&root, disk);
     let old_segments = log.as_ref().map(Reading::orphans).unwrap_or_default();
     let mut orphans = Vec::new();
     for file in disk.list()? {

@@ -16,9 +16,9 @@ use super::compaction::{self, Compaction};
 use super::memtable::Memtable;
 use super::options::TableForm;
 use super::root::{self, Suspect};
+use super::scrub;
 use super::sweep::Sweep;
 use super::table::TableMeta;
-use super::verify;
 use crate::model::id::FileId;
 use crate::storage::disk::{DiskError, JobDisk};
 
@@ -104,9 +104,9 @@ impl Job {
                 Ok(JobResult::Removed)
             }
             Self::VerifySegment { segment, length } => {
-                verify::verify_segment(disk, *segment, *length)
+                scrub::verify_segment(disk, *segment, *length)
             }
-            Self::VerifyTable { table } => Ok(verify::verify_table(disk, table)),
+            Self::VerifyTable { table } => Ok(scrub::verify_table(disk, table)),
         }
     }
 

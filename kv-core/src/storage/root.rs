@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::recovery::OpenError;
+use super::log_recovery::OpenError;
 use super::table::TableMeta;
 use super::table::section::checksum;
 use crate::codec;

@@ -5,17 +5,17 @@
 //! the store drops that part of the log. The store never waits: it hands out jobs ([`Store::next_job`]) and
 //! continues.
 
-mod loan;
+mod blocked_jobs;
+mod disk_reserve;
 mod offline;
 mod read;
 mod reclaim;
 mod scan;
 mod scheduler;
-mod shortages;
 mod view;
 mod write_stalls;
 
-pub use loan::Loan;
+pub use disk_reserve::Loan;
 pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
 pub use view::{LevelView, Probe, StoreView, TableView};
@@ -30,10 +30,10 @@ use self::reclaim::Reclaim;
 use self::scheduler::Work;
 use super::batch::Batch;
 use super::cache::Cache;
-use super::log::{Log, StoreError, Unsynced};
+use super::log_recovery::{self, OpenError, Recovery};
+use super::log_writer::{Log, StoreError, Unsynced};
 use super::memtable::Memtable;
 use super::options::StoreOptions;
-use super::recovery::{self, OpenError, Recovery};
 use super::root::{self, Flushed};
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
@@ -108,7 +108,7 @@ impl Store {
         let slots = root::read(&*disk)?;
         let is_new = slots.root.is_none();
         let mut root = slots.root.unwrap_or_else(root::Root::empty);
-        let recovered = recovery::recover(&root, disk)?;
+        let recovered = log_recovery::recover(&root, disk)?;
         let (mut orphans, next_table) = orphans(&root, is_new, &*disk)?;
         root.next_table = root.next_table.max(next_table);
         if slots.agree {
@@ -185,11 +185,11 @@ impl Store {
     /// it before promising something that must then be written.
     pub fn ensure_space(&mut self, bytes: u64, disk: &mut dyn Disk) -> Result<(), StoreError> {
         self.admit(disk)?;
-        let bytes = loan::with_headers(bytes);
+        let bytes = disk_reserve::with_headers(bytes);
         if self.log.has_space(bytes) {
             return Ok(());
         }
-        let segment_bytes = self.options.segment_bytes.max(bytes + loan::HEADERS);
+        let segment_bytes = self.options.segment_bytes.max(bytes + disk_reserve::HEADERS);
         let appended = self.log.begin_next((self.serial + 1, self.serial), segment_bytes, disk);
         self.note_append(appended).map(drop)
     }
@@ -365,7 +365,7 @@ impl Store {
     /// Applies a batch to the memtable, and freezes the memtable if it is full.
     fn apply_to_memtable(&mut self, batch: &Batch) {
         let active = Arc::make_mut(&mut self.active);
-        recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
+        log_recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
         self.counts.user_bytes += batch.payload().len() as u64;
         self.added_while_full += if self.reserved { 0 } else { batch.payload().len() as u64 };
         if self.options.memtable_bytes <= active.bytes() {

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::bloom_filter;
 use super::cache::Cache;
-use super::filter;
 use super::job::JobResult;
 use super::memtable::Version;
 use super::merge::{Bounds, Direction, Merge, Source};
@@ -95,7 +95,7 @@ impl Sweep {
         let mut versions = versions_of(table);
         versions.settle(disk)?;
         while let Some(Version { key, serial, value }) = versions.current() {
-            let hash = filter::hash(key);
+            let hash = bloom_filter::hash(key);
             let mut is_dead = settled.as_deref() == Some(key)
                 || serial < table.ranges()?.covering(key, self.seen_by_all);
             for other in newer.iter().filter(|other| other.meta.properties.spans(key)) {

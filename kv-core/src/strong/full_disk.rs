@@ -18,10 +18,10 @@ use alloc::vec::Vec;
 
 use super::Env;
 use super::command::Command;
-use super::shard::leaders::transfer_leadership;
+use super::shard::leader_balancing::transfer_leadership;
 use super::shard::proposals::NotProposed;
-use super::shard::records;
 use super::shard::snapshot::CHUNK_BYTES;
+use super::shard::state_location;
 use crate::hash;
 use crate::model::id::{NodeId, ShardId, Term};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
@@ -138,7 +138,7 @@ pub(super) fn fits_without_state(env: &Env<'_>, shard: ShardId, number: u32, chu
     let needed = (2 * count - u64::from(received)) * chunk.len().max(usual) as u64;
     number == received
         && group.log().last().index < manifest.last.index
-        && needed <= records::bytes_in_tables(shard, env.store) + group.log().bytes()
+        && needed <= state_location::bytes_in_tables(shard, env.store) + group.log().bytes()
         && manifest.chunks.get(number as usize) == Some(&hash::of(chunk))
 }
 

@@ -1,15 +1,15 @@
 //! Brings a shard in the store of a stopped node up to date, in memory, so that a backup can read it.
 //!
-//! The whole Raft log is applied, because any entry may have been acknowledged. As in a [recovery](super::placement::era), the
+//! The whole Raft log is applied, because any entry may have been acknowledged. As in a [recovery](super::placement::lost_majority), the
 //! keys of entries that are not known to be committed get new revisions.
 
 use alloc::vec::Vec;
 
 use super::Strong;
 use super::command::{Change, Command};
-use super::placement::era;
+use super::placement::lost_majority;
 use super::shard::commits;
-use super::shard::records::{has_state_in_tables, stream_of};
+use super::shard::state_location::{has_state_in_tables, stream_of};
 use super::state::{NotApplied, State};
 use super::store_key::{self, Expiring};
 use crate::format;
@@ -132,7 +132,7 @@ fn replay(
     let commands = group.uncommitted().flat_map(|it| Command::decode(it));
     let doubtful = commands.filter(|it| !matches!(it.change, Change::Tick { .. })).count() as u64;
     if doubtful > 0 {
-        for command in era::first_commands(Some(&group), now) {
+        for command in lost_majority::first_commands(Some(&group), now) {
             let id = EntryId { index: state.applied().next(), ..group.log().last() };
             apply(&mut state, &Entry { id, payload: Payload::Command(command) }, store, disk)?;
         }

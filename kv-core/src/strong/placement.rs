@@ -5,16 +5,16 @@
 //! a snapshot. A node that is no longer assigned a shard deletes it once the group no longer needs this
 //! node.
 
-pub(super) mod era;
 pub(super) mod limits;
+pub(super) mod lost_majority;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use self::era::is_outdated;
+use self::lost_majority::is_outdated;
 use super::Env;
 use super::requests::Operations;
-use super::shard::{Shards, commits, records};
+use super::shard::{Shards, commits, state_location};
 use crate::format;
 use crate::format::keys::PROMISES;
 use crate::model::error::ReadFault;
@@ -54,14 +54,14 @@ impl Placement {
         for id in Opened::list(env.store, env.disk)? {
             let Some(shard) = ShardId::of_group(id) else { continue };
             let opened = Opened::read(id, env.me, env.store, env.disk)?;
-            let stream = records::stream_of(shard, env.store, env.disk)?;
+            let stream = state_location::stream_of(shard, env.store, env.disk)?;
             let (Some(mut opened), Some(stream)) = (opened, stream) else {
                 return Err(OpenError::Malformed("a shard"));
             };
             if let Some(promises) = self.promises.get(&shard) {
                 opened.keep(*promises);
             }
-            let is_present = records::has_state_in_tables(&opened, stream, env.store);
+            let is_present = state_location::has_state_in_tables(&opened, stream, env.store);
             let is_only_replica = opened.log().membership().1.is_sole_voter(env.me);
             let is_complete = match shards.add(shard, stream, env.store, env.disk) {
                 // No other replica has the data that this node cannot read.
@@ -129,7 +129,7 @@ impl Placement {
     ) -> bool {
         let mut batch = Batch::default();
         // The store may still contain data of an earlier copy.
-        records::remove_state(shard, &mut batch);
+        state_location::remove_state(shard, &mut batch);
         Group::remove(shard.group(), &mut batch);
         batch.remove(commits::commit_key(shard));
         let (voters, end) = (Membership::default(), env.store.end());
@@ -210,10 +210,10 @@ impl Placement {
         batch: &mut Batch,
     ) {
         Group::remove(shard.group(), batch);
-        batch.remove(records::stream_key(shard));
+        batch.remove(state_location::stream_key(shard));
         batch.remove(commits::commit_key(shard));
         env.groups.remove(shard.group());
-        records::remove_state(shard, batch);
+        state_location::remove_state(shard, batch);
         env.store.note_dead_range();
         self.dismissed.remove(&shard);
         operations.save_watch_positions(shards, shard);
@@ -321,7 +321,7 @@ pub(super) fn insert_shards(
 
 /// Creates a new copy of a shard with its own stream, and adds its records to a batch.
 fn create_shard(env: &mut Env<'_>, opened: Opened, shard: ShardId, batch: &mut Batch) -> NewShard {
-    let stream = records::new_stream(shard, env.rng, batch);
+    let stream = state_location::new_stream(shard, env.rng, batch);
     NewShard { group: open_group(env, opened), stream }
 }
 

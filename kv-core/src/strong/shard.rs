@@ -4,25 +4,25 @@
 //! or because of [`damage`]. These are sets and not flags of each replica, so that a turn costs nothing for idle
 //! shards. A replica consists of its state and of these parts:
 //!
-//! - [`proposals`], [`reads`] and [`watches`] hold the waiting operations, and [`feed`] the latest changes.
+//! - [`proposals`], [`reads`] and [`watches`] hold the waiting operations, and [`watch_feed`] the latest changes.
 //! - [`ticks`] appends the entries that remove history, and delete what has expired by the [`clock`].
 //! - [`snapshot`] makes and installs snapshots, for replicas that lack entries.
 //! - [`compaction`] shortens the log, and [`commits`] notes how much of it is committed.
-//! - [`leaders`] spreads the leaderships over the members.
+//! - [`leader_balancing`] spreads the leaderships over the members.
 
 mod clock;
 pub(super) mod commits;
 mod compaction;
 mod damage;
-pub(super) mod feed;
-pub(super) mod leaders;
+pub(super) mod leader_balancing;
 pub(super) mod proposals;
 mod reads;
-pub(super) mod records;
 pub(super) mod replica;
 pub(super) mod snapshot;
+pub(super) mod state_location;
 mod ticks;
 mod upkeep;
+pub(super) mod watch_feed;
 mod watches;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -144,7 +144,7 @@ impl Shards {
     /// Marks the shards whose key range is damaged.
     pub(super) fn mark_damaged(&mut self, is_damaged: impl Fn(&[u8], &[u8]) -> bool) {
         for shard in self.replicas.keys() {
-            let (start, end) = records::range(*shard);
+            let (start, end) = state_location::range(*shard);
             if is_damaged(&start, &end) {
                 self.damage.mark(*shard);
             }

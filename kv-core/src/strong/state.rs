@@ -10,10 +10,10 @@
 //! because the shard's own log already contains the changes. After a crash the store reports how far it
 //! got, and the later entries are applied again.
 
-mod draft;
 mod history;
 mod key_and_lease_expiry;
 mod leases;
+mod pending_effects;
 mod read_at_revision;
 mod replaced;
 #[cfg(test)]
@@ -22,7 +22,7 @@ mod transaction;
 
 use alloc::vec::Vec;
 
-use self::draft::Draft;
+use self::pending_effects::Draft;
 
 pub(super) use self::read_at_revision::View;
 use super::command::{Change, Command, Retention, WriteId};

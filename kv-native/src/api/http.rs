@@ -6,15 +6,15 @@ pub(crate) mod call;
 pub(crate) mod caller;
 pub(crate) mod console;
 pub(crate) mod error;
-pub(crate) mod events;
 pub(crate) mod files;
 pub(crate) mod grpc;
-pub(crate) mod guard;
 pub(crate) mod headers;
 pub(crate) mod json;
 pub(crate) mod names;
 pub(crate) mod openapi;
+pub(crate) mod origin_guard;
 pub(crate) mod query;
+pub(crate) mod server_sent_events;
 pub(crate) mod settings;
 mod trace;
 

@@ -87,7 +87,7 @@ impl PlayArgs {
 
 /// Runs `kv play` until SIGINT or SIGTERM. `embedded` is empty if the program was built without the page.
 pub(crate) fn run(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Exit> {
-    super::serve::keep_files_private();
+    super::run_node::keep_files_private();
     let runtime = tokio::runtime::Runtime::new()
         .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))?;
     let result = runtime.block_on(play(args, embedded));

@@ -9,7 +9,7 @@ use clap::Args;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::cli::{Exit, serve};
+use crate::cli::{Exit, run_node};
 use crate::proxy;
 use crate::server::config::{Address, ClientArgs, LimitArgs, normalized};
 use crate::server::connections::Connections;
@@ -60,7 +60,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
         warn!("{warning}");
     }
     let servers = servers(&args.servers, &listen)?;
-    let runtime = serve::runtime()?;
+    let runtime = run_node::runtime()?;
     let result = runtime.block_on(run_until_stopped(args, &listen, servers));
     runtime.shutdown_background();
     result
@@ -88,11 +88,11 @@ async fn run_until_stopped(
     listen: &Address,
     servers: Vec<String>,
 ) -> Result<(), Exit> {
-    let stop = serve::stop_requested(false)?;
-    serve::survive_reload_signals()?;
-    let limits = args.limits.of_process(Program::Proxy, serve::allow_many_files());
+    let stop = run_node::stop_requested(false)?;
+    run_node::survive_reload_signals()?;
+    let limits = args.limits.of_process(Program::Proxy, run_node::allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
-    let listeners = serve::listen(std::slice::from_ref(listen)).await?;
+    let listeners = run_node::listen(std::slice::from_ref(listen)).await?;
     let files =
         SecurityFiles { certificate: args.clients.certificate(), ..SecurityFiles::default() };
     let plain_from = args.clients.plain_http_from.unwrap_or(Reach::Loopback);
@@ -105,14 +105,14 @@ async fn run_until_stopped(
     info!("listening on {listen}, number of servers: {}", servers.len());
     let handler = proxy::start(
         servers,
-        serve::listens_to_others(&listeners) && security.anonymous_from() > Reach::Loopback,
+        run_node::listens_to_others(&listeners) && security.anonymous_from() > Reach::Loopback,
         authorization,
         args.clients.hosts(),
         Arc::clone(&connections),
         Arc::clone(&security),
         audit_log,
     );
-    let serving = serve::Servers::start(listeners, &connections, &security, &handler, &close);
+    let serving = run_node::Servers::start(listeners, &connections, &security, &handler, &close);
     stop.await;
     info!("stopping");
     closing.send_replace(true);

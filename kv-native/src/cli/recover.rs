@@ -10,13 +10,13 @@ use clap::Args;
 use kv_core::model::id::{NodeId, PartitionId, ShardId};
 use kv_core::model::release::Release;
 use kv_core::model::ring::layout::Layout;
-use kv_core::node::survivor::{RecoveryError, Survivor};
+use kv_core::node::offline_recovery::{RecoveryError, Survivor};
 use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::Disk;
 use rustix::process::geteuid;
 use serde_json::json;
 
-use super::serve::{allow_many_files, keep_files_private, random};
+use super::run_node::{allow_many_files, keep_files_private, random};
 use super::{Exit, Kind, ask, confirm, tell};
 use crate::client::probe;
 use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};

@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use kv_core::model::id::{FileId, FileKind};
-use kv_core::node::describe::{describe_key, describe_last_key, describe_value};
+use kv_core::node::describe_entries::{describe_key, describe_last_key, describe_value};
 use kv_core::storage::disk::Disk;
 use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
 use kv_core::storage::{Change, TableView, Unreadable};

@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, Method};
 use bytes::Bytes;
 
-use super::moves::Moves;
+use super::key_migration::Moves;
 use super::server::{Answer, Server};
 use super::{Proxy, mark};
 use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};

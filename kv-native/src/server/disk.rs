@@ -9,7 +9,7 @@
 
 mod file;
 mod folder;
-mod outdated;
+mod set_aside;
 
 use std::io;
 use std::path::Path;
@@ -22,7 +22,7 @@ use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 use folder::Folder;
 pub use folder::FolderError;
 pub(crate) use folder::{make_folder, sync_folder};
-pub(crate) use outdated::OutdatedFiles;
+pub(crate) use set_aside::OutdatedFiles;
 
 /// The files of one node.
 #[derive(Debug)]

@@ -27,7 +27,7 @@ mod handle;
 mod inquiries;
 mod links;
 mod queues;
-mod tap;
+mod request_trace;
 mod users;
 
 pub(crate) use admission::WATCH_BYTES;
@@ -36,7 +36,7 @@ pub(crate) use handle::{Handle, PublishedState};
 pub(crate) use inquiries::Inquiry;
 pub(crate) use links::{Connection, ConnectionId, Verdict};
 pub(crate) use queues::{Arrival, Control};
-pub(crate) use tap::{HopKind, Tap, Target, Timings};
+pub(crate) use request_trace::{HopKind, Tap, Target, Timings};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

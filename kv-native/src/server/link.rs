@@ -2,8 +2,8 @@
 //! for closing it.
 
 mod backlog;
+mod batching;
 mod close;
-mod gathered;
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
@@ -11,8 +11,8 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 
 pub(crate) use backlog::{Backlog, Outgoing, Queued, weight_of};
+pub(crate) use batching::Gathered;
 pub(crate) use close::CloseReason;
-pub(crate) use gathered::Gathered;
 
 /// The path at which other nodes open links.
 pub(crate) const LINK: &str = "/ws/peer";

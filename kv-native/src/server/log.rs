@@ -14,7 +14,7 @@ use tracing_subscriber::fmt::format::debug_fn;
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 
-use super::echo;
+use super::truncate;
 use crate::server::mutex::lock;
 
 /// How log lines are written.
@@ -105,7 +105,7 @@ impl AuditLog {
 
     fn log(&self, from: IpAddr, reason: &str) {
         if let Some(count) = self.count(from, Instant::now()) {
-            tracing::warn!(%from, count, "refused: {}", echo::message(reason.into()));
+            tracing::warn!(%from, count, "refused: {}", truncate::message(reason.into()));
         }
     }
 

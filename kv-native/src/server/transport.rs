@@ -9,18 +9,18 @@
 //! If the cluster has a secret, a link is a TLS connection on which both sides have proved that they know
 //! it ([`super::secure`]). It ends when the secret that the peer used is no longer accepted.
 //!
-//! Large frames travel in [`parts`]. Urgent frames overtake them, and so do all others if their order does not
+//! Large frames travel in [parts](fragmentation). Urgent frames overtake them, and so do all others if their order does not
 //! matter.
 
 mod accept;
-mod crossing;
 mod dial;
+mod fragmentation;
 mod handshake;
-mod parts;
+mod simultaneous_dials;
 
 pub(crate) use dial::{DialError, LINKED_WITHIN, keep_dialling};
+use fragmentation::{Joiner, Splitter};
 use handshake::Greeter;
-use parts::{Joiner, Splitter};
 
 use std::collections::BTreeMap;
 use std::fmt;

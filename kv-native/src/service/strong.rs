@@ -3,10 +3,10 @@
 //! Any node accepts any call; the core finds the shard and its leader. Where a timeout is `None`, the setting
 //! applies.
 
-mod follower;
 mod leases;
-mod past;
+mod poll_changes;
 mod range;
+mod read_at_revision;
 mod revisions;
 mod scan;
 mod session;
@@ -26,7 +26,7 @@ use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 
 use super::{Error, Service};
-pub(crate) use follower::{Followed, Follower};
+pub(crate) use poll_changes::{Followed, Follower};
 pub(crate) use range::Counts;
 pub(crate) use scan::Scan;
 pub(crate) use watch::Changes;

@@ -18,7 +18,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 
 use crate::clients::client::ClientId;
-use crate::clients::reminders::{Due, Reminders};
+use crate::clients::timers::{Due, Reminders};
 use crate::testbed::Testbed;
 use crate::testbed::queue::Ticket;
 

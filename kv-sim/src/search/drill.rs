@@ -6,13 +6,12 @@
 //! latency and the victim. It aims its actions itself, often beyond what a random [fault](crate::fault_table) may do.
 
 mod agreement;
-mod answers;
 mod backup;
 mod catch_up;
 mod cleanup;
 mod cluster;
 mod copies;
-mod folder;
+mod folder_backup;
 mod keyspace;
 mod namesake;
 mod progress;
@@ -20,6 +19,7 @@ mod recovery;
 mod rights;
 mod rollback;
 mod safe_to_stop;
+mod sequential_model;
 mod status;
 mod time;
 mod upgrade;
@@ -47,10 +47,10 @@ pub struct Drill {
 
 /// All drills.
 pub const DRILLS: &[Drill] = &[
-    drill("answers", "strong model", answers::strong_model),
-    drill("answers", "transactions", answers::transactions),
-    drill("answers", "scan past tombstones", answers::scan_past_tombstones),
-    drill("answers", "watch across restarts", answers::watch_across_restarts),
+    drill("answers", "strong model", sequential_model::strong_model),
+    drill("answers", "transactions", sequential_model::transactions),
+    drill("answers", "scan past tombstones", sequential_model::scan_past_tombstones),
+    drill("answers", "watch across restarts", sequential_model::watch_across_restarts),
     drill("progress", "hung disk", progress::hung_disk),
     drill("progress", "lost zone", progress::lost_zone),
     drill("progress", "one-way link", progress::one_way_link),
@@ -81,8 +81,8 @@ pub const DRILLS: &[Drill] = &[
     drill("status", "safe to stop", safe_to_stop::random_states),
     drill("operations", "upgrade", upgrade::rolling),
     drill("operations", "restore", backup::restore),
-    drill("operations", "stopped folder", folder::restore),
-    drill("operations", "folder with a snapshot", folder::during_snapshot),
+    drill("operations", "stopped folder", folder_backup::restore),
+    drill("operations", "folder with a snapshot", folder_backup::during_snapshot),
     drill("operations", "namesake", namesake::during_restart),
     drill("operations", "lost majority", recovery::lost_majority),
     drill("operations", "deposed survivor", recovery::deposed_survivor),

@@ -2,9 +2,9 @@
 //!
 //! A new fault is a `Fault` in one of these modules, and a line in `FAULTS`.
 
-mod data_loss;
-mod disk;
-mod machine;
+mod crash_pause_clock;
+mod disk_corruption_loss;
+mod disk_full_slow;
 mod network;
 mod operator;
 mod rollback;
@@ -24,25 +24,25 @@ use crate::world::World;
 
 /// Faults are ended from the last to the first, so that nodes restart when everything else works.
 pub(super) const FAULTS: &[Fault] = &[
-    machine::CRASH,
+    crash_pause_clock::CRASH,
     network::CUT,
     network::BAD_NETWORK,
-    disk::SHORTAGE,
-    disk::SLOW,
+    disk_full_slow::SHORTAGE,
+    disk_full_slow::SLOW,
     operator::SETTINGS,
-    machine::PAUSE,
+    crash_pause_clock::PAUSE,
     network::BAD_LINK,
     network::SINGLE_MESSAGE,
-    disk::FAILED_SYNC,
-    machine::WRONG_CLOCK,
+    disk_full_slow::FAILED_SYNC,
+    crash_pause_clock::WRONG_CLOCK,
     operator::REMOVAL,
-    data_loss::WIPE,
-    data_loss::DAMAGED_TABLE,
+    disk_corruption_loss::WIPE,
+    disk_corruption_loss::DAMAGED_TABLE,
     rollback::ROLLBACK,
     operator::RESHARDING,
-    machine::PLANNED_STOP,
-    machine::LOST_ZONE,
-    disk::HUNG,
+    crash_pause_clock::PLANNED_STOP,
+    crash_pause_clock::LOST_ZONE,
+    disk_full_slow::HUNG,
     network::CONGESTION,
 ];
 

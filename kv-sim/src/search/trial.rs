@@ -19,9 +19,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::model::time::{Micros, Mono};
 
-use crate::check::answers::ANSWER_LIMIT;
+use crate::check::answer_deadlines::ANSWER_LIMIT;
 use crate::check::consistency::{Guarantee, Property, Verdict, Violation};
-use crate::check::findings::Findings;
+use crate::check::violation_priority::Findings;
 use crate::check::{self, Check, Evidence};
 use crate::clients::history::History;
 use crate::clients::mixed;

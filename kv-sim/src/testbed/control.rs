@@ -10,7 +10,7 @@ use kv_core::model::id::{FileId, NodeId};
 use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
 use kv_core::model::time::Mono;
-use kv_core::node::survivor::{RecoveryError, Survivor};
+use kv_core::node::offline_recovery::{RecoveryError, Survivor};
 use kv_core::rng::Rng;
 use kv_core::storage::{Job, StoreOptions};
 

@@ -11,7 +11,9 @@ use super::delays::{end, replicas, why_held_up};
 use super::obstacles::{add_obstacles, is_stopped};
 use super::trace::{events_between, latest_win, sender};
 use crate::run::answer::outcome_word;
-use crate::run::finding::{Finding, MissedWrite, finding, is_read, missed_write, receipt, sources};
+use crate::run::answer_anomalies::{
+    Finding, MissedWrite, finding, is_read, missed_write, receipt, sources,
+};
 use crate::run::{Explanation, Sight};
 use crate::words::{listed, name, names, span, text};
 

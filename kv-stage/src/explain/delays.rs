@@ -12,7 +12,7 @@ use kv_sim::{Action, OperationRecord};
 use super::obstacles::{Harm, Period, add_obstacles, harm_between, is_stopped, obstacle};
 use super::trace::{add_event, events_between, latest_win};
 use crate::run::answer::cause;
-use crate::run::finding::{is_read, sources};
+use crate::run::answer_anomalies::{is_read, sources};
 use crate::run::{Explanation, Sight};
 use crate::words::{listed, name, names, text};
 

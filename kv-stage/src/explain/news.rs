@@ -9,7 +9,7 @@ use kv_sim::{Action, TraceEntry};
 use super::answers::answer;
 use super::events::event;
 use super::obstacles::clause;
-use crate::run::finding::{Finding, finding};
+use crate::run::answer_anomalies::{Finding, finding};
 use crate::run::{Cluster, Extra, Handling, News, Sight, Topic};
 use crate::scene::{Tone, Word};
 use crate::words::{count, name, names, sentence, span};

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::actions::action;
 use super::answers::answer;
 use crate::lists::distinct;
-use crate::run::finding::Finding;
+use crate::run::answer_anomalies::Finding;
 use crate::run::{Client, Explanation, Sight};
 use crate::scene::{Question, Reason, Subject, Traffic};
 use crate::view::picture::picture;

@@ -4,7 +4,7 @@
 
 mod act;
 mod attack;
-mod contest;
+mod challenge_turns;
 mod ending;
 
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, World};
 
 use self::attack::Attack;
-use self::contest::Contest;
+use self::challenge_turns::Contest;
 use self::ending::Ending;
 use super::stage::Stage;
 use crate::explain;
@@ -24,8 +24,8 @@ use crate::script::command::Command;
 use crate::script::instruction::Instruction;
 use crate::script::lesson::{Lesson, LessonError, Line, Step};
 use crate::script::moves::Allowed;
+use crate::script::placeholders::Roles;
 use crate::script::queue::Queue;
-use crate::script::roles::Roles;
 use crate::words::first_word;
 
 /// The command that presses the button of the step.

@@ -9,9 +9,9 @@ use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
 use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
+use super::answer_anomalies::{Finding, finding, is_read, sources};
 use super::cluster::Cluster;
 use super::explanation::Explanation;
-use super::finding::{Finding, finding, is_read, sources};
 use crate::scene::{Tone, Word};
 use crate::words::{joined, name, names, sentence, span, text};
 

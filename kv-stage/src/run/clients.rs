@@ -6,9 +6,9 @@ use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, ClientOperation, OperationRecord, World};
 
 use super::answer::{Answer, request_word};
+use super::answer_anomalies::{Finding, is_overdue, is_read};
 use super::cluster::Cluster;
 use super::explanation::Explanation;
-use super::finding::{Finding, is_overdue, is_read};
 use super::story::{News, Topic};
 use crate::scene::{Device, Reason, State, Word};
 use crate::words::{first_word, name};

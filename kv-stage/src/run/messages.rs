@@ -9,7 +9,7 @@ use kv_sim::{ActionRefused, InFlight, World};
 
 use super::clients::Client;
 use super::cluster::{Cluster, SMALL};
-use super::gate::Gate;
+use super::held_messages::Gate;
 use super::labels::{Labeller, ShownRequest};
 use crate::scene::{Flight, Traffic, Word};
 

@@ -6,8 +6,8 @@ use kv_core::collections;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{Action, Workload, World};
 
+use super::answer_anomalies::{Finding, finding, is_read};
 use super::cluster::SMALL;
-use super::finding::{Finding, finding, is_read};
 use crate::scene::Sample;
 use crate::words::{count, listed};
 

@@ -11,7 +11,7 @@ use super::members::Members;
 use super::messages::Messages;
 use super::meter::Meter;
 use super::pace::Pace;
-use super::pins::Pins;
+use super::pinned_sliders::Pins;
 use super::sliders::Sliders;
 use super::story::Story;
 

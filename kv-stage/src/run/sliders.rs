@@ -7,8 +7,8 @@ use kv_core::rng::Ratio;
 use kv_sim::{Action, TimedAction};
 
 use super::cluster::Cluster;
-use super::knobs::{KNOBS, Knob};
 use super::members::Members;
+use super::slider_definitions::{KNOBS, Knob};
 use crate::lists::distinct;
 use crate::scene::{Slider, State};
 use crate::words::names;

@@ -4,8 +4,8 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::raft::{GroupView, RaftRole};
 
+use crate::run::answer_anomalies::is_read;
 use crate::run::faults::badges;
-use crate::run::finding::is_read;
 use crate::run::{Client, Cluster, Extra, SMALL, Sight};
 use crate::scene::{Picture, Server, State, Traffic};
 use crate::words::{count, name, names, span};

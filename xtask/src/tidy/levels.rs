@@ -48,7 +48,7 @@ const CORE: [Level; 9] = [
     Ordered(&["storage"]),
     Ordered(&["io", "outbox", "pins"]),
     Ordered(&["raft", "checks"]),
-    Independent(&["witness", "gossip", "cluster", "eventual", "strong", "causal"]),
+    Independent(&["outdated_detection", "gossip", "cluster", "eventual", "strong", "causal"]),
     Ordered(&["backup", "node"]),
 ];
 
@@ -77,7 +77,7 @@ const NATIVE: [(&str, &[Level]); 4] = [
     (
         "crate::server",
         &[
-            Independent(&["echo", "mutex"]),
+            Independent(&["truncate", "mutex"]),
             Independent(&["auth", "clock", "disk", "limits", "log", "meter"]),
             Ordered(&["recorder"]),
             Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),
@@ -104,10 +104,17 @@ const STAGE: [(&str, &[Level]); 6] = [
         "crate::run",
         &[
             Ordered(&["setup", "cluster", "copies"]),
-            Independent(&["explanation", "finding", "gate", "knobs", "loader", "pace"]),
+            Independent(&[
+                "explanation",
+                "answer_anomalies",
+                "held_messages",
+                "slider_definitions",
+                "loader",
+                "pace",
+            ]),
             Ordered(&["answer", "story"]),
-            Independent(&["clients", "faults", "members", "meter", "switches"]),
-            Ordered(&["labels", "messages", "checkers", "sliders", "pins", "sight"]),
+            Independent(&["clients", "faults", "members", "meter", "click_actions"]),
+            Ordered(&["labels", "messages", "checkers", "sliders", "pinned_sliders", "sight"]),
         ],
     ),
     ("crate::view", &[Ordered(&["picture", "details", "diagram", "measure", "twin"])]),
@@ -121,7 +128,7 @@ const STAGE: [(&str, &[Level]); 6] = [
     (
         "crate::script",
         &[
-            Independent(&["command", "condition", "lesson", "moves", "roles"]),
+            Independent(&["command", "condition", "lesson", "moves", "placeholders"]),
             Independent(&["instruction", "queue"]),
         ],
     ),
@@ -232,7 +239,10 @@ mod tests {
 
     #[test]
     fn a_module_may_use_only_lower_levels() {
-        assert!(lines("storage/log.rs", "use crate::{model::id::NodeId, rng::{Rng}};").is_empty());
+        assert!(
+            lines("storage/log_writer.rs", "use crate::{model::id::NodeId, rng::{Rng}};")
+                .is_empty()
+        );
         assert_eq!(lines("model/id.rs", "use crate::model::ring::Ring;"), [1]);
         assert_eq!(lines("id.rs", "use crate::{\n    ring::Ring,\n    node::Node,\n};"), [2, 3]);
     }
@@ -292,7 +302,7 @@ mod tests {
         }
         let downwards = "use super::{Handle, super::log}; pub(in crate::server) struct A; mod inner { use super::super::Handle; }";
         assert!(native_allows("server/driver/links.rs", downwards));
-        assert!(native_allows("cli/serve.rs", "use crate::{api, proxy, server::driver};"));
+        assert!(native_allows("cli/run_node.rs", "use crate::{api, proxy, server::driver};"));
         assert!(!native_allows("proxy.rs", "use super::cli::Exit;"));
     }
 
@@ -308,7 +318,7 @@ mod tests {
             ("api/compat/dkv.rs", "use crate::api::v1::shards;"),
             ("api/v1/members.rs", "use crate::api::{compat::items, http};"),
             ("api/v1/members.rs", "use crate::api::Shortcut;"),
-            ("api/http/guard.rs", "use super::super::v1::ready;"),
+            ("api/http/origin_guard.rs", "use super::super::v1::ready;"),
             ("api/compat/new.rs", ""),
         ] {
             assert!(!native_allows(path, text), "{path}: {text}");

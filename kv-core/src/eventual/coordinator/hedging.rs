@@ -10,8 +10,8 @@
 use alloc::collections::BTreeMap;
 
 use super::plan::{Plan, QuorumSizes, ReadRepair};
-use super::quorum::Quorum;
-use super::readers::Spare;
+use super::read_quorum::Spare;
+use super::stand_ins::Quorum;
 use crate::eventual::Env;
 use crate::model::id::NodeId;
 use crate::model::limit::Limit;

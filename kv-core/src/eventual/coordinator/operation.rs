@@ -11,10 +11,10 @@ use bytes::Bytes;
 
 use super::batch;
 use super::plan::{Plan, ReadRepair};
-use super::readers::{BlockingRepair, Readers};
-use super::writers::Write;
+use super::read_quorum::{BlockingRepair, Readers};
+use super::write_quorum::Write;
 use crate::eventual::Env;
-use crate::eventual::copies::Copy;
+use crate::eventual::merge_copies::Copy;
 use crate::eventual::replica::Replica;
 use crate::hash;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::quorum::StandIns;
+use super::stand_ins::StandIns;
 use crate::eventual::Env;
 use crate::eventual::replica::changes::ObjectLimits;
 use crate::model::error::{Invalid, QuorumOption, RequestError};

@@ -7,7 +7,7 @@
 //! of those that were [asked](super::hedging) are compared as well,
 //! and those replicas are repaired without anybody waiting.
 //!
-//! A [restore](crate::eventual::replica::restores) is a read, too, whose result is written instead of returned.
+//! A [restore](crate::eventual::replica::damaged_keys) is a read, too, whose result is written instead of returned.
 
 use alloc::boxed::Box;
 use core::mem;
@@ -17,9 +17,9 @@ use bytes::Bytes;
 use super::Steps;
 use super::operation::{Call, Entry, Operation, Phase, Purpose, Read, find};
 use super::plan::{Plan, ReadRepair};
-use super::readers::Readers;
+use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
-use crate::eventual::copies::{Copy, are_equivalent, merge_all, values_of};
+use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, values_of};
 use crate::eventual::objects::load;
 use crate::eventual::replica::answers::{Sender, fit};
 use crate::eventual::replica::changes::Failure;

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::plan::Plan;
-use super::writers::Write;
+use super::write_quorum::Write;
 use crate::eventual::Env;
 use crate::eventual::repair::hints::Hints;
 use crate::injected_bugs::{Bug, is_injected};

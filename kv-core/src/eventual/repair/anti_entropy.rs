@@ -10,7 +10,7 @@
 //!
 //! After DeCandia et al., "Dynamo" (2007), section 4.7.
 //!
-//! A partition that this node cannot read completely is recovered first ([`super::recovery`]).
+//! A partition that this node cannot read completely is recovered first ([`super::damaged_partitions`]).
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

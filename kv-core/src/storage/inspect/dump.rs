@@ -4,8 +4,8 @@ use alloc::sync::Arc;
 use core::ops::ControlFlow;
 
 use super::super::batch::{Change, Changes};
-use super::super::reader::{Item, Reader};
-use super::super::recovery::{Chain, OpenError};
+use super::super::log_reader::{Item, Reader};
+use super::super::log_recovery::{Chain, OpenError};
 use super::super::root::{self, Root};
 use super::super::table::iterator::TableWalk;
 use super::super::table::reader::{Table, Unreadable};

@@ -6,8 +6,8 @@
 use alloc::collections::BTreeSet;
 use core::fmt;
 
-use super::super::reader::{Item, Reader};
-use super::super::recovery::{self, Cut, Damage, OpenError};
+use super::super::log_reader::{Item, Reader};
+use super::super::log_recovery::{self, Cut, Damage, OpenError};
 use super::super::root::{self, Root, Slot};
 use super::super::table::reader::{Table, Unreadable};
 use super::LogView;
@@ -141,7 +141,7 @@ fn check_log(
     add: &mut impl FnMut(FileId, Checked),
 ) -> Result<(), DiskError> {
     let mut files: BTreeSet<FileId> = super::files(disk, FileKind::Log)?.into_iter().collect();
-    let recovered = recovery::read(root, disk);
+    let recovered = log_recovery::read(root, disk);
     let flaw = match &recovered {
         Ok(_) => None,
         Err(OpenError::Damaged(damage)) => Some(Flaw::Log(damage.clone())),

@@ -9,11 +9,11 @@ use super::{Store, orphans};
 use crate::model::id::{FileId, FileKind};
 use crate::storage::batch::Changes;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
-use crate::storage::log::Log;
-use crate::storage::reader::Reader;
+use crate::storage::log_reader::Reader;
+use crate::storage::log_writer::Log;
 use crate::storage::root::{self, Edit, Flushed, Root};
 use crate::storage::{
-    Batch, Damage, Direction, OpenError, StoreOptions, Unreadable, compaction, recovery,
+    Batch, Damage, Direction, OpenError, StoreOptions, Unreadable, compaction, log_recovery,
 };
 
 impl Store {
@@ -50,7 +50,7 @@ impl Store {
         let is_new = slots.root.is_none();
         let mut root = slots.root.unwrap_or_else(Root::empty);
         root.next_table = root.next_table.max(orphans(&root, is_new, disk)?.1);
-        let remains = recovery::remains(&root, disk)?;
+        let remains = log_recovery::remains(&root, disk)?;
         let log = Log {
             last_seq: remains.last_seq,
             next_segment: remains.next_segment,
@@ -65,7 +65,12 @@ impl Store {
 
     /// Applies a batch to a store from [`Self::open_remains`], but not to its disk.
     pub(crate) fn apply_in_memory(&mut self, batch: &Batch) {
-        recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+        log_recovery::apply(
+            batch.changes(),
+            Arc::make_mut(&mut self.active),
+            &mut self.serial,
+            &[],
+        );
     }
 
     /// Takes in the batches that another store has appended to the log since this one was opened on a copy of its disk.
@@ -85,7 +90,7 @@ impl Store {
             let Some(changes) = changes.filter(|_| batch.seq == self.log.last_seq + 1) else {
                 return Ok(false);
             };
-            recovery::apply(changes, Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+            log_recovery::apply(changes, Arc::make_mut(&mut self.active), &mut self.serial, &[]);
             (self.log.last_seq, self.log.end.offset) = (batch.seq, batch.end);
         }
         Ok(true)

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::super::bloom_filter;
 use super::super::cache::Cache;
-use super::super::filter;
 use super::super::memtable::Memtable;
 use super::super::root::{Root, Suspect};
 use super::super::table::reader::{Found, Table, Unreadable};
@@ -183,7 +183,7 @@ impl Tables {
         counts: &mut Counts,
         disk: &dyn Disk,
     ) -> Result<Option<(u64, Bytes)>, Unreadable> {
-        let hash = filter::hash(key);
+        let hash = bloom_filter::hash(key);
         for table in self.spanning(key) {
             let removed = table.ranges()?.covering(key, upto);
             match table.find(key, hash, upto, cache.as_deref_mut(), disk)? {

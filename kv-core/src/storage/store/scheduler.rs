@@ -17,7 +17,7 @@ use super::super::job::{Job, JobResult};
 use super::super::root::{Edit, LEVELS, Root, Suspect};
 use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
-use super::shortages::{Shortages, Space};
+use super::blocked_jobs::{Shortages, Space};
 use super::{FlushState, Store};
 use crate::model::id::{FileId, JobId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};

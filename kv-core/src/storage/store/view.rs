@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::super::filter;
+use super::super::bloom_filter;
 use super::super::root::Suspect;
 use super::super::table::reader::{Found, Table, Unreadable};
 use super::Store;
@@ -181,7 +181,7 @@ impl Store {
     /// Looks for a key in every readable table, without changing the counters or the cache.
     #[must_use]
     pub fn probe(&self, key: &[u8], disk: &dyn Disk) -> Vec<Probe> {
-        let hash = filter::hash(key);
+        let hash = bloom_filter::hash(key);
         let tables = self.tables.levels.iter().flat_map(|level| level.iter());
         let probes = tables.filter_map(|table| {
             let (bits, positions) = table.filter()?.probe(hash);

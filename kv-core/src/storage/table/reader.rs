@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
+use super::super::bloom_filter::Filter;
 use super::super::cache::Cache;
-use super::super::filter::Filter;
 use super::super::range_tombstones::Ranges;
 use super::block::{Block, Search};
 use super::index::{Index, Span};

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::super::filter;
+use super::super::bloom_filter;
 use super::super::memtable::Version;
 use super::super::range_tombstones::Ranges;
 use super::index::{self, separator};
@@ -81,7 +81,7 @@ impl TableWriter {
         if self.properties.versions == 0 {
             self.properties.first = Bytes::copy_from_slice(key);
         }
-        let hash = filter::hash(key);
+        let hash = bloom_filter::hash(key);
         if self.last_hashed != Some(hash) {
             self.last_hashed = Some(hash);
             self.hashes.push(hash);
@@ -115,7 +115,7 @@ impl TableWriter {
         if let Some((last, length)) = self.pending.take() {
             self.index.add(&last, length);
         }
-        let bits = filter::build(&self.hashes, self.form.filter_bits);
+        let bits = bloom_filter::build(&self.hashes, self.form.filter_bits);
         let filter_at = self.section(bits, false);
         let index = core::mem::take(&mut self.index).finish();
         let index_at = self.section(index, false);

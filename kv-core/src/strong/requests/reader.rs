@@ -9,8 +9,8 @@ use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, 
 use crate::model::time::Mono;
 use crate::storage::PASSED_MAX;
 use crate::strong::Env;
-use crate::strong::shard::feed::Feed;
 use crate::strong::shard::replica::ShardReplica;
+use crate::strong::shard::watch_feed::Feed;
 use crate::strong::state::{Failure, View};
 
 /// The approximate maximum size of the records in one answer.

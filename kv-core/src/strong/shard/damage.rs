@@ -1,4 +1,4 @@
-//! Which shards of this node are damaged, and wait for their [recovery](crate::strong::recovery).
+//! Which shards of this node are damaged, and wait for their [recovery](crate::strong::rebuild_replica).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::{Shards, records};
+use super::{Shards, state_location};
 use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono, Now};
@@ -192,7 +192,7 @@ impl Shards {
             at == applied && replica.state().applied() <= at && !replica.awaits_snapshot()
         });
         if is_there && !group.is_installing() && !self.damage.contains(shard) {
-            let (start, end) = records::range(shard);
+            let (start, end) = state_location::range(shard);
             env.checks.digest_range(group, (&start, &end), env.store);
         } else {
             env.checks.digest_value(group, None);

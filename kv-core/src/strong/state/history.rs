@@ -7,7 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::draft::Draft;
+use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::format;
 use crate::format::strong::{Event, History};

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::draft::Draft;
+use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;

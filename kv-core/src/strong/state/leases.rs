@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::draft::Draft;
+use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::format;
 use crate::format::strong::StoredLease;

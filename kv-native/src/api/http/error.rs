@@ -9,8 +9,8 @@ use kv_core::model::error::{Code, Conflict, Invalid, RequestError};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::server::echo;
 use crate::server::limits::Logins;
+use crate::server::truncate;
 use crate::service::Error;
 
 /// A request that was not carried out, or whose outcome is unknown.
@@ -61,7 +61,7 @@ impl Failure {
         };
         let (found, operation, oldest, limit) = (None, None, None, None);
         ErrorBody {
-            error: echo::message(message.into()),
+            error: truncate::message(message.into()),
             code,
             outcome,
             found,

@@ -18,7 +18,7 @@ use super::pages::{End, PageWriter};
 use super::styled;
 use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
-use crate::cli::serve::allow_many_files;
+use crate::cli::run_node::allow_many_files;
 use crate::cli::{Exit, Kind, confirm};
 use crate::client::{Client, Request};
 use crate::server::clock::SystemClock;

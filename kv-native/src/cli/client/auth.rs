@@ -16,7 +16,7 @@ use crate::api::v1::bodies::auth::{
     Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
     UsersAndRoles,
 };
-use crate::cli::serve::runtime;
+use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
 use crate::cli::{Exit, confirm, report, warn};
 use crate::client::{Client, Request, encoded, with_secret};

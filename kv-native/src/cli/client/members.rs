@@ -9,7 +9,7 @@ use ureq::http::{Method, StatusCode};
 
 use super::args::{AtArgs, MembersCommand};
 use super::status::members_text;
-use super::{health, recovery};
+use super::{force_remove, health};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask, confirm, report, tell};
@@ -43,7 +43,7 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
             confirm(&json!({ "added": added.name }), &format!("{} is now a member", added.name))
         }
         Some(MembersCommand::Remove { names, accept_data_loss: true, yes, .. }) => {
-            recovery::remove_lost(client, names, *yes)
+            force_remove::remove_lost(client, names, *yes)
         }
         Some(MembersCommand::Remove { names, force, dry_run, yes, .. }) => match &names[..] {
             [name] if *dry_run => preview(client, &plan("remove", name)),

@@ -19,7 +19,7 @@ use serde_json::json;
 use self::home::Home;
 use self::registry::{Entry, Registry};
 use super::MgmtArgs;
-use crate::cli::serve::keep_files_private;
+use crate::cli::run_node::keep_files_private;
 use crate::cli::{self, Exit, Kind, say};
 use crate::client::probe;
 use crate::local::{has_all_voters, retry};

@@ -21,10 +21,10 @@ use super::playground::{Description, Playground};
 use crate::api;
 use crate::api::http::error::Failure;
 use crate::api::http::files::PageFiles;
-use crate::api::http::guard::Guarded;
 use crate::api::http::names::{CONTEXT, TRACE};
+use crate::api::http::origin_guard::Guarded;
 use crate::api::http::{body, console};
-use crate::cli::{Exit, serve};
+use crate::cli::{Exit, run_node};
 use crate::server::config::LimitArgs;
 use crate::server::connections::{Connections, Peer};
 use crate::server::limits::{Claim, Class, Client, Program};
@@ -50,7 +50,7 @@ pub(super) fn serve(
     page: &PageFiles,
     listener: TcpListener,
 ) -> Result<watch::Sender<bool>, Exit> {
-    let limits = LimitArgs::default().of_process(Program::Proxy, serve::allow_many_files());
+    let limits = LimitArgs::default().of_process(Program::Proxy, run_node::allow_many_files());
     let connections = Connections::new(limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?);
     let (audit_log, plain_from) = (Arc::default(), playground.args.plain_http_from);
     let security = Security::open(
@@ -67,7 +67,7 @@ pub(super) fn serve(
     let handler =
         api::guarded(router, Arc::new(Gateway { security: Arc::clone(&security), audit_log }));
     let (closing, close) = watch::channel(false);
-    serve::Servers::start(vec![listener], &connections, &security, &handler, &close);
+    run_node::Servers::start(vec![listener], &connections, &security, &handler, &close);
     Ok(closing)
 }
 

@@ -8,7 +8,7 @@
 //! old process has ended, or the folder was copied. If the old process answers a ping that was
 //! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]).
 //!
-//! The core finds [outdated folders](kv_core::witness). A node of an earlier release takes no part in that, so it is
+//! The core finds [outdated folders](kv_core::outdated_detection). A node of an earlier release takes no part in that, so it is
 //! refused here if its boot count is lower than before.
 //!
 //! The same challenge decides between two data folders with one name, except that a member never has to wait.
@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use kv_core::io::Input;
 use kv_core::model::id::{BootCount, Incarnation, NodeId, Replica};
 use kv_core::model::message::{Envelope, Hello};
-use kv_core::witness::checks_folders;
+use kv_core::outdated_detection::checks_folders;
 use tokio::sync::{mpsc, oneshot};
 use tracing::debug;
 

@@ -39,7 +39,7 @@ use crate::server::secure::{Key, tls_error};
 const DIAL_WAIT: Duration = Duration::from_secs(3);
 /// The pause before the first dial of an address.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The same pause if the other node is about to dial, too, so that the dials rarely [cross](super::crossing).
+/// The same pause if the other node is about to dial, too, so that the dials rarely [cross](super::simultaneous_dials).
 const YIELDING_PAUSE: Duration = Duration::from_millis(250);
 /// The pause after the first failed dial.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use kv_core::model::message::Hello;
 use tokio::time::timeout;
 use tracing::debug;
 
-use super::crossing::{Handshakes, Turn};
+use super::simultaneous_dials::{Handshakes, Turn};
 use super::{ConnectionError, Frame, Out, next_binary, unreadable};
 use crate::server::config::{Address, check_name};
 use crate::server::driver::{Control, Handle};

@@ -14,8 +14,8 @@
 
 mod counterexample;
 mod item;
+mod linked_lists;
 mod placed;
-mod rings;
 mod search;
 
 use alloc::collections::BTreeMap;

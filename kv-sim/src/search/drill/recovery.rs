@@ -15,7 +15,7 @@ use kv_core::model::request::strong::{
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
-use kv_core::node::survivor::Survivor;
+use kv_core::node::offline_recovery::Survivor;
 use kv_core::storage::{StoreOptions, inspect};
 
 use super::cluster::Cluster;

@@ -13,7 +13,7 @@ use kv_core::storage::disk::Disk;
 use kv_core::storage::{Store, StoreOptions};
 
 use super::Chance::OneIn;
-use super::data_loss::give_up_disk;
+use super::disk_corruption_loss::give_up_disk;
 use super::network::UNLIMITED;
 use super::{Fault, Round, actions};
 use crate::search::shape::DiskDamage;

@@ -11,7 +11,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
 use super::{RECOVERY, Trial};
-use crate::check::answers::ANSWER_LIMIT;
+use crate::check::answer_deadlines::ANSWER_LIMIT;
 use crate::check::consistency::Guarantee;
 use crate::check::end_state;
 use crate::clients::operations::OperationRecord;

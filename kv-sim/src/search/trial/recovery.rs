@@ -11,7 +11,7 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::{Micros, Mono};
 
 use super::{HISTORY_INTERVAL, RECOVERY, Trial};
-use crate::check::answers::ANSWER_LIMIT;
+use crate::check::answer_deadlines::ANSWER_LIMIT;
 use crate::check::consistency::{Guarantee, Violation};
 use crate::check::{self, Evidence, causal, end_state, receipts, scans, watches};
 use crate::search::nemesis;

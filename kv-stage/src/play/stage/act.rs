@@ -7,7 +7,7 @@ use kv_sim::{Action, ActionRefused, World};
 use super::{Role, Stage, Twin};
 use crate::explain::news;
 use crate::run::faults::faulty_nodes;
-use crate::run::{Fault, Knob, News, switches};
+use crate::run::{Fault, Knob, News, click_actions};
 use crate::scene::State;
 use crate::script::command::Command;
 use crate::view::measure::measure;
@@ -40,7 +40,7 @@ impl Stage {
             }
             Command::Repeat(ref name) => clients.start_repeating(clients.index_of(name)?),
             Command::Power(node) => self.power(node)?,
-            Command::Toggle(a, b) => news = Some(switches::toggle(cluster, a, b)?),
+            Command::Toggle(a, b) => news = Some(click_actions::toggle(cluster, a, b)?),
             Command::Slide(knob, value) => {
                 news = pins.slide(cluster, members, (knob, value), !self.role.is_twin())?;
             }
@@ -91,7 +91,7 @@ impl Stage {
     }
 
     fn power(&mut self, node: u16) -> Result<(), ActionRefused> {
-        switches::power(&self.cluster, node).into_iter().try_for_each(|it| self.perform(it))
+        click_actions::power(&self.cluster, node).into_iter().try_for_each(|it| self.perform(it))
     }
 
     /// Writes new keys in the keyspace that is shown, one per millisecond. If a node is named, it owns them all.

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 use crate::api::http::body::ReadError;
 use crate::api::http::error::{Failure, respond};
 use crate::api::http::grpc::http_status;
-use crate::server::echo;
+use crate::server::truncate;
 use crate::service::Error;
 
 /// An error of `/v0`.
@@ -80,7 +80,7 @@ impl From<Status> for DkvError {
     fn from(status: Status) -> Self {
         Self {
             code: status.code().into(),
-            message: echo::message(status.message().into()),
+            message: truncate::message(status.message().into()),
             details: Vec::new(),
         }
     }

@@ -20,7 +20,7 @@ use tonic_reflection::server::{Builder, Error};
 use super::{health, proto, service};
 use crate::api::http::grpc::{self, check_content_type};
 use crate::api::http::{App, Failure, body};
-use crate::server::echo;
+use crate::server::truncate;
 
 /// The limit for messages that hold no value, in bytes.
 const SMALL: usize = 1 << 10;
@@ -44,7 +44,7 @@ pub(crate) fn services() -> Router<Arc<App>> {
 pub(crate) fn unknown_method(uri: &Uri) -> Response {
     let message = format!(
         "unknown method {}; the reflection service lists all methods",
-        echo::input(uri.path())
+        truncate::input(uri.path())
     );
     Status::new(Code::Unimplemented, message).into_http()
 }

@@ -13,7 +13,7 @@ use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
 use super::grpc;
 use crate::server::driver::PublishedState;
-use crate::server::echo;
+use crate::server::truncate;
 use crate::service::Service;
 
 /// Answers health checks from what the node has published.
@@ -30,7 +30,7 @@ impl Health for Served {
     ) -> Result<Response<HealthCheckResponse>, Status> {
         let service = request.into_inner().service;
         if !is_known(&service) {
-            let service = echo::input(&service);
+            let service = truncate::input(&service);
             let message =
                 format!("unknown service {service:?}; the reflection service lists all services");
             return Err(Status::not_found(message));

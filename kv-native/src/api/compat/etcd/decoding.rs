@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 use super::error;
 use super::proto::TxnRequest;
 use super::transport::{Proto, descriptor};
-use crate::server::echo;
+use crate::server::truncate;
 
 /// The most objects, fields and items in a JSON body. No operation needs more than 16.
 const JSON_PARTS_MAX: usize = 16 * STEPS_MAX;
@@ -132,7 +132,7 @@ fn refusal(code: Code, text: String) -> Status {
     if text.contains("recursion limit") {
         error::TOO_MANY_OPERATIONS.into()
     } else {
-        Status::new(code, echo::message(text))
+        Status::new(code, truncate::message(text))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 
-use crate::api::http::{Call, Failure, ReadErrors, events};
+use crate::api::http::{Call, Failure, ReadErrors, server_sent_events};
 use crate::api::v1::bodies::eventual::EventualEvent;
 use crate::api::v1::params;
 
@@ -20,7 +20,7 @@ use crate::api::v1::params;
     ),
 )]
 pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
-    let after = events::last_id(&call)?;
+    let after = server_sent_events::last_id(&call)?;
     let watch = call.service.eventual().watch(call.query.prefix(), after.as_deref()).await?;
-    Ok(events::respond(watch, EventualEvent::from))
+    Ok(server_sent_events::respond(watch, EventualEvent::from))
 }

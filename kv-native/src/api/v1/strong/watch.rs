@@ -3,7 +3,7 @@
 use axum::response::Response;
 
 use super::options::Options;
-use crate::api::http::{Call, Failure, ReadErrors, events};
+use crate::api::http::{Call, Failure, ReadErrors, server_sent_events};
 use crate::api::v1::bodies::strong::StrongEvent;
 use crate::api::v1::params;
 use crate::service::strong::Changes;
@@ -24,9 +24,9 @@ use crate::service::strong::Changes;
 )]
 pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
     let Options { prefix, timeout, .. } = Options::of(&call)?;
-    let after = events::last_id(&call)?;
+    let after = server_sent_events::last_id(&call)?;
     let watch = call.service.strong().watch(prefix, after.as_deref(), timeout).await?;
-    Ok(events::respond(watch, event))
+    Ok(server_sent_events::respond(watch, event))
 }
 
 fn event(Changes { shard, revision, changes }: Changes) -> StrongEvent {

@@ -27,8 +27,8 @@ use kv_core::model::time::Mono;
 
 use super::Bounds;
 use super::item::{Item, Value, replaced_by};
+use super::linked_lists::Rings;
 use super::placed::Placed;
-use super::rings::Rings;
 
 /// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

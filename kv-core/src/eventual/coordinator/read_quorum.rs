@@ -7,10 +7,10 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::plan::Plan;
-use super::quorum::{Quorum, StandIns};
+use super::stand_ins::{Quorum, StandIns};
 use crate::collections::pairs::Pairs;
 use crate::eventual::Env;
-use crate::eventual::copies::Copy;
+use crate::eventual::merge_copies::Copy;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::id::{LogPosition, NodeId};

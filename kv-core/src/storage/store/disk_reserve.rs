@@ -3,7 +3,7 @@
 //! The rest of the reserve is left for the flush that must come before any space is reclaimed.
 
 use super::super::batch::Batch;
-use super::super::log::StoreError;
+use super::super::log_writer::StoreError;
 use super::reclaim::LEVEL_0_EXTRA;
 use super::write_stalls::{LEVEL_0_MAX, MEMTABLES_SOFT_LIMIT};
 use super::{SMALL_SEGMENT, Store};

@@ -6,7 +6,7 @@
 //! answers could lack. If it can read the key again in between and has written it, the answers are void.
 //! Coordinators that ask for the key meanwhile wait until it is restored, or until they time out.
 //!
-//! Meanwhile, the whole partition is examined and recovered in the background ([`crate::eventual::repair::recovery`]).
+//! Meanwhile, the whole partition is examined and recovered in the background ([`crate::eventual::repair::damaged_partitions`]).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -9,9 +9,9 @@
 use alloc::vec::Vec;
 
 use super::full_disk::{fits_without_state, has_space_for, note_replaced_chunks};
-use super::shard::leaders::transfer_leadership;
-use super::shard::records;
+use super::shard::leader_balancing::transfer_leadership;
 use super::shard::replica::ShardReplica;
+use super::shard::state_location;
 use super::state::NotApplied;
 use super::{Env, Strong};
 use crate::model::error::ReadFault;
@@ -125,13 +125,13 @@ impl Strong {
     /// does not report it as complete too early. Returns false if the disk refuses even this.
     fn clear_state(&mut self, env: &mut Env<'_>, shard: ShardId) -> bool {
         let mut batch = Batch::default();
-        records::remove_state(shard, &mut batch);
-        let stream = records::new_stream(shard, env.rng, &mut batch);
+        state_location::remove_state(shard, &mut batch);
+        let stream = state_location::new_stream(shard, env.rng, &mut batch);
         if env.store.apply_always(&batch, env.disk).is_err() {
             return false;
         }
         // The snapshot may need the space of the old state.
-        env.store.note_dead(records::bytes_in_tables(shard, env.store));
+        env.store.note_dead(state_location::bytes_in_tables(shard, env.store));
         self.operations.save_watch_positions(&self.shards, shard);
         self.shards.clear(shard, stream);
         true

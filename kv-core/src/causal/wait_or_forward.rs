@@ -6,8 +6,8 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::barrier::Barrier;
 use super::replica::Replica;
+use super::scan_barrier::Barrier;
 use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};

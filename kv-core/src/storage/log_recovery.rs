@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::batch::{Change, Changes};
-use super::log::Segment;
+use super::log_reader::{Item, RawBatch, Reader};
+use super::log_record::{self, BLOCK, FORMAT, SegmentStart};
+use super::log_writer::Segment;
 use super::memtable::Memtable;
-use super::reader::{Item, RawBatch, Reader};
-use super::record::{self, BLOCK, FORMAT, SegmentStart};
 use super::root::Root;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{FileId, FileKind, LogPosition};
@@ -362,8 +362,8 @@ fn read_start(
     disk: &dyn Disk,
 ) -> Result<Option<SegmentStart>, OpenError> {
     let block = disk.read_at(segment, 0, bytes.min(BLOCK))?;
-    let Some(found) = record::parse(segment, 0, &block) else { return Ok(None) };
-    let start = (found.header.kind == record::Kind::Segment)
+    let Some(found) = log_record::parse(segment, 0, &block) else { return Ok(None) };
+    let start = (found.header.kind == log_record::Kind::Segment)
         .then(|| SegmentStart::decode(found.payload))
         .flatten();
     match start {

@@ -5,14 +5,14 @@
 //! whole page, so that nothing depends on the damaged file any more. Only all other owners together know as
 //! much as this node once did, so it waits until they can all be reached.
 //!
-//! A single key that is needed at once is restored by itself ([`crate::eventual::replica::restores`]).
+//! A single key that is needed at once is restored by itself ([`crate::eventual::replica::damaged_keys`]).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::eventual::copies::{Copy, merge_all};
+use crate::eventual::merge_copies::{Copy, merge_all};
 use crate::eventual::objects::{Objects, OnDamage, object_key, range_of};
 use crate::eventual::replica::Replica;
 use crate::eventual::replica::changes::{Changes, Loss};

@@ -6,7 +6,7 @@
 
 use alloc::collections::BTreeSet;
 
-use super::copy::Copies;
+use super::partition_transfer::Copies;
 use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{Env, send};

@@ -5,9 +5,9 @@ use kv_sim::action::command::settings_of;
 use kv_sim::{Action, ActionRefused};
 
 use super::cluster::Cluster;
-use super::knobs::Knob;
 use super::members::Members;
 use super::meter::Tally;
+use super::slider_definitions::Knob;
 use super::sliders::{Sliders, changes};
 use super::story::{News, Topic};
 use crate::scene::Tone;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::batch::Batch;
-use super::record::{FORMAT, SegmentStart, Writer};
+use super::log_record::{FORMAT, SegmentStart, Writer};
 use crate::model::id::{FileId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
 

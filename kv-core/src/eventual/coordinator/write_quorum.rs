@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use super::operation::Call;
 use super::plan::{Plan, QuorumSizes};
-use super::quorum::{Quorum, StandIns};
+use super::stand_ins::{Quorum, StandIns};
 use crate::eventual::replica::changes::Written;
 use crate::eventual::{Env, Outcome};
 use crate::injected_bugs::{Bug, is_injected};

@@ -6,7 +6,7 @@
 
 use alloc::vec::Vec;
 
-use super::record::{self, ALIGNMENT, BLOCK, Header, Kind, RECORD_MIN, SegmentStart};
+use super::log_record::{self, ALIGNMENT, BLOCK, Header, Kind, RECORD_MIN, SegmentStart};
 use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
 
@@ -108,7 +108,7 @@ impl Reader {
             let start = open.as_ref().map_or(self.offset, |batch| batch.start);
             let Some((header, payload)) = self.record(disk)? else {
                 let rest = self.block.get((self.offset - self.block_start) as usize..);
-                self.unfinished = record::cut_short(self.offset, rest.unwrap_or_default());
+                self.unfinished = log_record::cut_short(self.offset, rest.unwrap_or_default());
                 let zeros = self.search(disk)?;
                 return Ok(Item::Bad { at: start, zeros: zeros && open.is_none() });
             };
@@ -162,12 +162,14 @@ impl Reader {
         }
         let from = (self.offset - start) as usize;
         let Some(bytes) = self.block.get(from..) else { return Ok(None) };
-        let Some(found) = record::parse(self.segment, self.offset, bytes) else { return Ok(None) };
+        let Some(found) = log_record::parse(self.segment, self.offset, bytes) else {
+            return Ok(None);
+        };
         // The record that starts a segment is at offset 0, and nowhere else.
         if (self.offset == 0) != (found.header.kind == Kind::Segment) {
             return Ok(None);
         }
-        let payload = from + record::HEADER as usize;
+        let payload = from + log_record::HEADER as usize;
         let range = payload..payload + found.payload.len();
         Ok(Some((found.header, Place { range, length: found.length })))
     }
@@ -181,7 +183,7 @@ impl Reader {
             let rest = self.block.get(from..).unwrap_or_default();
             let blank = leading_zeros(rest);
             // No record begins among zeros, unless its header extends beyond them.
-            let reach = if blank == rest.len() { 0 } else { record::HEADER };
+            let reach = if blank == rest.len() { 0 } else { log_record::HEADER };
             let step = (blank as u64).saturating_sub(reach).next_multiple_of(ALIGNMENT);
             let step = step.max(ALIGNMENT);
             zeros &= blank as u64 >= step.min(rest.len() as u64);
@@ -235,7 +237,7 @@ impl RawBatch {
 #[cfg(test)]
 mod tests {
     use super::super::batch::Batch;
-    use super::super::record::Writer;
+    use super::super::log_record::Writer;
     use super::*;
     use crate::rng::Rng;
     use crate::storage::disk::memory::MemoryDisk;
@@ -247,7 +249,7 @@ mod tests {
         let (mut places, mut at) = (Vec::new(), ALIGNMENT);
         while at < bytes.len() as u64 {
             let end = (at - at % BLOCK + BLOCK).min(bytes.len() as u64);
-            let found = record::parse(SEGMENT, at, &bytes[at as usize..end as usize]);
+            let found = log_record::parse(SEGMENT, at, &bytes[at as usize..end as usize]);
             places.extend(found.map(|_| at));
             at += found.map_or(ALIGNMENT, |found| found.length);
             if BLOCK - at % BLOCK < RECORD_MIN {

@@ -25,11 +25,11 @@ use super::grpc::is_grpc;
 use super::names::PASSWORD_RESET;
 use super::{App, Failure, caller};
 use crate::server::connections::Peer;
-use crate::server::echo;
 use crate::server::limits::Claim;
 use crate::server::link::LINK;
 use crate::server::log::AuditLog;
 use crate::server::secure::{Channel, Reach, Security, is_local_name};
+use crate::server::truncate;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
@@ -205,7 +205,7 @@ fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Fa
     for authority in header.iter().chain(request.uri().authority()) {
         let host = authority.host();
         if !(is_ip_address(host) || is_local_name(host) || is_own(host)) {
-            let host = echo::input(host);
+            let host = truncate::input(host);
             return Err(Failure::new(
                 Code::UnknownHost,
                 format!(

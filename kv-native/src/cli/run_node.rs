@@ -24,7 +24,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::{Exit, backup, outdated};
+use super::{Exit, backup, outdated_restart};
 use crate::api;
 use crate::api::http::app::App;
 use crate::api::http::files::PageFiles;
@@ -181,7 +181,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let is_asked_to_stop = ending.is_none();
     match if let Some(ending) = ending { ending } else { ended.await } {
         Ok(Ending::Outdated(reason)) if !is_asked_to_stop => {
-            Err(outdated::renew(&setup.data, &reason))
+            Err(outdated_restart::renew(&setup.data, &reason))
         }
         ending => finish(ending, &setup.data),
     }
@@ -245,13 +245,13 @@ fn open(
         boot.founding = Founding::Rejoin;
     }
     let mut node = Node::open(boot, clock.now(), &mut disk).map_err(|error| match error {
-        OpenError::Outdated(reason) => outdated::renew(data, &reason),
+        OpenError::Outdated(reason) => outdated_restart::renew(data, &reason),
         // The error names a segment by its number, which is also the name of its file.
         _ => Exit::failed(format!("the data folder {} cannot be used: {error}", data.display())),
     })?;
     node.expect_links_within(clock.now(), LINKED_WITHIN);
     if let Some(files) = outdated.filter(|_| node.layout().is_none()) {
-        outdated::explain(&files);
+        outdated_restart::explain(&files);
     }
     if let Some(restorer) = restorer {
         // With its old data, this node would keep the old cluster alive.
@@ -305,7 +305,7 @@ fn finish(
     data: &Path,
 ) -> Result<(), Exit> {
     match ending {
-        Ok(Ending::Outdated(reason)) => outdated::announce(data, &reason),
+        Ok(Ending::Outdated(reason)) => outdated_restart::announce(data, &reason),
         Ok(Ending::Stopped) => {
             info!("stopped; every acknowledged write is on disk");
             Ok(())

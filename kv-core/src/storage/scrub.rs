@@ -2,8 +2,8 @@
 
 use super::batch::Changes;
 use super::job::JobResult;
-use super::reader::{Item, Reader};
-use super::record::FORMAT;
+use super::log_reader::{Item, Reader};
+use super::log_record::FORMAT;
 use super::table::TableMeta;
 use super::table::reader::Table;
 use crate::model::id::FileId;

@@ -9,7 +9,7 @@ use crate::run::Handling;
 use crate::script::command::Command;
 use crate::script::lesson::{LessonError, Line};
 use crate::script::moves::{self, Allowed, Effect, WAIT};
-use crate::script::roles::Roles;
+use crate::script::placeholders::Roles;
 
 /// How many hops a turn lasts at least: enough for a node to start, and to greet the others.
 const HOPS: u64 = 6;
