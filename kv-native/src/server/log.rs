@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kv_core::text;
+use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::MakeExt;
-use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt::format::debug_fn;
-use tracing_subscriber::layer::{Layer, SubscriberExt};
-use tracing_subscriber::util::SubscriberInitExt;
 
+use super::mutex::lock;
 use super::truncate;
-use crate::server::mutex::lock;
 
 /// How log lines are written.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -33,12 +32,14 @@ pub(crate) fn init(filter: &str, format: LogFormat) -> Result<(), String> {
     if !filter.split(',').all(is_valid) {
         return Err(format!("invalid log level {filter:?}; use error, warn, info, debug or trace"));
     }
-    let filter: Targets = filter.parse().map_err(|error| {
+    let filter = EnvFilter::try_new(filter).map_err(|error| {
         format!("invalid log filter {filter:?}: {error}; use error, warn, info, debug or trace")
     })?;
     // At lower levels these crates print what goes over links, including users' keys.
-    let quiet = ["tungstenite", "tokio_tungstenite"].map(|name| (name, LevelFilter::INFO));
-    let log = tracing_subscriber::fmt::layer()
+    let quiet = ["tungstenite=info", "tokio_tungstenite=info"].map(|directive| directive.parse());
+    let filter = quiet.into_iter().flatten().fold(filter, EnvFilter::add_directive);
+    let log = tracing_subscriber::fmt()
+        .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_target(false)
         // Reporting that standard error is closed would panic.
@@ -51,14 +52,13 @@ pub(crate) fn init(filter: &str, format: LogFormat) -> Result<(), String> {
             name => write!(writer, "{name}={value}"),
         }
     });
-    let log = match format {
-        LogFormat::Text => {
-            log.with_ansi(std::io::stderr().is_terminal()).fmt_fields(fields.delimited(" ")).boxed()
-        }
-        LogFormat::Json => log.json().flatten_event(true).boxed(),
+    let installed = match format {
+        LogFormat::Text => log
+            .with_ansi(std::io::stderr().is_terminal())
+            .fmt_fields(fields.delimited(" "))
+            .try_init(),
+        LogFormat::Json => log.json().flatten_event(true).try_init(),
     };
-    let installed =
-        tracing_subscriber::registry().with(log).with(filter.with_targets(quiet)).try_init();
     installed.map_err(|error| format!("cannot set up logging: {error}"))
 }
 
