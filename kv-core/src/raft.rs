@@ -41,6 +41,7 @@ mod candidate;
 mod compaction;
 mod core;
 mod diverged_log;
+mod election;
 mod follower;
 mod forced_recovery;
 pub mod groups;

@@ -1,4 +1,4 @@
-//! The follower role: storing entries, voting, and asking the leader about reads.
+//! The follower role: storing entries, and asking the leader about reads.
 //!
 //! Only appending may cut the log, and only at the first entry that conflicts with the leader's log. A late
 //! message with few entries therefore removes nothing.
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use super::core::{After, Core};
 use super::{DropReason, RaftEvent, ReadError, ReadId};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Index, Replica, Term};
+use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
 use crate::model::time::Mono;
 
@@ -120,16 +120,6 @@ impl Follower {
     }
 }
 
-/// Whether this replica may vote for `from` in `term`. It must not have voted for another replica or
-/// followed a leader in that term, and its own log must not be newer. The caller checks whether a leader is
-/// still active.
-pub(super) fn may_vote(core: &Core, from: Replica, term: Term, last: EntryId) -> bool {
-    let has_free_vote = core.term < term
-        || core.vote == Some(from)
-        || (core.vote.is_none() && core.leader.is_none());
-    has_free_vote && is_as_new(last, core.log.last().max(core.former_last))
-}
-
 /// Whether these entries can follow `prev` in a log of this term.
 fn follows_on(core: &Core, prev: EntryId, entries: &[Entry]) -> bool {
     let mut before = prev;
@@ -171,8 +161,4 @@ fn checks_confirmed_entry() -> bool {
 
 fn cuts_matching_entries() -> bool {
     is_injected(Bug::MatchingSuffixCut)
-}
-
-fn is_as_new(last: EntryId, own: EntryId) -> bool {
-    if is_injected(Bug::LongerLogIsNewer) { own.index <= last.index } else { own <= last }
 }

@@ -7,14 +7,14 @@
 //! start. The default name consists of the host name and the port, and the default folder is `kv-data/NAME`
 //! in the working directory, so nodes on different ports never clash.
 
-mod access;
 mod causal;
 mod limits;
 mod unused;
+mod who_may_connect;
 
-pub use access::{Access, AccessArgs, ClientArgs};
 pub use causal::{CausalArgs, CausalConfig, ShardFormat};
 pub use limits::LimitArgs;
+pub use who_may_connect::{Access, AccessArgs, ClientArgs};
 
 use super::log::LogFormat;
 use super::secure::Reach;

@@ -12,13 +12,13 @@
 //! member.
 
 mod accept;
+mod address_class;
 mod certificate;
-mod reach;
 mod secret;
 
 pub(crate) use accept::{Channel, Wire};
-pub use reach::Reach;
-pub(crate) use reach::is_local_name;
+pub use address_class::Reach;
+pub(crate) use address_class::is_local_name;
 pub(crate) use secret::{Key, KeyRing, create as create_secret};
 
 use std::io;

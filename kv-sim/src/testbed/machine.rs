@@ -129,10 +129,7 @@ impl Machine {
             journals.push(Recorder::new(boot.clone(), now, BYTES_MAX));
         }
         let recorder = latest(&mut self.journals).map(|recorder| &*recorder);
-        let opened = match RECORDS {
-            true => Node::open(boot, now, &mut RecordingDisk::new(&mut self.disk, recorder)),
-            false => Node::open(boot, now, &mut self.disk),
-        };
+        let opened = Node::open(boot, now, &mut RecordingDisk::new(&mut self.disk, recorder));
         let is_outdated = matches!(opened, Err(OpenError::Outdated(_)));
         self.state = match opened {
             Ok(node) => State::Running(Box::new(node)),
@@ -155,14 +152,7 @@ impl Machine {
         if let Some(recorder) = &mut recorder {
             recorder.input(now, &input);
         }
-        match RECORDS {
-            true => node.handle(
-                now,
-                input,
-                &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()),
-            ),
-            false => node.handle(now, input, &mut self.disk),
-        }
+        node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
     }
 
     /// The next output of the node, if it is running and has one.

@@ -2,7 +2,7 @@
   // Where a teacher grades the links that students have handed in. Nothing leaves the browser.
   import { onDestroy, untrack } from 'svelte';
   import { COURSE, entryNamed, textOf } from '../state/catalog';
-  import { download } from '../state/download';
+  import { download } from '../state/export-files';
   import { messageOf } from '../state/format';
   import { Grading } from './grading';
   import { submissions, toCsv, type Row } from './sheet';

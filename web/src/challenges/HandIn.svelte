@@ -2,7 +2,7 @@
   // The link of a challenge: for players while it has no moves, and as a solution once it has.
   import CopyButton from '../screen/CopyButton.svelte';
   import { isLocal, urlOf } from '../state/address';
-  import { download, wholePage } from '../state/download';
+  import { download, wholePage } from '../state/export-files';
   import { messageOf } from '../state/format';
   import { pack } from '../state/packing';
   import type { Game } from './game.svelte';

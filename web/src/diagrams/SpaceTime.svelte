@@ -1,7 +1,7 @@
 <script lang="ts">
   // A space-time diagram: requests are bars, messages are arrows, and faults are bands. "Why?" highlights its chain.
   import type { Reason, SpaceTime } from 'kv-wasm';
-  import { download, standaloneSvg } from '../state/download';
+  import { download, standaloneSvg } from '../state/export-files';
   import { layOut, WIDTH, type Line } from './space-time';
 
   interface Props {

@@ -5,7 +5,7 @@
   import { FRAMES_PER_SECOND } from '../source/source';
   import { embedSnippet, isLocal, urlOf } from '../state/address';
   import { CAPTION_MAX, packDemo, SLIDERS_MAX, TITLE_MAX, VIEWS, type Demo } from '../state/demo';
-  import { download, wholePage } from '../state/download';
+  import { download, wholePage } from '../state/export-files';
   import { messageOf } from '../state/format';
   import { pack } from '../state/packing';
   import { LAB_SLIDERS, type Page } from '../state/page.svelte';

@@ -1,0 +1,155 @@
+//! Elections: when a replica campaigns, and who gets its vote.
+//!
+//! A replica that was cut off cannot depose a healthy leader: the leader and everybody who heard from it recently
+//! ignore requests for votes, unless the leader itself ordered the election.
+
+use super::candidate::{Candidate, Stage};
+use super::core::{After, Core};
+use super::leader::Leader;
+use super::quorum::Election;
+use super::{Group, RaftEvent, Role};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::id::{Replica, Term};
+use crate::model::message::raft::{EntryId, RaftBody};
+use crate::model::time::{Micros, Mono};
+
+/// After how many election timeouts a removed replica asks again.
+const REMOVED_PAUSE: u64 = 10;
+
+impl Group {
+    pub(super) fn on_vote_request(&mut self, now: Mono, from: Replica, last: EntryId) {
+        let granted = !self.is_leader() && may_vote(&self.core, from, self.core.term, last);
+        if granted && self.core.vote.is_none() {
+            self.core.enter(self.core.term, Some(from));
+        }
+        if granted {
+            self.core.draw_deadline(now);
+        }
+        self.core.send(from, After::State, RaftBody::VoteReply { granted });
+    }
+
+    /// Asks a replica whether this one has been removed. Pre-votes reach only the voters in this replica's log, and all
+    /// of those may have left the group, too.
+    pub fn ask_whether_removed(&mut self, other: Replica) {
+        let body = RaftBody::PreVote { last: self.core.log.last() };
+        self.core.send_in(self.core.term.next(), other, After::Nothing, body);
+    }
+
+    /// Answers whether this replica would vote for `from`.
+    pub(super) fn on_pre_vote(&mut self, now: Mono, from: Replica, term: Term, last: EntryId) {
+        let (at, membership) = self.core.log.membership();
+        let is_removed = !membership.contains(from) && at <= self.core.commit;
+        let has_leader = self.is_leader() || self.core.follows_a_leader(now);
+        if is_removed && has_leader {
+            self.core.send(from, After::State, RaftBody::Removed);
+            return;
+        }
+        if let Role::Leader(leader) = &mut self.role {
+            leader.wake(&self.core, now); // The sender misses its heartbeats.
+        }
+        let granted =
+            !has_leader && self.core.term <= term && may_vote(&self.core, from, term, last);
+        let reply_in = if granted { term } else { self.core.term };
+        let body = RaftBody::PreVoteReply { granted };
+        self.core.send_in(reply_in, from, After::State, body);
+    }
+
+    /// Handles a granted pre-vote.
+    pub(super) fn on_pre_vote_granted(&mut self, now: Mono, from: Replica, term: Term) {
+        if let Role::Candidate(candidate) = &mut self.role
+            && candidate.stage == Stage::PreVote
+            && candidate.term(&self.core) == term
+        {
+            candidate.on_vote(from, true);
+        }
+        self.settle_role(now);
+    }
+
+    /// Handles the message that this replica is no longer a member. The message may be out of date, so the
+    /// replica keeps asking, but rarely.
+    pub(super) fn on_removed(&mut self, now: Mono) {
+        if matches!(self.role, Role::Candidate(_)) {
+            self.follow(now, None);
+            let pause = self.core.limits.election_timeout.0.saturating_mul(REMOVED_PAUSE);
+            self.core.deadline = now + Micros(pause);
+            self.core.event(RaftEvent::Removed);
+        }
+    }
+
+    pub(super) fn may_campaign(&self) -> bool {
+        self.core.may_lead()
+            && self.core.former_last <= self.core.log.last()
+            && !self.core.stuck
+            && !self.core.has_conflict
+            && !self.core.abstains
+    }
+
+    pub(super) fn tick_election(&mut self, now: Mono) {
+        if now < self.core.deadline {
+            return;
+        }
+        self.core.draw_deadline(now);
+        if !self.may_campaign() {
+            return;
+        }
+        if skips_pre_vote() {
+            self.start_election(now, false);
+            return;
+        }
+        self.leave_follower();
+        self.core.leader = None;
+        self.core.event(RaftEvent::Asked { term: self.core.term.next() });
+        self.role = Role::Candidate(Candidate::start_pre_vote(&mut self.core));
+    }
+
+    pub(super) fn start_election(&mut self, now: Mono, transfer: bool) {
+        self.leave_follower();
+        self.core.leader = None;
+        self.core.draw_deadline(now);
+        let candidate = Candidate::start_election(&mut self.core, transfer);
+        self.core.event(RaftEvent::Stood { term: self.core.term });
+        self.role = Role::Candidate(candidate);
+    }
+
+    pub(super) fn leave_follower(&mut self) {
+        if let Role::Follower(follower) = &mut self.role {
+            follower.give_up_reads(&mut self.core);
+        }
+    }
+
+    /// Acts on the result of a pre-vote or an election.
+    pub(super) fn settle_role(&mut self, now: Mono) {
+        while let Role::Candidate(candidate) = &mut self.role {
+            match (candidate.election(&self.core), candidate.stage) {
+                (Election::Open, _) => return,
+                (Election::Lost, _) => self.follow(now, None),
+                (Election::Won, Stage::PreVote) => self.start_election(now, false),
+                (Election::Won, Stage::Election) => {
+                    self.core.event(RaftEvent::Elected { term: self.core.term });
+                    self.core.leader = Some(self.core.me);
+                    self.core.catch_up.finish();
+                    let leader = Leader::elected(&mut self.core, now);
+                    self.role = Role::Leader(alloc::boxed::Box::new(leader));
+                }
+            }
+        }
+    }
+}
+
+/// Whether this replica may vote for `from` in `term`. It must not have voted for another replica or
+/// followed a leader in that term, and its own log must not be newer. The caller checks whether a leader is
+/// still active.
+fn may_vote(core: &Core, from: Replica, term: Term, last: EntryId) -> bool {
+    let has_free_vote = core.term < term
+        || core.vote == Some(from)
+        || (core.vote.is_none() && core.leader.is_none());
+    has_free_vote && is_as_new(last, core.log.last().max(core.former_last))
+}
+
+fn skips_pre_vote() -> bool {
+    is_injected(Bug::PreVoteSkipped)
+}
+
+fn is_as_new(last: EntryId, own: EntryId) -> bool {
+    if is_injected(Bug::LongerLogIsNewer) { own.index <= last.index } else { own <= last }
+}
