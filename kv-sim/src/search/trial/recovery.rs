@@ -27,9 +27,6 @@ const PROMPTLY: Micros = Micros::from_millis(100);
 /// For how long the load continues after all faults have ended, at most.
 const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
 
-/// How often the watches get more time to catch up.
-const WAITS: u32 = 20;
-
 impl Trial {
     pub(super) fn recover(&mut self) {
         self.serve_with_full_disk();
@@ -115,7 +112,7 @@ impl Trial {
         // Only time reveals damage that no read has met.
         !end_state::is_damaged(world)
             && self.is_healthy()
-            && self.has_all_answers()
+            && world.clients().open_requests().next().is_none()
             && world.layout().is_some_and(|layout| layout.is_settled() && all_stay(layout))
             && world.in_flight().all(|message| message.arrives <= message.sent + PROMPTLY)
             && (0..world.nodes())
@@ -256,7 +253,8 @@ impl Trial {
         }
         self.act(Action::MixedClients(true));
         self.pass(ANSWER_LIMIT);
-        for _ in 0..WAITS {
+        // With lowered limits, a slow watcher reads the changes of the attack more slowly than they were made.
+        while self.world.now() < now + Micros(2 * now.0) {
             let found = watches::check(&Evidence::new(&self.world, &self.history, now));
             if found.is_none_or(|it| it.guarantee != Guarantee::AnswersInTime) {
                 break;
