@@ -73,7 +73,6 @@ const ROWS: [Row; 43] = [
     row("sync16 syncs", "  syncs of the log", Neither),
 ];
 
-/// Returns the table as text.
 pub(crate) fn text(results: &Results) -> String {
     let median = |engine: Kind, name: &str| {
         let rounds = results.engines.get(engine.name())?;

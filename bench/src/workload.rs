@@ -4,9 +4,7 @@
 //! keys that are absent but lie between those that are present. Half of each value is random and the other
 //! half constant, so that values can be compressed to about half their size.
 
-/// The size of a key, in bytes.
 pub(crate) const KEY_BYTES: usize = 16;
-/// The size of a value, in bytes.
 pub(crate) const VALUE_BYTES: usize = 100;
 
 pub(crate) type Key = [u8; KEY_BYTES];

@@ -197,7 +197,6 @@ impl<W> Client<W> {
         Some(found)
     }
 
-    /// The path of a key.
     pub(crate) fn path(&self, key: &str) -> String {
         format!("/v1/{}/keys/{key}", self.shared.keyspace)
     }

@@ -119,7 +119,6 @@ pub(crate) fn kv(profile: Profile) -> Result<PathBuf> {
     kv_path(profile)
 }
 
-/// The command that builds `kv`.
 pub(crate) fn build_kv(profile: Profile) -> Command {
     let mut cargo = workspace::cargo();
     cargo.args(["build", "--package", "kv-native", "--bin", "kv"]);

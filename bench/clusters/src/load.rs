@@ -113,7 +113,6 @@ pub(crate) async fn run(
     measure(connector, servers, Load { operation, data: Data::USUAL, clients, time, seed }).await
 }
 
-/// Measures a load.
 pub(crate) async fn measure(connector: &Connector, servers: &[u32], load: Load) -> Result<Numbers> {
     let shared = Rc::new(Shared {
         measuring: Cell::new(false),

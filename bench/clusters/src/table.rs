@@ -63,7 +63,6 @@ const fn cost(name: &'static str, row: Row, pick: Pick, most: f64) -> Goal {
     Goal { name, peer: System::Etcd, row, pick, limit: AtMost(most) }
 }
 
-/// Returns the table as text.
 pub(crate) fn text(plan: &Plan, results: &Results) -> String {
     let mut text = String::new();
     for &operation in &plan.operations {

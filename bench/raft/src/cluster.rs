@@ -16,7 +16,6 @@ pub(crate) trait Node: Sized {
     /// Starts an election.
     fn campaign(&mut self);
 
-    /// Proposes one command.
     fn propose(&mut self, command: Vec<u8>);
 
     /// Proposes several commands in the way that sends them to the other replicas together.

@@ -146,7 +146,6 @@ impl Writer {
         self.offset + self.bytes.len() as u64
     }
 
-    /// The segment that the records are for.
     pub(super) fn segment_id(&self) -> FileId {
         self.segment
     }

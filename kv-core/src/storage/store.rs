@@ -9,9 +9,9 @@ mod blocked_jobs;
 mod disk_reserve;
 mod offline;
 mod read;
-mod reclaim;
 mod scan;
 mod scheduler;
+mod sweep_schedule;
 mod view;
 mod write_stalls;
 
@@ -26,8 +26,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::read::{Counts, Tables};
-use self::reclaim::Reclaim;
 use self::scheduler::Work;
+use self::sweep_schedule::Reclaim;
 use super::batch::Batch;
 use super::cache::Cache;
 use super::log_recovery::{self, OpenError, Recovery};

@@ -91,7 +91,6 @@ impl Sessions {
         self.restore(id, session);
     }
 
-    /// Removes a session.
     pub(super) fn remove(&mut self, id: Index) {
         if let Some(session) = self.all.remove(&id) {
             self.idle.remove(&(session.has_answers(), session.last_active, id));

@@ -30,7 +30,6 @@ pub(crate) fn disk_of(image: &Image) -> MemoryDisk {
     disk
 }
 
-/// The files of a kind.
 pub(crate) fn of_kind(image: &Image, kind: FileKind) -> impl Iterator<Item = (FileId, &Vec<u8>)> {
     image
         .iter()

@@ -53,7 +53,6 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// A change of settings.
     pub(crate) fn set(node: u16, purpose: Purpose, changes: Vec<(Setting, u64)>) -> Self {
         Self { node, purpose, request: Request::Admin(AdminRequest::Set { changes }) }
     }

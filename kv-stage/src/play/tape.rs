@@ -4,7 +4,7 @@
 //! So a [`Recording`] is enough to show somebody else the very same frames. Evenly spaced clones of the player serve as
 //! checkpoints. In a free run, a command in the past begins a new branch and leaves the old one as it was.
 
-mod branch;
+mod checkpoints;
 mod difference;
 mod output;
 
@@ -15,7 +15,7 @@ use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use self::branch::Branch;
+use self::checkpoints::Branch;
 use super::player::{GO, Player, WAIT_FRAMES_IF_CHANGED};
 use crate::run::Pin;
 use crate::scene::Phase;
@@ -322,7 +322,7 @@ impl Tape {
         // An attack takes long to repeat.
         if branch.is_due(&self.player) || (was_attacking && !self.player.is_attacking()) {
             branch.keep(&self.player);
-            branch::thin_out(&mut self.branches);
+            checkpoints::thin_out(&mut self.branches);
         }
         Ok(())
     }

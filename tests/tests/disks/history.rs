@@ -102,7 +102,6 @@ impl<M: Machine> History<M> {
         self.machine.job_disk().sync(new).unwrap();
     }
 
-    /// The contents of all files.
     fn contents(&mut self) -> Vec<(FileId, Vec<u8>)> {
         let disk = self.machine.disk();
         let content =

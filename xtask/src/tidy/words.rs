@@ -69,7 +69,6 @@ pub(super) fn check(sources: &[Source], machine: &[String]) -> Vec<Finding> {
     sources.iter().filter(read).flat_map(one).collect()
 }
 
-/// The retired words of the glossary.
 fn retired(glossary: &Source) -> Vec<Retired<'_>> {
     let rows = glossary.text.lines().filter_map(|line| {
         let (word, rest) = line.strip_prefix("| ~~")?.split_once("~~ | ")?;

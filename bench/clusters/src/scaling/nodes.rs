@@ -84,7 +84,6 @@ impl Drop for Nodes {
     }
 }
 
-/// Connects to the node on this port.
 pub(super) async fn connect(port: u16) -> Result<Client> {
     Client::connect(Keyspace::Eventual, &address(port), None).await
 }

@@ -4,7 +4,7 @@
 
 use super::super::batch::Batch;
 use super::super::log_writer::StoreError;
-use super::reclaim::LEVEL_0_EXTRA;
+use super::sweep_schedule::LEVEL_0_EXTRA;
 use super::write_stalls::{LEVEL_0_MAX, MEMTABLES_SOFT_LIMIT};
 use super::{SMALL_SEGMENT, Store};
 use crate::model::id::LogPosition;

@@ -189,7 +189,6 @@ impl View<'_> {
     }
 }
 
-/// Scans the events from a revision on.
 fn events(shard: ShardId, from: Revision, store: &Store) -> Scan<'_> {
     store.scan_prefix(
         &store_key::kind(shard, store_key::HISTORY),

@@ -90,7 +90,6 @@ impl Host {
         at
     }
 
-    /// Starts its process.
     pub(crate) fn start(&mut self, config: &Config, now: u64) -> Result<(), ProcessError> {
         let (me, clock, seed) = (self.replica(), self.clock(now), self.rng.any());
         self.invalidate_image();

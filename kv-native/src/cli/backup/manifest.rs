@@ -73,7 +73,6 @@ impl Manifest {
         file.sync_all()
     }
 
-    /// Reads the manifest in a folder.
     pub(super) fn read(folder: &Path) -> Result<Self, Exit> {
         let (path, format) = (path_in(folder), format_of(folder)?);
         let advice = match format {

@@ -37,7 +37,6 @@ pub(crate) enum State {
     Stopped,
 }
 
-/// A node that has ended.
 pub(super) struct Ended {
     pub(super) name: String,
     status: ExitStatus,

@@ -133,7 +133,6 @@ impl Folder {
         Ok(())
     }
 
-    /// Removes a file.
     pub(super) fn remove(&self, file: FileId) -> Result<(), DiskError> {
         // Done without the lock, because removing a large file takes long.
         fs::remove_file(self.path.join(file.name())).map_err(disk_error)?;

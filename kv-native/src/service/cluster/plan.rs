@@ -14,7 +14,6 @@ use crate::service::Error;
 /// Stands for the name of the node to add, which is not known yet. No member can have this name.
 const NEW_NODE: &str = "(new node)";
 
-/// A change to plan.
 pub(crate) enum MemberChange {
     /// Adds the node at `HOST:PORT`.
     Add { address: String, placement: Placement },

@@ -40,7 +40,6 @@ pub(super) enum Action {
 impl Action {
     pub(super) const COUNT: usize = 17;
 
-    /// All actions.
     pub(super) const ALL: [Self; Self::COUNT] = [
         Self::Crash,
         Self::Start,

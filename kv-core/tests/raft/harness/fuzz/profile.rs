@@ -26,7 +26,6 @@ pub(crate) enum Profile {
 }
 
 impl Profile {
-    /// All profiles.
     pub(crate) const ALL: [Self; 5] =
         [Self::Balanced, Self::Leaders, Self::Membership, Self::Compaction, Self::Duplicates];
 

@@ -28,7 +28,6 @@ const SMALL: usize = 1 << 10;
 /// The services whose health a client may ask for.
 pub(super) const NAMES: [&str; 2] = ["dkv.v0.KVStore", "dkv.v0.ClusterService"];
 
-/// The routes of all services.
 pub(crate) fn services() -> Router<Arc<App>> {
     let health = Router::new().route(&path(HealthServer::<health::Served>::NAME), post(check));
     let router =

@@ -8,7 +8,6 @@ use crate::api::http::Call;
 use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 
-/// The receipt of a read.
 pub(super) fn of_read(
     freshness: Freshness,
     found: Option<Revision>,

@@ -23,7 +23,6 @@ pub(super) fn numbered(call: &Call, number: Option<u32>) -> Result<ShardId, Fail
     }
 }
 
-/// The shard of a key.
 pub(super) fn of_key(call: &Call, key: &[u8]) -> Result<ShardId, Failure> {
     let status = call.service.status();
     let shard = status.layout.as_ref().and_then(|layout| layout.shard_of(key));
