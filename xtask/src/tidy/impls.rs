@@ -17,7 +17,7 @@ const FILES_MAX: usize = 3;
 const EXCEPTIONS: &[(&str, &str, usize, &str)] = &[
     ("kv-core", "Draft", 5, "the changes of one entry; each file adds one kind of command"),
     ("kv-core", "View", 4, "it only reads a shard; each file adds one kind of read"),
-    ("kv-core", "Group", 11, "its roles own the state, and each file adds one topic of Raft"),
+    ("kv-core", "Group", 10, "its roles own the state, and each file adds one topic of Raft"),
     ("kv-core", "Leader", 5, "replication, reads and changes all work on the progress of peers"),
     ("kv-core", "Store", 9, "reads, scans and jobs all need the same memtables and tables"),
     ("kv-native", "Strong", 8, "it has no state; each file adds one kind of call to the service"),
