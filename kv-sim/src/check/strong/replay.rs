@@ -116,7 +116,7 @@ impl<'a> Replay<'a> {
             |call: &Exchange| call.called <= now && self.has_made(call, before, &changes);
         let has_cause = match self.calls.iter().position(|call| has_made(call)) {
             None => self.has_ended(before, &changes, now),
-            // Deletes cannot be told apart.
+            // All deletes look the same.
             Some(_) if changes.iter().all(|it| it.record.is_none()) => true,
             Some(author) => {
                 // The watch sees a revision again if it has started over on a replica that is behind.

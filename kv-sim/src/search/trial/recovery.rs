@@ -27,6 +27,9 @@ const PROMPTLY: Micros = Micros::from_millis(100);
 /// For how long the load continues after all faults have ended, at most.
 const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
 
+/// How often the watches get more time to catch up.
+const WAITS: u32 = 20;
+
 impl Trial {
     pub(super) fn recover(&mut self) {
         self.serve_with_full_disk();
@@ -253,12 +256,15 @@ impl Trial {
         }
         self.act(Action::MixedClients(true));
         self.pass(ANSWER_LIMIT);
-        // With lowered limits, a slow watcher reads the changes of the attack more slowly than they were made.
-        while self.world.now() < now + Micros(2 * now.0) {
-            let found = watches::check(&Evidence::new(&self.world, &self.history, now));
-            if found.is_none_or(|it| it.guarantee != Guarantee::AnswersInTime) {
+        let (mut waits, mut backlog) = (0, 0);
+        while waits < WAITS {
+            let run = Evidence::new(&self.world, &self.history, now);
+            if watches::check(&run).is_none_or(|it| it.guarantee != Guarantee::AnswersInTime) {
                 break;
             }
+            // The client's own pauses limit how fast it reads a long backlog, so progress uses up no wait.
+            let before = core::mem::replace(&mut backlog, watches::strong_backlog(&run));
+            waits += u32::from(before <= backlog);
             self.pass(GRACE);
         }
         let run = Evidence::new(&self.world, &self.history, now);
