@@ -39,7 +39,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::model::id::{
-    BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, RequestId,
+    BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, PrefetchId, RequestId,
 };
 use crate::model::limit::Limit;
 use crate::model::message::causal::CausalMessage;
@@ -53,8 +53,8 @@ use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::pins::Pins;
 use crate::requests::{Origin, correlation_base};
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{Store, Waits};
 use replica::Replica;
 use reshard_proposals::Changes;
 use wait_or_forward::Router;
@@ -147,8 +147,15 @@ impl Causal {
         self.router.accept(layout, from, id).is_some()
     }
 
-    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded).
-    pub fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: CausalMessage) {
+    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded). If `waits`
+    /// then [awaits](Waits::awaited) a read, nothing was done, and the message must be handled again after that.
+    pub fn on_message(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        message: CausalMessage,
+        waits: &mut Waits,
+    ) {
         let Self { replica, router, changes } = self;
         let claims = replica.claims();
         let current = Some(claims.state().generation).filter(|_| claims.is_ready());
@@ -176,7 +183,7 @@ impl Causal {
             CausalMessage::Copy { correlation, generation, start, seen }
                 if Some(generation) == current =>
             {
-                replica.on_copy(env, from, correlation, &start, &seen);
+                replica.on_copy(env, (from, correlation), &start, &seen, waits);
             }
             CausalMessage::Page { correlation, updates, next, seen } => {
                 if replica.on_page(env, (from, correlation), &updates, next, *seen) {
@@ -203,6 +210,11 @@ impl Causal {
             | CausalMessage::Stable(..)
             | CausalMessage::AskLatest { .. } => {}
         }
+    }
+
+    /// Continues the scans that have waited for a read.
+    pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
+        self.router.on_prefetched(env, &mut self.replica, read);
     }
 
     /// Whether a message shows a write of this node that it no longer has. It would use that dot again.

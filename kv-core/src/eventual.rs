@@ -19,6 +19,7 @@
 //! After DeCandia et al., "Dynamo" (2007), sections 4.4 to 4.7.
 
 mod coordinator;
+mod gathered_stores;
 mod merge_copies;
 mod objects;
 mod partition_handoff;
@@ -31,24 +32,23 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 use self::coordinator::Coordinator;
+use self::gathered_stores::{Gathered, store_alone};
 use self::objects::decode;
 use self::partition_handoff::HandOff;
 use self::repair::Repairs;
 use self::replica::Replica;
-use self::replica::answers::{Sender, answer_store, refuses_epoch};
+use self::replica::answers::Sender;
 use self::replica::merkle::Tree;
 use self::replica::partition_clock::clock_key;
 use self::scan::Scans;
 use crate::model::error::RequestError;
 use crate::model::id::{
-    BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, RequestId,
+    BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, PrefetchId, RequestId,
 };
 use crate::model::message::CorrelationId;
+use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::scan::Scanning;
-use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
@@ -57,8 +57,8 @@ use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::requests::Origin;
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{Store, Waits};
 use crate::timers::earliest;
 
 pub(crate) use self::merge_copies::values_of;
@@ -114,6 +114,7 @@ pub struct Eventual {
     scans: Scans,
     repairs: Repairs,
     handoff: Option<HandOff>,
+    gathered: Gathered,
 }
 
 impl Eventual {
@@ -133,6 +134,7 @@ impl Eventual {
             scans: Scans::default(),
             repairs: Repairs::default(),
             handoff: None,
+            gathered: Gathered::default(),
         }
     }
 
@@ -166,19 +168,31 @@ impl Eventual {
         self.coordinator.accept(layout, from, id).is_some()
     }
 
-    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded).
-    pub fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: EventualMessage) {
-        let Self { replica, coordinator, scans, repairs, handoff } = self;
+    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded). If `waits`
+    /// then [awaits](Waits::awaited) a read, nothing was done, and the message must be handled again after that.
+    pub fn on_message(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        message: EventualMessage,
+        waits: &mut Waits,
+    ) {
+        let Self { replica, coordinator, repairs, handoff, gathered, .. } = self;
         let mut steps = coordinator.with(env, replica);
         match message {
             EventualMessage::Store { correlation, epoch, key, object } => {
-                self.on_store(env, Sender { from, correlation, epoch }, &[(key, object)]);
+                let sender = Sender { from, correlation, epoch };
+                gathered.add(env, (replica, coordinator), sender, (key, object));
             }
             EventualMessage::StoreBatch { correlation, epoch, objects } => {
-                self.on_store(env, Sender { from, correlation, epoch }, &objects);
+                let sender = Sender { from, correlation, epoch };
+                store_alone(env, (replica, coordinator), sender, &objects);
             }
             EventualMessage::Stored { correlation, refused } => {
                 steps.on_stored(from, correlation, refused)
+            }
+            EventualMessage::StoredAll { correlations } => {
+                correlations.into_iter().for_each(|it| steps.on_stored(from, it, None));
             }
             EventualMessage::Fetch { correlation, epoch, key, reply_limit, digest } => {
                 let sender = Sender { from, correlation, epoch };
@@ -212,7 +226,7 @@ impl Eventual {
                 }
             }
             EventualMessage::HandOffClock { epoch, versions } => {
-                partition_handoff::on_clock(env, replica, from, epoch, versions)
+                partition_handoff::on_clock(env, replica, from, epoch, versions, waits)
             }
             EventualMessage::HandedOff { correlation } => {
                 if let Some(handoff) = handoff {
@@ -220,27 +234,48 @@ impl Eventual {
                 }
             }
             EventualMessage::AntiEntropy(message) => {
-                repairs.on_message(env, replica, coordinator, from, message)
+                repairs.on_message(env, replica, coordinator, (from, message), waits)
             }
-            EventualMessage::Scanning(Scanning::Scan { correlation, epoch, range }) => {
-                replica.on_scan(env, Sender { from, correlation, epoch }, &range);
-            }
-            EventualMessage::Scanning(Scanning::Scanned { correlation, part }) => match part {
-                Ok(part) if repairs.recoveries.has_asked(correlation) => {
-                    repairs.recoveries.on_scanned(env, replica, from, part);
-                }
-                part => scans.on_scanned(env, replica, from, correlation, part),
-            },
+            EventualMessage::Scanning(message) => self.on_scanning(env, from, message, waits),
         }
     }
 
-    fn on_store(&mut self, env: &mut Env<'_>, sender: Sender, objects: &[(Bytes, Object)]) {
-        let partition = objects.first().map(|(key, _)| env.layout.ring.partition_of(key));
-        let stored = match refuses_epoch(env, sender.from, sender.epoch) {
-            true => Err(Refusal::StaleEpoch),
-            false => self.coordinator.with(env, &mut self.replica).store_or_restore(objects),
-        };
-        answer_store(env, sender, partition, stored);
+    fn on_scanning(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        message: Scanning,
+        waits: &mut Waits,
+    ) {
+        let Self { replica, scans, repairs, .. } = self;
+        match message {
+            Scanning::Scan { correlation, epoch, range } => {
+                replica.on_scan(env, Sender { from, correlation, epoch }, &range, waits);
+            }
+            Scanning::Scanned { correlation, part: Ok(part) }
+                if repairs.recoveries.has_asked(correlation) =>
+            {
+                repairs.recoveries.on_scanned(env, replica, from, part);
+            }
+            Scanning::Scanned { correlation, part } => {
+                scans.on_scanned(env, replica, from, correlation, part)
+            }
+        }
+    }
+
+    /// Begins a frame. The objects that its messages bring wait for [`Self::store_gathered`].
+    pub fn gather_stores(&mut self) {
+        self.gathered.open();
+    }
+
+    /// Ends a frame.
+    pub fn store_gathered(&mut self, env: &mut Env<'_>) {
+        self.gathered.store(env, (&mut self.replica, &mut self.coordinator));
+    }
+
+    /// Continues the scans that have waited for a read.
+    pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
+        self.scans.on_prefetched(env, &mut self.replica, read);
     }
 
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.
@@ -272,7 +307,7 @@ impl Eventual {
 
     /// Continues open operations under a new layout, and begins this node's part of a move.
     pub fn on_layout(&mut self, env: &mut Env<'_>) {
-        let Self { replica, coordinator, scans, repairs, handoff } = self;
+        let Self { replica, coordinator, scans, repairs, handoff, .. } = self;
         coordinator.with(env, replica).follow_layout();
         scans.follow_layout(env, replica);
         replica.follow_layout(env.layout);
@@ -291,7 +326,7 @@ impl Eventual {
 
     /// Ends operations that have timed out, and continues the work in the background.
     pub fn on_timer(&mut self, env: &mut Env<'_>) {
-        let Self { replica, coordinator, scans, repairs, handoff } = self;
+        let Self { replica, coordinator, scans, repairs, handoff, .. } = self;
         coordinator.with(env, replica).on_timer();
         scans.on_timer(env, replica);
         replica.feed.answer_watches(env);

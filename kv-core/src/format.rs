@@ -43,6 +43,7 @@ use crate::model::causality::Version;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
+use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::raft::{Entry as LogEntry, Manifest, Payload, RaftBody};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
@@ -148,6 +149,9 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 pub fn version_of(message: &Message) -> ClusterVersion {
     if needs_checks(message) || needs_timing(message) || matches!(message, Message::Detour(_)) {
         return ClusterVersion::CROSS_CHECKS;
+    }
+    if matches!(message, Message::Eventual(EventualMessage::StoredAll { .. })) {
+        return ClusterVersion::SHARED_CONFIRMATIONS;
     }
     let is_recovery =
         |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));

@@ -158,6 +158,42 @@ pub enum Input {
         /// What [`Prefetch::run`] has returned.
         bytes: Option<Bytes>,
     },
+    /// Several messages that have arrived together. See [`Input::of_messages`].
+    Frame(Frame),
+}
+
+/// Messages of reads and writes of `eventual`, in the order of their arrival.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::vec_box, reason = "they arrive in boxes")]
+pub struct Frame(pub(crate) Vec<Box<Envelope>>);
+
+impl Input {
+    /// The inputs for messages that have arrived together. Those that can be handled as one become an [`Input::Frame`],
+    /// whose writes share a record in the log and a confirmation. A shell may also pass each as [`Input::Message`].
+    pub fn of_messages(
+        envelopes: impl IntoIterator<Item = Box<Envelope>>,
+    ) -> impl Iterator<Item = Self> {
+        let is_joinable = |envelope: &Envelope| envelope.message.is_about_one_key();
+        let mut envelopes = envelopes.into_iter().peekable();
+        core::iter::from_fn(move || {
+            let first = envelopes.next()?;
+            if !is_joinable(&first) || !envelopes.peek().is_some_and(|next| is_joinable(next)) {
+                return Some(Self::Message(first));
+            }
+            let rest = core::iter::from_fn(|| envelopes.next_if(|next| is_joinable(next)));
+            Some(Self::Frame(Frame(core::iter::once(first).chain(rest).collect())))
+        })
+    }
+
+    /// The message of this input, or the first of its frame.
+    #[must_use]
+    pub fn first_message(&self) -> Option<&Envelope> {
+        match self {
+            Self::Message(envelope) => Some(envelope),
+            Self::Frame(Frame(envelopes)) => envelopes.first().map(Box::as_ref),
+            _ => None,
+        }
+    }
 }
 
 /// Something for the shell to do at once. The node itself holds messages and replies back until

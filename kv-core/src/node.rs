@@ -146,6 +146,7 @@ impl Node {
         let concerns_groups = inputs::concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
+            Input::Frame(frame) => self.on_frame(now, frame, disk),
             Input::Request { id, caller, request, reply_limit } => {
                 self.on_request(now, Call { id, caller, request, reply_limit }, disk)
             }

@@ -5,6 +5,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::task::{Poll, ready};
 
 use bytes::Bytes;
 
@@ -19,7 +20,7 @@ use crate::model::request::export::{ExportCursor, ExportPage};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Scan, Snapshot, Step, Store};
+use crate::storage::{Direction, Scan, Snapshot, Step, Store, Waits};
 
 /// How long a pin lasts without a read, and how long a page may take to arrive.
 pub const TIMEOUT: Micros = Micros::from_millis(60_000);
@@ -83,22 +84,23 @@ impl Pins {
         &mut self,
         now: Mono,
         (cursor, reply_limit): (&ExportCursor, ReplyLimit),
-        settings: &Settings,
+        (settings, waits): (&Settings, &mut Waits),
         store: &mut Store,
         disk: &dyn Disk,
-    ) -> Result<(ExportPage, LogPosition), RequestError> {
+    ) -> Poll<Result<(ExportPage, LogPosition), RequestError>> {
         let pin = self.pins.get_mut(&cursor.pin).ok_or(Unavailable::PinLost)?;
         pin.read_at = now;
-        let (page, next) = pin.page(&cursor.from, settings, store, disk)?;
+        let limits = [PAGE_BYTES, PASSED_MAX].map(|limit| waits.step_size(settings.limit(limit)));
+        let page =
+            store.attempt(waits, disk, |store, disk| pin.page(&cursor.from, limits, store, disk));
+        let (page, next) = ready!(page)?;
         reply_limit.check(page.len() as u64)?;
         let at = pin.at;
         if next.is_none() {
             self.release(cursor.pin, store);
         }
-        Ok((
-            ExportPage { page, next: next.map(|from| ExportCursor { from, ..cursor.clone() }) },
-            at,
-        ))
+        let next = next.map(|from| ExportCursor { from, ..cursor.clone() });
+        Poll::Ready(Ok((ExportPage { page, next }, at)))
     }
 
     /// Ends the pins that nobody reads any more.
@@ -126,12 +128,11 @@ impl Pin {
     fn page(
         &self,
         from: &[u8],
-        settings: &Settings,
+        [bytes_max, mut scan_budget]: [usize; 2],
         store: &Store,
         disk: &dyn Disk,
     ) -> Result<(Bytes, Option<Bytes>), RequestError> {
         let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
-        let mut scan_budget = settings.limit(PASSED_MAX);
         for (start, end) in self.ranges.iter().filter(|(_, end)| from < end.as_slice()) {
             let mut scan = self.scan(store, from.max(start), end);
             while next.is_none()
@@ -142,7 +143,7 @@ impl Pin {
                         bytes.extend_from_slice(item.key);
                         bytes.extend_from_slice(item.value);
                         lengths.push((item.key.len(), item.value.len()));
-                        Some(item.key).filter(|_| settings.limit(PAGE_BYTES) <= bytes.len())
+                        Some(item.key).filter(|_| bytes_max <= bytes.len())
                     }
                     Step::Passed(key) => Some(key),
                 };

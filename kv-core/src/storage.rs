@@ -53,6 +53,7 @@ mod bloom_filter;
 mod cache;
 mod compaction;
 pub mod disk;
+mod fetched;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod inspect;
 mod job;
@@ -63,6 +64,7 @@ mod log_writer;
 mod memtable;
 mod merge;
 mod options;
+mod prefetcher;
 mod prefetches;
 mod range_tombstones;
 mod root;
@@ -82,16 +84,17 @@ pub use log_writer::StoreError;
 pub use memtable::Memtable;
 pub use merge::Direction;
 pub use options::{StoreOptions, TableForm};
+pub use prefetcher::{RETRY_WHILE_READING, Waits};
 pub use prefetches::Prefetch;
 pub use root::Suspect;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use scrub::verify_segment;
 pub use store::{
     Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Probe, Scan,
-    Snapshot, Step, Store, StoreView, TableView, Waits,
+    Snapshot, Step, Store, StoreView, TableView,
 };
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use sweep::Sweep;
-pub use table::reader::Unreadable;
+pub use table::reader::{TableEnd, Unreadable};
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use table::{Properties, TableMeta};

@@ -223,6 +223,7 @@ impl Strong {
         self.placement.follow_layout(env, &mut self.shards, &mut self.operations);
         self.placement.leave_shards(env, &mut self.shards, &mut self.operations);
         self.shards.review(env);
+        self.shards.forget_ended(|id| self.operations.is_open(id));
     }
 
     /// Opens the shards that are in the store.

@@ -17,6 +17,7 @@ mod detours;
 mod feeds;
 mod followers;
 mod founding;
+mod frames;
 mod hedging;
 mod invalid_input;
 mod membership;

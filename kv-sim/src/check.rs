@@ -11,6 +11,7 @@ mod durability;
 pub(crate) mod end_state;
 mod expiry;
 mod last_write;
+mod longest_step;
 pub(crate) mod monitor;
 mod operations;
 pub(crate) mod receipts;
@@ -32,7 +33,8 @@ use consistency::{Guarantee, Violation};
 pub(crate) type Check = fn(&Evidence<'_>) -> Option<Violation>;
 
 /// The checks of nodes that hold at any time.
-pub(crate) const OF_NODES: &[Check] = &[end_state::bounded, end_state::renewals_are_needed];
+pub(crate) const OF_NODES: &[Check] =
+    &[end_state::bounded, longest_step::check, end_state::renewals_are_needed];
 
 /// The checks of the replicas of `strong`, after the final reads.
 pub(crate) const OF_SHARDS: &[Check] = &[end_state::equal_shards, end_state::repaired];

@@ -20,6 +20,7 @@ mod operation;
 pub(crate) mod queue;
 pub(crate) mod recent_log;
 mod scheduled;
+pub(crate) mod steps;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -43,6 +44,9 @@ use crate::testbed::network::Network;
 use crate::testbed::queue::{Queue, Ticket};
 use crate::testbed::recent_log::RecentLog;
 use crate::testbed::scheduled::Scheduled;
+
+/// In some runs, the messages of this time arrive together, as they do in a frame of a busy link.
+const FRAME: Micros = Micros::from_millis(2);
 
 /// The number of recent events that are always kept.
 const TRACE: u64 = 10_000;
@@ -101,6 +105,8 @@ pub struct Testbed {
     actions: Vec<TimedAction>,
     /// Whether [`Action::Vary`] was carried out.
     is_varied: bool,
+    /// Whether messages arrive in groups, every [`FRAME`].
+    shares_frames: bool,
     /// Whether [`Action::WorstCrashes`] was carried out.
     has_worst_crashes: bool,
 }
@@ -131,6 +137,7 @@ impl Testbed {
             trace: RecentLog::keeping(TRACE),
             actions: Vec::new(),
             is_varied: false,
+            shares_frames: false,
             has_worst_crashes: false,
             config,
         })
@@ -168,6 +175,9 @@ impl Testbed {
     fn handle_event(&mut self, event: Scheduled, listener: &mut dyn Listener) {
         let Some(event) = self.hold(event) else { return };
         match event {
+            Scheduled::Arrival { to, number } if self.shares_frames => {
+                self.receive_frames(to, number, listener);
+            }
             Scheduled::Arrival { number, .. } => {
                 if let Some((to, envelope, hash)) = self.network.arrive(number) {
                     self.handle_input(to, Input::Message(envelope), hash, listener);
@@ -209,6 +219,18 @@ impl Testbed {
             Scheduled::Renew { node } => self.renew(node, listener),
             Scheduled::Reminder => {}
         }
+    }
+
+    /// Passes a message to a node, together with all others that arrive there at the same time.
+    fn receive_frames(&mut self, node: u16, first: u64, listener: &mut dyn Listener) {
+        let number = |event: &Scheduled| match *event {
+            Scheduled::Arrival { to, number } if to == node => Some(number),
+            _ => None,
+        };
+        let others = self.queue.take_due(self.now, |it| number(it).is_some());
+        let numbers = [first].into_iter().chain(others.iter().filter_map(number));
+        let envelopes: Vec<_> = numbers.filter_map(|it| Some(self.network.arrive(it)?.1)).collect();
+        Input::of_messages(envelopes).for_each(|input| self.deliver(node, input, listener));
     }
 
     /// Passes an input to a node, if it is running, and carries out the node's outputs.
@@ -343,6 +365,7 @@ impl Testbed {
             self.connect(from);
         }
         for (number, at) in self.network.send(self.now, (from, to), lane, envelope, hash) {
+            let at = if self.shares_frames { Mono(at.0.next_multiple_of(FRAME.0)) } else { at };
             self.queue.enter(at, Scheduled::Arrival { to, number });
         }
     }

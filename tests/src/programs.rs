@@ -128,8 +128,19 @@ pub fn command_of<S: AsRef<str>>(program: &Path, arguments: &[S]) -> Command {
             command.env_remove(name);
         }
     }
+    // A small budget has no room for so many threads.
+    let has_budget = arguments.iter().any(|it| it.as_ref().starts_with("--memory"));
+    if runs_like_a_server() && !has_budget {
+        command.env("KV_THREADS", "8");
+    }
     command.args(arguments.iter().map(AsRef::as_ref));
     command
+}
+
+/// Whether the nodes of this test get eight threads, however few processors there are. That is so for half of the tests,
+/// chosen by their names.
+fn runs_like_a_server() -> bool {
+    std::thread::current().name().is_some_and(|test| test.len() % 2 == 0)
 }
 
 /// The path of `kv`. If `KV_BIN` is not set, the program is built once, with the same profile as the tests.

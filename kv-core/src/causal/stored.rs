@@ -14,8 +14,9 @@ use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
+use crate::model::settings::Settings;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store};
+use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store, Waits};
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
@@ -78,23 +79,42 @@ pub(crate) fn put(update: &Update, batch: &mut Batch) {
     batch.put_record(version_key(&update.key), &update.version);
 }
 
+/// Where writes are read from, and how far one step goes.
+pub(super) struct Source<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) store: &'a Store,
+    pub(super) disk: &'a dyn Disk,
+    pub(super) waits: Waits,
+}
+
+impl<'a> Source<'a> {
+    /// A source that waits for the disk.
+    pub(super) fn blocking(env: &'a Env<'_>) -> Self {
+        Self { settings: env.settings, store: env.store, disk: &*env.disk, waits: Waits::default() }
+    }
+
+    pub(super) fn limit(&self, limit: Limit) -> usize {
+        self.waits.step_size(self.settings.limit(limit))
+    }
+}
+
 /// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to
 /// continue. That position reveals no key, except the one for which `visit` returned false.
 pub(super) fn walk(
-    env: &Env<'_>,
+    source: &Source<'_>,
     start: &Cursor,
     end: u16,
     skips_damage: bool,
     visit: &mut dyn FnMut(Update) -> bool,
 ) -> Result<Cursor, ReadFault> {
     let (first, last) = (key_at(start.partition, &start.key), key_at(end, &[]));
-    let mut scan = env.store.scan(&first, Some(&last), Direction::Forward);
+    let mut scan = source.store.scan(&first, Some(&last), Direction::Forward);
     if skips_damage {
         scan = scan.skipping_damage();
     }
     let (mut visited, mut previous) = (0, start.partition);
-    let mut scan_budget = env.settings.limit(PASSED_MAX);
-    while let Some(step) = scan.step(&*env.disk, &mut scan_budget)? {
+    let mut scan_budget = source.limit(PASSED_MAX);
+    while let Some(step) = scan.step(source.disk, &mut scan_budget)? {
         let item = match step {
             Step::Found(item) => item,
             Step::Passed(key) => match parse_key(key) {
@@ -107,7 +127,7 @@ pub(super) fn walk(
             _ if skips_damage => continue,
             _ => return Err(UNDECODABLE),
         };
-        if visited >= env.settings.limit(WALK_KEYS) && partition != previous {
+        if visited >= source.limit(WALK_KEYS) && partition != previous {
             return Ok(Cursor::at(partition));
         }
         (visited, previous) = (visited + 1, partition);
@@ -120,21 +140,20 @@ pub(super) fn walk(
 
 /// Reads the wanted writes from `start` on, as many as belong in one message. Also returns where to continue.
 pub(super) fn page(
-    env: &Env<'_>,
+    source: &Source<'_>,
     start: &Cursor,
     end: u16,
     skips_damage: bool,
     is_wanted: &dyn Fn(&Update) -> bool,
 ) -> Result<(Vec<Arc<Update>>, Cursor), ReadFault> {
     let (mut updates, mut bytes, mut examined) = (Vec::new(), 0, 0);
-    let next = walk(env, start, end, skips_damage, &mut |update| {
+    let next = walk(source, start, end, skips_damage, &mut |update| {
         examined += update.bytes();
         if is_wanted(&update) {
             bytes += update.bytes();
             updates.push(Arc::new(update));
         }
-        bytes < env.settings.limit(MESSAGE_BYTES) as u64
-            && examined < env.settings.limit(EXAMINED_BYTES) as u64
+        bytes < source.limit(MESSAGE_BYTES) as u64 && examined < source.limit(EXAMINED_BYTES) as u64
     })?;
     Ok((updates, next))
 }

@@ -14,6 +14,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -31,7 +32,7 @@ use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::model::ring::sharding::Sharding;
 use crate::model::settings::Settings;
-use crate::storage::Batch;
+use crate::storage::{Batch, Waits};
 
 /// How many tombstones a node keeps track of. It searches its store for the others later.
 const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };
@@ -50,6 +51,8 @@ pub(super) struct Tombstones {
     next: Bytes,
     /// A report of each replica, until this one has all writes in them.
     reports: Option<Vec<Vector>>,
+    search_waits: Waits,
+    removal_waits: Waits,
 }
 
 impl Tombstones {
@@ -86,9 +89,18 @@ impl Tombstones {
         let is_reported = |dot: CausalDot| reports.iter().all(|report| report.covers(dot));
         let rest = self.known.range(self.next.clone()..);
         let mut due = rest.filter(|(_, dot)| is_reported(**dot)).map(|(key, _)| key.clone());
-        let keys: Vec<Bytes> = due.by_ref().take(env.settings.limit(STEP_KEYS)).collect();
+        let keys: Vec<Bytes> = due
+            .by_ref()
+            .take(self.removal_waits.step_size(env.settings.limit(STEP_KEYS)))
+            .collect();
         let next = due.next();
         drop(due);
+        let in_store = keys.iter().map(|key| stored::version_key(key));
+        if env.store.poll_keys(in_store, &mut self.removal_waits, &*env.disk).is_pending() {
+            self.reports = Some(reports);
+            timers.tick_soon(env.now.mono);
+            return Ok(());
+        }
         let (mut batch, mut state, mut gone) =
             (Batch::default(), claims.state().clone(), Vec::new());
         for key in keys {
@@ -150,17 +162,19 @@ impl Tombstones {
             self.search = Some(Cursor::default());
         }
         let Some(start) = self.search.clone() else { return Ok(()) };
-        let (found, next) = claims.read(env, |env| {
+        let step = claims.attempt(env, &mut self.search_waits, |source| {
             let (mut found, mut examined) = (Vec::new(), 0);
-            let next = stored::walk(env, &start, PARTITIONS, false, &mut |update| {
+            let next = stored::walk(source, &start, PARTITIONS, false, &mut |update| {
                 examined += update.bytes();
                 found.extend(update.version.value.is_none().then_some(update));
-                found.len() < max / 2 && examined < env.settings.limit(EXAMINED_BYTES) as u64
+                found.len() < max / 2 && examined < source.limit(EXAMINED_BYTES) as u64
             })?;
             Ok((found, next))
-        })?;
-        found.iter().for_each(|update| self.note(update, env.settings));
-        self.search = Some(next).filter(|next| next.partition < PARTITIONS);
+        });
+        if let Poll::Ready((found, next)) = step? {
+            found.iter().for_each(|update| self.note(update, env.settings));
+            self.search = Some(next).filter(|next| next.partition < PARTITIONS);
+        }
         if self.search.is_some() {
             timers.tick_soon(env.now.mono);
         }

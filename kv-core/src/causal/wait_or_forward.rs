@@ -14,7 +14,7 @@ use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
-use crate::model::id::{LogPosition, NodeId, RequestId};
+use crate::model::id::{LogPosition, NodeId, PrefetchId, RequestId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::{CorrelationId, Lane};
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
@@ -25,6 +25,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::requests::{LARGE_WRITE, OpenRequest, Origin, Requests};
+use crate::storage::Waits;
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
@@ -40,6 +41,7 @@ struct Operation {
     awaits: Awaited,
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
+    waits: Waits,
 }
 
 impl OpenRequest for Operation {
@@ -61,7 +63,7 @@ impl OpenRequest for Operation {
 enum Awaited {
     /// The first shards, or agreement on the current ones.
     Shards,
-    /// Writes that this replica lacks.
+    /// Writes that this replica lacks, or its disk.
     Writes,
     /// The answer of this replica.
     Answer(NodeId),
@@ -129,8 +131,16 @@ impl Router {
         let is_first =
             env.layout.causal.shards.is_empty() && !is_scan(&request) && !self.needs_shards();
         let (deadline, awaits) = (env.now.mono + timeout, Awaited::Shards);
-        let operation =
-            Operation { origin, request, partition, deadline, reply_limit, awaits, barrier: None };
+        let operation = Operation {
+            origin,
+            request,
+            partition,
+            deadline,
+            reply_limit,
+            awaits,
+            barrier: None,
+            waits: Waits::default(),
+        };
         self.route(env, local, operation);
         is_first
     }
@@ -138,6 +148,19 @@ impl Router {
     /// Tries again with the operations that wait on this node.
     pub(super) fn resume(&mut self, env: &mut Env<'_>, local: &mut Replica) {
         for operation in self.operations.extract(&mut |it| it.waits_here()) {
+            self.route(env, local, operation);
+        }
+    }
+
+    /// Tries again with the scans that have waited for a read.
+    pub(super) fn on_prefetched(
+        &mut self,
+        env: &mut Env<'_>,
+        local: &mut Replica,
+        read: PrefetchId,
+    ) {
+        let mut awaits = |it: &mut Operation| it.waits_here() && it.waits.awaited() == Some(read);
+        for operation in self.operations.extract(&mut awaits) {
             self.route(env, local, operation);
         }
     }
@@ -158,6 +181,7 @@ impl Router {
         let replica = if local.serves(partition) {
             match operation.serve_when_allowed(env, local) {
                 Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
+                Ok(None) if operation.waits.awaited().is_some() => None,
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {
                     let peers = local.claims().peers(env, partition);
@@ -284,7 +308,7 @@ impl Operation {
         if self.is_write() && self.must_wait(env, local) {
             return Err(RequestError::Busy);
         }
-        let served = local.serve(env, &self.request, self.partition)?;
+        let served = local.serve(env, &self.request, self.partition, &mut self.waits)?;
         if let Some((reply, _)) = served.as_ref().filter(|_| !self.is_write()) {
             self.reply_limit.check(reply.bytes())?;
         }
@@ -314,6 +338,7 @@ impl Operation {
     fn give_up(self, out: &mut Outbox) {
         let error = match self.awaits {
             Awaited::Shards => Unavailable::NoShards.into(),
+            Awaited::Writes if self.waits.awaited().is_some() => RequestError::Busy,
             Awaited::Writes => Unavailable::DependenciesMissing.into(),
             Awaited::Answer(_) if self.is_write() => Unknown::ReplicaTimeout.into(),
             Awaited::Answer(_) => Unavailable::ShardDown.into(),

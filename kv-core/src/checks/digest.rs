@@ -4,6 +4,7 @@
 //! store has arranged the keys decides only the number of steps.
 
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -14,7 +15,7 @@ use crate::model::message::check::Check;
 use crate::model::settings::Settings;
 use crate::raft::log::Log;
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, PASSED_MAX, Snapshot, Step, Store, Unreadable};
+use crate::storage::{Direction, PASSED_MAX, Snapshot, Step, Store, Unreadable, Waits};
 
 /// The most entries in the digest of a log, and the size after which it ends. Both are part of the format.
 pub(super) const LOG_ENTRIES: u64 = 1_000;
@@ -57,6 +58,7 @@ pub(super) struct Hashing {
     end: Vec<u8>,
     bytes_left: u64,
     rolling: Rolling,
+    waits: Waits,
 }
 
 impl Hashing {
@@ -68,6 +70,7 @@ impl Hashing {
             end: end.into(),
             bytes_left: check.bytes.into(),
             rolling: Rolling::default(),
+            waits: Waits::default(),
         }
     }
 
@@ -75,10 +78,29 @@ impl Hashing {
     pub(super) fn step(
         &mut self,
         settings: &Settings,
+        store: &mut Store,
+        disk: &dyn Disk,
+    ) -> Result<Option<PartDigest>, Unreadable> {
+        let mut waits = self.waits;
+        let step = store.attempt(&mut waits, disk, |store, disk| {
+            let mut next = self.clone();
+            next.advance(settings, store, disk).map(|digest| (next, digest))
+        });
+        let mut digest = None;
+        if let Poll::Ready(done) = step? {
+            (*self, digest) = done;
+        }
+        self.waits = waits;
+        Ok(digest)
+    }
+
+    fn advance(
+        &mut self,
+        settings: &Settings,
         store: &Store,
         disk: &dyn Disk,
     ) -> Result<Option<PartDigest>, Unreadable> {
-        let (mut scan_budget, mut bytes) = (settings.limit(PASSED_MAX), 0);
+        let (mut scan_budget, mut bytes) = (self.waits.step_size(settings.limit(PASSED_MAX)), 0);
         let mut scan =
             store.scan_at(&self.snapshot, &self.from, Some(&self.end), Direction::Forward);
         while let Some(step) = scan.step(disk, &mut scan_budget)? {
@@ -140,7 +162,7 @@ mod tests {
             let mut hashing = Hashing::begin(&check, (&[1], &[2]), &mut store);
             parts.push(loop {
                 steps += 1;
-                if let Some(part) = hashing.step(&settings, &store, &disk).unwrap() {
+                if let Some(part) = hashing.step(&settings, &mut store, &disk).unwrap() {
                     break part;
                 }
             });

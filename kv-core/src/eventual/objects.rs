@@ -4,6 +4,9 @@
 //! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
 
 use alloc::vec::Vec;
+use core::task::Poll;
+
+use bytes::Bytes;
 
 use super::Env;
 use crate::format;
@@ -12,7 +15,7 @@ use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
-use crate::storage::{Item, Scan, Step};
+use crate::storage::{Item, Scan, Step, Waits};
 
 pub(super) const UNDECODABLE: ReadFault =
     ReadFault::Undecodable("an object of the eventual keyspace");
@@ -65,6 +68,16 @@ pub(super) fn load(
             Err(fault) => Err(fault.into()),
         };
     found.inspect_err(|fault| env.out.event(fault.into()))
+}
+
+/// [Whether](crate::storage::Store::poll_keys) these keys can be loaded without waiting for the disk.
+pub(super) fn poll_keys<'k>(
+    env: &mut Env<'_>,
+    keys: impl IntoIterator<Item = &'k Bytes>,
+    waits: &mut Waits,
+) -> Poll<()> {
+    let in_store = keys.into_iter().map(|key| object_key(env.layout.ring.partition_of(key), key));
+    env.store.poll_keys(in_store, waits, &*env.disk)
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<Object, ReadFault> {

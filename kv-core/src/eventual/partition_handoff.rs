@@ -16,6 +16,7 @@ use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -39,7 +40,8 @@ use crate::model::ring::layout::{Layout, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
-use crate::storage::{PASSED_MAX, Step};
+use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;
@@ -70,10 +72,56 @@ pub(super) struct HandOff {
     /// Whether the objects could not be read at the last attempt.
     read_failed: bool,
     sent: BTreeMap<NodeId, u64>,
+    waits: Waits,
 }
 
 /// The objects to send to each new owner, with their keys.
 type Batches = BTreeMap<NodeId, Vec<(Bytes, Object)>>;
+
+/// The next objects of a hand-off.
+#[derive(Default)]
+struct Read {
+    batches: Batches,
+    bytes: u64,
+    /// The log position that they depend on.
+    after: LogPosition,
+    /// Where to continue in the store, or `None` at its end.
+    next: Option<Vec<u8>>,
+}
+
+impl Read {
+    fn of(
+        mut objects: Objects<'_>,
+        disk: &dyn Disk,
+        [mut objects_left, mut scan_budget]: [usize; 2],
+        receivers: impl Fn(PartitionId) -> Vec<NodeId>,
+    ) -> Result<Self, ReadFault> {
+        let (mut read, mut examined_bytes) = (Self::default(), 0);
+        while let Some(step) = objects.step(disk, &mut scan_budget)? {
+            let stored = match step {
+                Step::Found(stored) => stored,
+                Step::Passed(key) => return Ok(Self { next: Some([key, &[0]].concat()), ..read }),
+            };
+            if BATCH_BYTES <= read.bytes.max(examined_bytes / 4) || objects_left == 0 {
+                return Ok(Self { next: Some(object_key(stored.partition, stored.key)), ..read });
+            }
+            objects_left -= 1;
+            examined_bytes += stored.encoded.len() as u64;
+            let receivers = receivers(stored.partition);
+            if receivers.is_empty() {
+                continue;
+            }
+            let Some(object) = stored.decode()? else { continue };
+            read.after = read.after.max(stored.at);
+            for owner in receivers {
+                read.bytes += stored.encoded.len() as u64;
+                let entry = (Bytes::copy_from_slice(stored.key), object.clone());
+                read.batches.entry(owner).or_default().push(entry);
+            }
+        }
+        Ok(read)
+    }
+}
 
 impl HandOff {
     /// Starts, restarts or ends this node's part of a move, as the layout requires.
@@ -103,6 +151,7 @@ impl HandOff {
             next_send_at: env.now.mono,
             read_failed: false,
             sent: BTreeMap::new(),
+            waits: Waits::default(),
         })
     }
 
@@ -137,6 +186,10 @@ impl HandOff {
                 Some(cursor) => self.next_objects(env, replica, cursor),
                 None => self.next_clock(env, replica),
             }
+            if self.waits.awaited().is_some() {
+                self.next_send_at = env.now.mono + RETRY_WHILE_READING;
+                return;
+            }
         }
         self.send_batch(env);
     }
@@ -166,9 +219,16 @@ impl HandOff {
 
     /// Collects objects from the cursor on, for the new owners that may lack them.
     fn next_objects(&mut self, env: &mut Env<'_>, replica: &Replica, cursor: Vec<u8>) {
-        let (batches, bytes) = match self.read_batches(env, replica, &cursor) {
-            Ok(read) => read,
-            Err(damage) => {
+        let limits =
+            [BATCH_OBJECTS, PASSED_MAX].map(|it| self.waits.step_size(env.settings.limit(it)));
+        let read = env.store.attempt(&mut self.waits, &*env.disk, |store, disk| {
+            let objects = Objects::new(store.scan_prefix(OBJECTS, &cursor), OnDamage::Fail);
+            Read::of(objects, disk, limits, |it| receivers(env.layout, replica.id(), it))
+        });
+        let Read { batches, bytes, after, next } = match read {
+            Poll::Ready(Ok(read)) => read,
+            Poll::Pending => return self.cursor = Some(cursor),
+            Poll::Ready(Err(damage)) => {
                 // Objects may be missing from here on. The hand-off continues when they can be read again.
                 env.out.event((&damage).into());
                 self.cursor = Some(cursor);
@@ -177,53 +237,15 @@ impl HandOff {
             }
         };
         self.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
-        self.bytes = bytes;
+        (self.bytes, self.after, self.cursor) = (bytes, self.after.max(after), next);
         let (correlation, epoch) = (self.correlation, self.since);
         for (owner, objects) in batches {
             self.awaited.insert(owner, EventualMessage::HandOff { correlation, epoch, objects });
         }
     }
 
-    /// Reads the next objects, and moves the cursor past them. Also returns their size in bytes.
-    fn read_batches(
-        &mut self,
-        env: &Env<'_>,
-        replica: &Replica,
-        cursor: &[u8],
-    ) -> Result<(Batches, u64), ReadFault> {
-        let (mut batches, mut bytes, mut examined) = (Batches::new(), 0, 0);
-        let mut objects = Objects::new(env.store.scan_prefix(OBJECTS, cursor), OnDamage::Fail);
-        let mut scan_budget = env.settings.limit(PASSED_MAX);
-        while let Some(step) = objects.step(&*env.disk, &mut scan_budget)? {
-            let stored = match step {
-                Step::Found(stored) => stored,
-                Step::Passed(key) => {
-                    self.cursor = Some([key, &[0]].concat());
-                    break;
-                }
-            };
-            if bytes >= BATCH_BYTES || examined >= env.settings.limit(BATCH_OBJECTS) {
-                self.cursor = Some(object_key(stored.partition, stored.key));
-                break;
-            }
-            examined += 1;
-            let receivers = receivers(env.layout, replica.id(), stored.partition);
-            if receivers.is_empty() {
-                continue;
-            }
-            let Some(object) = stored.decode()? else { continue };
-            self.after = self.after.max(stored.at);
-            for owner in receivers {
-                bytes += stored.encoded.len() as u64;
-                let entry = (Bytes::copy_from_slice(stored.key), object.clone());
-                batches.entry(owner).or_default().push(entry);
-            }
-        }
-        Ok((batches, bytes))
-    }
-
     /// Lists the next keys of a partition whose clock the new owners need.
-    fn next_clock(&mut self, env: &Env<'_>, replica: &Replica) {
+    fn next_clock(&mut self, env: &mut Env<'_>, replica: &Replica) {
         let Some((partition, seen, start)) = self.clocks.pop() else { return };
         let receivers = receivers(env.layout, replica.id(), partition);
         // If this node has lost objects since the start, the clock is no longer true.
@@ -231,11 +253,11 @@ impl HandOff {
             return;
         }
         let covered = Covered::all_from(start);
-        let Some((objects, end)) =
-            replica.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))
-        else {
+        let limit = self.waits.step_size(env.settings.limit(BATCH_OBJECTS));
+        let page = replica.read_range(env, (partition, &covered), limit, &mut self.waits);
+        let Poll::Ready(Some((objects, end))) = page else {
             self.clocks.push((partition, seen, covered.start));
-            self.read_failed = true;
+            self.read_failed = page.is_ready();
             return;
         };
         self.clocks.extend(end.clone().map(|next| (partition, seen.clone(), next)));
@@ -296,30 +318,42 @@ pub(super) fn on_clock(
     from: NodeId,
     epoch: Epoch,
     versions: Versions,
+    waits: &mut Waits,
 ) {
     let (correlation, partition) = (versions.correlation, versions.partition);
     if !is_copying_since(env.layout, epoch) || partition.0 >= env.layout.ring.partitions() {
         return;
     }
     // This node still has the objects, because the copying begins anew if a member loses its disk.
-    if adopt_clock(env, replica, versions).is_some() {
+    if adopt_clock(env, replica, versions, waits).is_some() {
         env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
     }
 }
 
 /// Adopts a clock, and removes the values that it shows to be deleted. `None` if the disk prevents this.
-fn adopt_clock(env: &mut Env<'_>, replica: &mut Replica, versions: Versions) -> Option<()> {
+fn adopt_clock(
+    env: &mut Env<'_>,
+    replica: &mut Replica,
+    versions: Versions,
+    waits: &mut Waits,
+) -> Option<()> {
     let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
     let Covered { start, end, .. } = covers?;
     let theirs: BTreeMap<Bytes, Object> = objects.into_iter().collect();
     let mut seen = replica.seen(partition);
     seen.merge(&their_seen);
-    let mut next = Some(start);
+    let mut next = Some(start.clone());
+    let first = start;
     while let Some(start) = next {
         let covered = Covered { end: end.clone(), ..Covered::all_from(start) };
+        // A message that waits begins again with its first page, so it might never reach a later one.
+        let waits = if covered.start == first { &mut *waits } else { &mut { Waits::NEVER } };
+        let limit = env.settings.limit(BATCH_OBJECTS);
+        let Poll::Ready(page) = replica.read_range(env, (partition, &covered), limit, waits) else {
+            return None;
+        };
         let mine;
-        (mine, next) =
-            replica.read_range(env, partition, &covered, env.settings.limit(BATCH_OBJECTS))?;
+        (mine, next) = page?;
         let mut changes = Changes::default();
         for (key, object) in &mine {
             // A value that a later write has replaced stays until that write arrives.

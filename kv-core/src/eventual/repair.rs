@@ -33,6 +33,7 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::storage::Waits;
 use crate::timers::earliest;
 
 #[derive(Clone, Debug, Default)]
@@ -44,6 +45,8 @@ pub(super) struct Repairs {
     has_expired: bool,
     /// The next tombstone to examine, until all have been examined.
     next_tombstone: Option<(PartitionId, Bytes)>,
+    expiry_waits: Waits,
+    tombstone_waits: Waits,
 }
 
 impl Repairs {
@@ -81,7 +84,8 @@ impl Repairs {
             }
             self.recoveries.recover_next(env, replica);
             if self.has_expired {
-                self.has_expired = delete_expired(env, replica, coordinator);
+                self.has_expired =
+                    delete_expired(env, replica, coordinator, &mut self.expiry_waits);
             }
             self.walk_tombstones(env, replica, is_handing_off);
         }
@@ -93,17 +97,20 @@ impl Repairs {
         env: &mut Env<'_>,
         replica: &mut Replica,
         coordinator: &mut Coordinator,
-        from: NodeId,
-        message: AntiEntropy,
+        (from, message): (NodeId, AntiEntropy),
+        waits: &mut Waits,
     ) {
-        replica.traffic.record(env, &message);
+        let has_range = matches!(&message, AntiEntropy::Versions(it) if it.covers.is_some());
+        if !has_range || waits.is_first_try() {
+            replica.traffic.record(env, &message);
+        }
         match message {
             AntiEntropy::Roots(roots) => self.comparisons.on_roots(env, replica, from, &roots),
             AntiEntropy::Buckets { partition, hashes } => {
                 self.comparisons.on_buckets(env, replica, from, partition, &hashes);
             }
             AntiEntropy::Versions(versions) => {
-                if let Err(key) = exchange::on_versions(env, replica, from, versions) {
+                if let Err(key) = exchange::on_versions(env, replica, from, versions, waits) {
                     coordinator.with(env, replica).restore(&key);
                 }
             }
@@ -197,7 +204,8 @@ impl Repairs {
     fn walk_tombstones(&mut self, env: &mut Env<'_>, replica: &mut Replica, is_handing_off: bool) {
         // New owners get the clocks of the moment when the hand-off began.
         let start = self.next_tombstone.take().filter(|_| !is_handing_off);
-        self.next_tombstone = start.and_then(|start| remove_tombstones(env, replica, &start));
+        self.next_tombstone = start
+            .and_then(|start| remove_tombstones(env, replica, &start, &mut self.tombstone_waits));
     }
 }
 

@@ -14,6 +14,7 @@ mod repair_traffic;
 pub(super) mod watch_feed;
 
 use alloc::collections::BTreeMap;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -26,6 +27,7 @@ use self::repair_traffic::Traffic;
 use self::watch_feed::Feed;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
+use crate::model::error::ReadFault;
 use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
@@ -35,10 +37,16 @@ use crate::model::time::Stamp;
 use crate::model::version::{Clock, Dot, Object};
 use crate::outbox::Outbox;
 use crate::requests::correlation_base;
-use crate::storage::Store;
+use crate::storage::{Store, Waits};
 
 /// The maximum number of objects to examine in one step.
 pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };
+
+/// A step that may examine a number of objects ends early if they are larger than this on average, in bytes.
+const BYTES_PER_OBJECT: usize = 2 << 10;
+
+/// Objects by their keys and, if the range has more, the first key that was not examined.
+pub(super) type Page = (BTreeMap<Bytes, Object>, Option<Bytes>);
 
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
@@ -47,6 +55,7 @@ pub(super) struct Replica {
     counters: Counters,
     clocks: PartitionClocks,
     trees: Trees,
+    build_waits: Waits,
     pub(super) feed: Feed,
     pub(super) restores: Restores,
     pub(super) traffic: Traffic,
@@ -63,7 +72,19 @@ impl Replica {
     ) -> Self {
         let (trees, feed, restores) = (Trees::new(0), Feed::new(actor, boot), Restores::default());
         let (traffic, last_correlation) = (Traffic::default(), correlation_base(actor, boot));
-        Self { me, actor, counters, clocks, trees, feed, restores, traffic, last_correlation }
+        let build_waits = Waits::default();
+        Self {
+            me,
+            actor,
+            counters,
+            clocks,
+            trees,
+            build_waits,
+            feed,
+            restores,
+            traffic,
+            last_correlation,
+        }
     }
 
     pub(super) fn id(&self) -> NodeId {
@@ -164,35 +185,36 @@ impl Replica {
         }
     }
 
-    /// Reads the objects of a partition in some buckets and within a range, but examines at most `limit`.
-    /// Also returns the first key that was not examined, if that is before the end of the range. `None` if
-    /// an object cannot be read.
+    /// Reads the objects of a partition in some buckets and within a range, but examines at most `limit`, or fewer if
+    /// they are large. `None` if an object cannot be read.
     pub(super) fn read_range(
         &self,
-        env: &Env<'_>,
-        partition: PartitionId,
-        covered: &Covered,
+        env: &mut Env<'_>,
+        (partition, covered): (PartitionId, &Covered),
         limit: usize,
-    ) -> Option<(BTreeMap<Bytes, Object>, Option<Bytes>)> {
-        let mut objects = BTreeMap::new();
+        waits: &mut Waits,
+    ) -> Poll<Option<Page>> {
         let (prefix, start) = (object_key(partition, b""), object_key(partition, &covered.start));
-        let mut scan = Objects::new(env.store.scan_prefix(&prefix, &start), OnDamage::Fail);
-        let mut examined = 0;
-        while let Some(stored) = scan.next(&*env.disk).ok()? {
-            let key = stored.key;
-            if covered.end.as_ref().is_some_and(|end| end.as_ref() <= key) {
-                break;
+        let page = env.store.attempt(waits, &*env.disk, |store, disk| {
+            let mut scan = Objects::new(store.scan_prefix(&prefix, &start), OnDamage::Fail);
+            let (mut objects, mut examined, mut bytes) = (BTreeMap::new(), 0, 0);
+            while let Some(stored) = scan.next(disk)? {
+                let key = stored.key;
+                if covered.end.as_ref().is_some_and(|end| end.as_ref() <= key) {
+                    break;
+                }
+                if examined == limit || limit * BYTES_PER_OBJECT <= bytes {
+                    return Ok((objects, Some(Bytes::copy_from_slice(key))));
+                }
+                (examined, bytes) = (examined + 1, bytes + stored.encoded.len());
+                let bucket = bucket_of(key, self.trees.partitions(), covered.buckets as usize);
+                if covered.numbers.binary_search(&(bucket as u32)).is_ok() {
+                    objects.extend(stored.decode()?.map(|it| (Bytes::copy_from_slice(key), it)));
+                }
             }
-            if examined == limit {
-                return Some((objects, Some(Bytes::copy_from_slice(key))));
-            }
-            examined += 1;
-            let bucket = bucket_of(key, self.trees.partitions(), covered.buckets as usize) as u32;
-            if covered.numbers.binary_search(&bucket).is_ok() {
-                objects.insert(Bytes::copy_from_slice(key), stored.decode().ok()??);
-            }
-        }
-        Some((objects, None))
+            Ok::<_, ReadFault>((objects, None))
+        });
+        page.map(Result::ok)
     }
 
     /// Continues to build the Merkle trees from what is stored.
@@ -209,8 +231,15 @@ impl Replica {
             let partition = building.partition;
             let start = building.next.clone();
             let covered = Covered::all_from(start);
+            let mut waits = self.build_waits;
+            let page =
+                self.read_range(env, (partition, &covered), waits.step_size(left), &mut waits);
+            self.build_waits = waits;
+            let Poll::Ready(page) = page else {
+                return self.trees.built_upto(covered.start, building);
+            };
             // A partition that cannot be read gets no tree until it has been recovered.
-            let Some((objects, next)) = self.read_range(env, partition, &covered, left) else {
+            let Some((objects, next)) = page else {
                 on_damage(partition);
                 continue;
             };

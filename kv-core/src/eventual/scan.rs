@@ -15,18 +15,18 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
 use super::coordinator::plan::{check_nodes, timeout};
 use super::merge_copies::{Copy, merge_all, values_of};
-use super::objects::OnDamage;
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
-use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
+use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
@@ -38,6 +38,7 @@ use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
 use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
+use crate::storage::Waits;
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;
@@ -82,6 +83,8 @@ struct Scan {
     after: LogPosition,
     /// When to begin the next round. `None` while answers are awaited.
     next_round: Option<Mono>,
+    /// For the part of this node in the current round.
+    waits: Waits,
 }
 
 impl OpenRequest for Scan {
@@ -243,6 +246,7 @@ impl Scans {
             bytes: 0,
             after: LogPosition::START,
             next_round: None,
+            waits: Waits::default(),
         };
         self.begin_round(env, replica, scan);
     }
@@ -267,6 +271,7 @@ impl Scans {
         scan.range.end = scan.range.end.min(env.layout.ring.partitions());
         scan.answers.clear();
         scan.next_round = None;
+        scan.waits = Waits::default();
         scan.available = env.reachable.clone();
         scan.range.unowned = scan.is_complete() && scan.unowned.is_none();
         if let Some(cause) = scan.missing(env.layout, |node| !env.reachable.contains(node)) {
@@ -293,27 +298,55 @@ impl Scans {
             ask(env, node, correlation, &scan.range);
         }
         if asks_me {
-            match replica.part(env, &scan.range, scan.request.local, OnDamage::Fail) {
-                Ok((part, at)) => {
-                    if let Some(Err(cause)) =
-                        scan.range.reply_limit.map(|reply_limit| reply_limit.check(bytes_of(&part)))
-                    {
-                        return end_too_large(env, &scan, cause);
-                    }
-                    scan.after = scan.after.max(at);
-                    scan.answers.insert(replica.id(), part);
+            return self.read_own_part(env, replica, correlation, scan);
+        }
+        self.open.insert(correlation, scan);
+        self.continue_scan(env, replica, correlation);
+    }
+
+    fn read_own_part(
+        &mut self,
+        env: &mut Env<'_>,
+        replica: &mut Replica,
+        correlation: CorrelationId,
+        mut scan: Scan,
+    ) {
+        match replica.poll_part(env, &scan.range, scan.request.local, &mut scan.waits) {
+            Poll::Pending => {}
+            Poll::Ready(Ok((part, at))) => {
+                if let Some(Err(cause)) =
+                    scan.range.reply_limit.map(|reply_limit| reply_limit.check(bytes_of(&part)))
+                {
+                    return end_too_large(env, &scan, cause);
                 }
-                Err(damage) => {
-                    env.out.event((&damage).into());
-                    if scan.request.local {
-                        return end_early(env, scan, damage.into());
-                    }
-                    scan.available.remove(&replica.id());
+                scan.after = scan.after.max(at);
+                scan.answers.insert(replica.id(), part);
+            }
+            Poll::Ready(Err(damage)) => {
+                env.out.event((&damage).into());
+                if scan.request.local {
+                    return end_early(env, scan, damage.into());
                 }
+                scan.available.remove(&replica.id());
             }
         }
         self.open.insert(correlation, scan);
         self.continue_scan(env, replica, correlation);
+    }
+
+    /// Continues the rounds in which the part of this node has waited for a read.
+    pub(super) fn on_prefetched(
+        &mut self,
+        env: &mut Env<'_>,
+        replica: &mut Replica,
+        read: PrefetchId,
+    ) {
+        let awaits = |scan: &Scan| scan.next_round.is_none() && scan.waits.awaited() == Some(read);
+        for correlation in self.open.select(awaits) {
+            if let Some(scan) = self.open.remove(&correlation) {
+                self.read_own_part(env, replica, correlation, scan);
+            }
+        }
     }
 
     pub(super) fn on_scanned(

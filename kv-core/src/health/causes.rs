@@ -39,7 +39,7 @@ fn explains(cause: &Finding, effect: &Finding) -> bool {
     let is_near = || cause.members.iter().any(|member| effect.members.contains(member));
     let is_outage = matches!(kind, P::Silent | P::Stopping | P::ReplicasDisagree | P::LogsConflict);
     let blocks = matches!(kind, P::DiskHangs | P::DiskFull | P::LinkDown);
-    let is_slow = matches!(kind, P::SlowDisk | P::SlowLink);
+    let is_slow = matches!(kind, P::SlowDisk | P::SlowLink | P::Saturated);
     let delays = is_slow || kind == P::Impaired;
     match effect.problem {
         _ if lists_effects_apart() => false,

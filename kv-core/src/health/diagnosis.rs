@@ -98,6 +98,7 @@ pub enum Problem {
     OutdatedFolder,
     NoLeader,
     SlowDisk,
+    Saturated,
     Impaired,
     Lagging,
     RequestsFail,

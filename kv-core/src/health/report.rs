@@ -140,6 +140,9 @@ pub struct Vitals {
     pub request_p99_us: Option<u64>,
     /// The same for the syncs of its log.
     pub sync_p99_us: Option<u64>,
+    /// For how many percent of the time its serial task was busy. Absent in the first seconds after a start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serial_busy_percent: Option<u64>,
     /// The size of the file system with its data folder; 0 if that is unknown.
     pub disk_bytes: u64,
     /// How much of that is free.

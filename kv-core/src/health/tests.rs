@@ -132,6 +132,9 @@ fn bad_vitals_are_reported_although_all_quorums_exist() {
         with(Vitals { sync_p99_us: Some(300_000), ..failing }),
         "The disk of a is slow. Some requests fail."
     );
+    let busy = |percent| with(Vitals { serial_busy_percent: Some(percent), ..Vitals::default() });
+    assert!(busy(95).starts_with("The serial task of a is at its limit."));
+    assert_eq!(busy(80), with(Vitals::default()));
     let certificate = Vitals { certificate_left_s: Some(3 * 86_400), ..Vitals::default() };
     assert!(with(certificate).starts_with("The certificate of a expires in 3 days."));
 }

@@ -146,6 +146,24 @@ impl Message {
         matches!(self, Self::Eventual(message) if message.is_independent())
     }
 
+    /// Whether it is a step of a read or write of `eventual` that concerns no other protocol.
+    #[must_use]
+    pub fn is_about_one_key(&self) -> bool {
+        matches!(
+            self,
+            Self::Eventual(
+                EventualMessage::Store { .. }
+                    | EventualMessage::Stored { .. }
+                    | EventualMessage::StoredAll { .. }
+                    | EventualMessage::Fetch { .. }
+                    | EventualMessage::Fetched { .. }
+                    | EventualMessage::FetchedEqual { .. }
+                    | EventualMessage::Forward { .. }
+                    | EventualMessage::Forwarded { .. }
+            )
+        )
+    }
+
     /// Whether it carries copies of writes that may be answered before they arrive, or a request on its way to a
     /// replica. Nothing but back pressure limits how many of these pile up on one link.
     #[must_use]

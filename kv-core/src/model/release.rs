@@ -23,6 +23,8 @@ impl ClusterVersion {
     pub const CROSS_CHECKS: Self = Self(3);
     /// Evens out what members store, whatever their zones and the number of replicas.
     pub const FAIR_SHARES: Self = Self(3);
+    /// Confirms several writes of `eventual` in one message.
+    pub const SHARED_CONFIRMATIONS: Self = Self(3);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.

@@ -24,8 +24,8 @@ use crate::model::time::Now;
 use crate::outbox::Outbox;
 use crate::pins::Pins;
 use crate::raft::groups::Groups;
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{Store, Waits};
 use crate::strong::Strong;
 
 #[derive(Clone, Debug)]
@@ -114,8 +114,9 @@ impl Admin {
         env: &mut Env<'_>,
         id: RequestId,
         page: (ExportCursor, ReplyLimit),
+        waits: &mut Waits,
     ) {
-        self.exports.read(env, &mut self.last_id, id, page);
+        self.exports.read(env, &mut self.last_id, id, page, waits);
     }
 
     pub(super) fn review(&mut self, env: &mut Env<'_>) {

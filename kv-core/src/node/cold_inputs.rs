@@ -1,4 +1,4 @@
-//! The requests and messages of `eventual` and `causal` that wait for blocks of their keys.
+//! The requests and messages of `eventual`, `causal` and backups that wait for the disk.
 //!
 //! To the keyspace, such an input looks as if the network had delayed it, and one that waits too long as if it was lost.
 //! A client is told that the node is busy. Inputs for other keys do not wait. `strong` waits inside its shards instead,
@@ -20,6 +20,9 @@ use crate::model::memory;
 use crate::model::message::Message;
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
+use crate::model::message::eventual::scan::Scanning;
+use crate::model::message::export::ExportMessage;
 use crate::model::request::Request;
 use crate::model::request::causal::{Access, CausalRequest};
 use crate::model::request::eventual::EventualRequest;
@@ -28,6 +31,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::outbox::Outbox;
+use crate::pins;
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
 use crate::timers::earliest;
@@ -40,6 +44,14 @@ pub(super) const WAITING_MAX: usize = 4_096;
 pub(super) enum Work {
     Call(Call),
     Message { cluster: Option<ClusterId>, sender: Replica, message: Message },
+}
+
+/// How an input has waited so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Progress {
+    pub waits: Waits,
+    /// `None` before its first wait.
+    deadline: Option<Mono>,
 }
 
 #[derive(Clone, Debug)]
@@ -77,24 +89,43 @@ impl ColdInputs {
         self.next_deadline
     }
 
-    /// Returns an input if it can be handled now. Otherwise it waits, or is given up because too many do.
-    pub(super) fn admit(&mut self, env: &mut Env<'_>, mut work: Work) -> Option<Work> {
-        let mut waits = Waits::default();
-        let Some(read) = work.prefetch(env, &mut waits) else { return Some(work) };
-        if WAITING_MAX <= self.len || env.settings.share(memory::COLD_INPUTS) as u64 <= self.bytes {
-            work.give_up(env.out);
-            return None;
+    /// Returns an input if the blocks of its keys are at hand. Otherwise it waits.
+    pub(super) fn admit(&mut self, env: &mut Env<'_>, work: Work) -> Option<Work> {
+        let mut progress = Progress::default();
+        if work.prefetch(env, &mut progress.waits).is_none() {
+            return Some(work);
         }
-        let usual = env.settings.span(Setting::RequestTimeoutMs);
-        let deadline = env.now + work.timeout(usual).map_or(usual, |timeout| *timeout);
-        let mut bytes = 0;
-        work.visit(|_, key, value_bytes| bytes += (key.len() + value_bytes) as u64);
-        self.insert(read, Waiting { work: Box::new(work), waits, deadline, bytes });
+        self.put_aside(env, work, progress);
         None
     }
 
+    /// Lets an input wait, if it awaits a read. It is given up if too many do.
+    pub(super) fn put_aside(&mut self, env: &mut Env<'_>, mut work: Work, progress: Progress) {
+        let Progress { waits, deadline } = progress;
+        let Some(read) = waits.awaited() else { return };
+        let is_full =
+            WAITING_MAX <= self.len || env.settings.share(memory::COLD_INPUTS) as u64 <= self.bytes;
+        // A backup reads one page at a time, and would fail without it.
+        if is_full && !work.is_export() {
+            return work.give_up(env.out);
+        }
+        let usual = match work.is_export() {
+            true => pins::TIMEOUT,
+            false => env.settings.span(Setting::RequestTimeoutMs),
+        };
+        let deadline =
+            deadline.unwrap_or_else(|| env.now + work.timeout(usual).map_or(usual, |it| *it));
+        let mut bytes = 0;
+        work.visit(|_, key, value_bytes| bytes += (key.len() + value_bytes) as u64);
+        self.insert(read, Waiting { work: Box::new(work), waits, deadline, bytes });
+    }
+
     /// Returns the inputs that can be handled now that a read has ended, each with the time that it has left.
-    pub(super) fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) -> Vec<Work> {
+    pub(super) fn on_prefetched(
+        &mut self,
+        env: &mut Env<'_>,
+        read: PrefetchId,
+    ) -> Vec<(Work, Progress)> {
         let mut ready = Vec::new();
         for mut waiting in self.waiting.remove(&read).unwrap_or_default() {
             (self.len, self.bytes) = (self.len - 1, self.bytes - waiting.bytes);
@@ -103,7 +134,8 @@ impl ColdInputs {
             } else if let Some(next) = waiting.work.prefetch(env, &mut waiting.waits) {
                 self.insert(next, waiting);
             } else {
-                ready.push(waiting.resume(env.now));
+                let progress = Progress { waits: waiting.waits, deadline: Some(waiting.deadline) };
+                ready.push((waiting.resume(env.now), progress));
             }
         }
         self.next_deadline.take_if(|_| self.len == 0);
@@ -176,8 +208,33 @@ enum Space {
 }
 
 impl Work {
+    /// Whether it reads a range of keys. Only its part can then find out whether it must wait.
+    pub(super) fn reads_range(&self) -> bool {
+        let Self::Message { message, .. } = self else { return self.is_export() };
+        matches!(
+            message,
+            Message::Export(ExportMessage::Read { .. })
+                | Message::Causal(CausalMessage::Copy { .. })
+                | Message::Eventual(
+                    EventualMessage::Scanning(Scanning::Scan { .. })
+                        | EventualMessage::HandOffClock { .. }
+                        | EventualMessage::AntiEntropy(AntiEntropy::Versions(Versions {
+                            covers: Some(_),
+                            ..
+                        }))
+                )
+        )
+    }
+
+    fn is_export(&self) -> bool {
+        match self {
+            Self::Call(call) => matches!(*call.request, Request::Export(_)),
+            Self::Message { message, .. } => matches!(message, Message::Export(_)),
+        }
+    }
+
     fn prefetch(&self, env: &mut Env<'_>, waits: &mut Waits) -> Option<PrefetchId> {
-        if !env.store.has_tables() {
+        if !env.store.has_tables() && waits.is_first_try() {
             return None;
         }
         let mut keys = Vec::new();
@@ -212,12 +269,21 @@ impl Work {
             }
             Message::Eventual(
                 EventualMessage::StoreBatch { objects, .. }
-                | EventualMessage::HandOff { objects, .. },
+                | EventualMessage::HandOff { objects, .. }
+                | EventualMessage::AntiEntropy(
+                    AntiEntropy::Objects(objects)
+                    | AntiEntropy::Versions(Versions { objects, covers: None, .. }),
+                ),
             ) => {
                 let one = |(key, object): &(Bytes, Object)| {
                     visit(Space::Eventual, key, object.value_bytes());
                 };
                 objects.iter().for_each(one);
+            }
+            Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Missing {
+                keys, ..
+            })) => {
+                keys.iter().for_each(|key| visit(Space::Eventual, key, 0));
             }
             Message::Causal(CausalMessage::Forward { request, .. }) => visit_causal(request, visit),
             Message::Causal(

@@ -9,15 +9,17 @@ use alloc::string::ToString;
 
 use bytes::Bytes;
 
-use super::cold_inputs::{self, ColdInputs, Work};
+use super::cold_inputs::{self, ColdInputs, Progress, Work};
 use super::metadata::{self, METADATA};
 use super::{Call, Halt, Node, inputs};
 use crate::causal;
 use crate::cluster::BadClaim;
 use crate::detours::{self, Change, Detours};
+use crate::eventual::Eventual;
 use crate::gossip::Digest;
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::event::{DropReason, EventKind, raft};
+use crate::io::Frame;
+use crate::model::event::{Cause, DropReason, EventKind, raft};
 use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, PrefetchId, Replica, RequestId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::ClusterMessage;
@@ -31,6 +33,7 @@ use crate::model::request::admin::AdminRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
 use crate::raft::RaftEvent;
+use crate::storage::Waits;
 use crate::storage::disk::Disk;
 
 // Messages.
@@ -78,9 +81,6 @@ impl Node {
             Message::Detour(_) => self.out.dropped(from, DropReason::ForeignCluster),
             // The other protocols accept messages only from members.
             _ if !self.is_from_member(cluster, sender) => {}
-            Message::Export(message) => {
-                self.with_admin(now, disk, |it, env| it.exports.on_message(env, from, message));
-            }
             Message::Check(message) => {
                 self.with_checks(now, disk, |it, env| it.on_message(env, sender, *message));
             }
@@ -88,7 +88,7 @@ impl Node {
             Message::Causal(message) if self.causal.proves_loss(&message) => {
                 self.halt_as_outdated(from);
             }
-            Message::Eventual(_) | Message::Causal(_) => {
+            Message::Eventual(_) | Message::Causal(_) | Message::Export(_) => {
                 if self.is_first_arrival(from, &message) {
                     self.begin(now, Work::Message { cluster, sender, message }, disk);
                 }
@@ -97,6 +97,15 @@ impl Node {
                 self.with_strong(now, disk, |it, env| it.on_messages(env, from, messages));
             }
         }
+    }
+
+    pub(super) fn on_frame(&mut self, now: Now, Frame(envelopes): Frame, disk: &mut dyn Disk) {
+        self.with_eventual(now, disk, |it, _| it.gather_stores());
+        for envelope in envelopes {
+            self.out.begin(now, Cause::Message { from: envelope.from, id: envelope.id });
+            self.on_message(now, *envelope, disk);
+        }
+        self.with_eventual(now, disk, Eventual::store_gathered);
     }
 
     /// Whether a message is no repetition of a forwarded request. This must be decided before others can overtake it.
@@ -175,7 +184,9 @@ impl Node {
 
     /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
     fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut dyn Disk) {
-        self.update_holds_keys(disk);
+        if self.cluster.hello().cluster != Some(layout.cluster) {
+            self.update_holds_keys(disk);
+        }
         let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
             mine.cluster == layout.cluster
                 && mine.eras != layout.eras
@@ -553,10 +564,9 @@ impl Node {
 
     /// Passes an input to its part, as soon as that need not wait for the disk.
     fn begin(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
-        if let Some(work) =
-            self.with_cold_inputs(now, disk, |it, env| it.admit(env, work)).flatten()
-        {
-            self.hand_to_part(now, work, disk);
+        let ready = self.with_cold_inputs(now, disk, |it, env| it.admit(env, work)).flatten();
+        if let Some(work) = ready {
+            self.hand_to_part(now, work, Progress::default(), disk);
         }
     }
 
@@ -569,32 +579,47 @@ impl Node {
     ) {
         self.store.prefetched(id, bytes);
         self.with_strong(now, disk, |it, env| it.on_prefetched(env, id));
+        self.with_eventual(now, disk, |it, env| it.on_prefetched(env, id));
+        self.with_causal(now, disk, |it, env| it.on_prefetched(env, id));
         let ready = self.with_cold_inputs(now, disk, |it, env| it.on_prefetched(env, id));
-        for work in ready.into_iter().flatten() {
+        for (work, progress) in ready.into_iter().flatten() {
             let is_still_allowed = match &work {
                 Work::Call(call) => !self.refuses(call),
                 Work::Message { cluster, sender, .. } => self.is_from_member(*cluster, *sender),
             };
             if is_still_allowed {
-                self.hand_to_part(now, work, disk);
+                self.hand_to_part(now, work, progress, disk);
             }
         }
     }
 
-    fn hand_to_part(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
+    fn hand_to_part(&mut self, now: Now, work: Work, mut progress: Progress, disk: &mut dyn Disk) {
+        let (copy, waits) = (work.reads_range().then(|| work.clone()), &mut progress.waits);
         match work {
-            Work::Call(call) => self.carry_out(now, call, disk),
-            Work::Message { sender, message: Message::Eventual(message), .. } => {
-                self.with_eventual(now, disk, |it, env| it.on_message(env, sender.node, message));
-            }
-            Work::Message { sender, message: Message::Causal(message), .. } => {
-                self.with_causal(now, disk, |it, env| it.on_message(env, sender.node, message));
-            }
-            Work::Message { .. } => unreachable!("other messages are passed on at once"),
+            Work::Call(call) => self.carry_out(now, call, waits, disk),
+            Work::Message { sender: Replica { node: from, .. }, message, .. } => match message {
+                Message::Eventual(message) => {
+                    self.with_eventual(now, disk, |it, env| {
+                        it.on_message(env, from, message, waits)
+                    });
+                }
+                Message::Causal(message) => {
+                    self.with_causal(now, disk, |it, env| it.on_message(env, from, message, waits));
+                }
+                Message::Export(read) => {
+                    self.with_admin(now, disk, |it, env| {
+                        it.exports.on_message(env, from, read, waits)
+                    });
+                }
+                _ => unreachable!("other messages are passed on at once"),
+            },
+        }
+        if let Some(work) = copy {
+            self.with_cold_inputs(now, disk, |it, env| it.put_aside(env, work, progress));
         }
     }
 
-    fn carry_out(&mut self, now: Now, call: Call, disk: &mut dyn Disk) {
+    fn carry_out(&mut self, now: Now, call: Call, waits: &mut Waits, disk: &mut dyn Disk) {
         let Call { id, request, reply_limit, .. } = call;
         match *request {
             Request::Eventual(request) => {
@@ -612,7 +637,9 @@ impl Node {
                 }
             }
             Request::Export(cursor) => {
-                self.with_admin(now, disk, |it, env| it.export(env, id, (cursor, reply_limit)));
+                self.with_admin(now, disk, |it, env| {
+                    it.export(env, id, (cursor, reply_limit), waits)
+                });
             }
             Request::Causal { request, timeout } => {
                 self.with_causal(now, disk, |it, env| {

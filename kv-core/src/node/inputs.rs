@@ -7,7 +7,6 @@ use crate::io::Input;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::event::{Cause, Operation};
 use crate::model::message::Message;
-use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::GossipMessage;
 use crate::model::request::Request;
 use crate::model::request::admin::{AdminRequest, Certainty};
@@ -45,17 +44,10 @@ pub(super) fn reason_to_refuse(
 /// Whether the Raft groups must be looked at after this input, even if they have no work of their own.
 pub(super) fn concerns_groups(input: &Input) -> bool {
     match input {
+        Input::Message(envelope) if envelope.message.is_about_one_key() => false,
         Input::Message(envelope) => !matches!(
             envelope.message,
-            Message::Eventual(
-                EventualMessage::Store { .. }
-                    | EventualMessage::Stored { .. }
-                    | EventualMessage::Fetch { .. }
-                    | EventualMessage::Fetched { .. }
-                    | EventualMessage::FetchedEqual { .. }
-                    | EventualMessage::Forward { .. }
-                    | EventualMessage::Forwarded { .. }
-            ) | Message::Gossip(
+            Message::Gossip(
                 GossipMessage::Heartbeats { .. } | GossipMessage::TimedHeartbeats { .. }
             ) | Message::Causal(_)
         ),
@@ -67,7 +59,7 @@ pub(super) fn concerns_groups(input: &Input) -> bool {
                     | EventualRequest::Delete { .. }
             ) | Request::Causal { .. }
         ),
-        Input::Synced { .. } => false,
+        Input::Synced { .. } | Input::Frame(_) => false,
         _ => true,
     }
 }
@@ -84,7 +76,10 @@ pub(super) fn cause_of(input: &Input) -> Cause {
         Input::Synced { upto, .. } => Cause::Synced(*upto),
         Input::JobDone { id, .. } => Cause::Job(*id),
         Input::Prefetched { id, .. } => Cause::Prefetch(*id),
-        Input::Timer | Input::Stopping | Input::ElectionTimeout(_) => Cause::Timer,
+        // Each message of a frame is then named in its turn.
+        Input::Frame(_) | Input::Timer | Input::Stopping | Input::ElectionTimeout(_) => {
+            Cause::Timer
+        }
     }
 }
 

@@ -186,8 +186,8 @@ impl Metadata {
                 .map(|made| (made, bytes));
         }
         group.send_chunks(|snapshot, _| {
-            let (manifest, bytes) = self.snapshot.as_ref()?;
-            (manifest.id() == snapshot).then(|| bytes.clone())
+            let offered = self.snapshot.as_ref().filter(|(manifest, _)| manifest.id() == snapshot);
+            offered.map(|(_, bytes)| bytes.clone()).into()
         });
     }
 

@@ -7,6 +7,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -45,9 +46,12 @@ impl Group {
     }
 
     /// Sends the chunks that replicas wait for. `read` gets the id of a snapshot and the number of a chunk.
-    pub fn send_chunks(&mut self, mut read: impl FnMut(u64, u32) -> Option<Bytes>) {
-        while let Some((to, snapshot, number)) = self.core.out.chunks.pop_front() {
-            if let (Some(bytes), Role::Leader(leader)) = (read(snapshot, number), &self.role) {
+    /// A chunk that is pending stays the first one for the next call.
+    pub fn send_chunks(&mut self, mut read: impl FnMut(u64, u32) -> Poll<Option<Bytes>>) {
+        while let Some(&(to, snapshot, number)) = self.core.out.chunks.front() {
+            let Poll::Ready(chunk) = read(snapshot, number) else { return };
+            self.core.out.chunks.pop_front();
+            if let (Some(bytes), Role::Leader(leader)) = (chunk, &self.role) {
                 leader.send_chunk(&mut self.core, to, (snapshot, number), bytes);
             }
         }

@@ -16,6 +16,8 @@ use crate::model::status::{CacheStatus, Quotient};
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cache {
     limit: u64,
+    /// The part of the limit that others use.
+    lent: u64,
     bytes: u64,
     /// The position of each block in the ring. This table is never iterated, so its order does not matter.
     places: HashTable<usize>,
@@ -70,6 +72,14 @@ impl Cache {
         }
     }
 
+    /// Leaves this many bytes of its limit to others from now on, but at most half.
+    pub(super) fn lend(&mut self, bytes: u64) {
+        self.lent = bytes.min(self.limit / 2);
+        while self.limit < self.lent + self.bytes {
+            self.evict();
+        }
+    }
+
     /// The bytes in the cache, its hits, and its misses.
     pub(super) fn status(&self) -> CacheStatus {
         let Self { bytes, hits, misses, .. } = *self;
@@ -86,7 +96,7 @@ impl Cache {
         if self.limit / 2 < size {
             return;
         }
-        while self.limit < self.bytes + size {
+        while self.limit < self.lent + self.bytes + size {
             self.evict();
         }
         self.bytes += size;
@@ -116,6 +126,8 @@ impl Cache {
                 *at = hand;
             }
         }
+        // The newest block has taken the free place, and gets a whole round in which to be used.
+        self.hand += 1;
     }
 }
 
@@ -126,4 +138,17 @@ fn hash((file, offset): (FileId, u64)) -> u64 {
 
 fn size(block: &Block) -> u64 {
     block.bytes().len() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_cache_keeps_prefetched_blocks_until_older_ones_are_gone() {
+        let block = Block::decode([0, 0, 0, 0, 1, 0, 0, 0].to_vec().into()).unwrap();
+        let mut cache = Cache::new(20 * size(&block));
+        (0..28).for_each(|offset| cache.add_early(FileId(1), offset, block.clone()));
+        assert!((20..28).all(|offset| cache.peek(FileId(1), offset).is_some()));
+    }
 }

@@ -19,6 +19,7 @@ use super::root::{self, Suspect};
 use super::scrub;
 use super::sweep::Sweep;
 use super::table::TableMeta;
+use super::table::reader::TableEnd;
 use crate::model::id::FileId;
 use crate::storage::disk::{DiskError, JobDisk};
 
@@ -44,6 +45,8 @@ pub enum Job {
     Install {
         /// The encoded root, which is written to both slots.
         root: Bytes,
+        /// The tables that it adds. The job reads their ends, so that the node can open them without waiting.
+        added: Vec<TableMeta>,
     },
     /// Remove files that nothing refers to.
     Remove { files: Vec<FileId> },
@@ -70,7 +73,7 @@ pub enum JobResult {
         lost: Vec<Suspect>,
     },
     /// The result of [`Job::Install`].
-    Installed,
+    Installed(Vec<TableEnd>),
     /// The result of [`Job::Remove`].
     Removed,
     /// The result of [`Job::VerifySegment`] and [`Job::VerifyTable`].
@@ -95,7 +98,11 @@ impl Job {
             }
             Self::Compact(compaction) => compaction.run(disk),
             Self::Sweep(sweep) => sweep.run(disk),
-            Self::Install { root } => root::install(root, disk).map(|()| JobResult::Installed),
+            Self::Install { root, added } => {
+                root::install(root, disk)?;
+                let ends = added.iter().filter_map(|table| TableEnd::read(table, disk));
+                Ok(JobResult::Installed(ends.collect()))
+            }
             Self::Remove { files } => {
                 // Files that cannot be removed now are removed at the next start.
                 for file in files {

@@ -113,6 +113,15 @@ impl Merge {
         Ok(())
     }
 
+    /// Ends the merge after an error. The sources behind the one that has failed try their first read, too, so that a
+    /// disk that does not wait learns all that is missing at once.
+    pub(super) fn give_up(&mut self, disk: &dyn Disk) {
+        self.late.pop();
+        for source in self.late.drain(..) {
+            let _ = self.sources[source].step(disk);
+        }
+    }
+
     /// After an error, skips the block that could not be read. Returns the range of keys that it may have
     /// contained, from the first up to but not including the second.
     pub(super) fn skip(&mut self) -> Option<(Bytes, Bytes)> {

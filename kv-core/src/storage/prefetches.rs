@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::disk::Disk;
+use super::table::index::Span;
 use crate::model::id::{FileId, PrefetchId};
 
 /// The most reads that the shell has at a time.
@@ -16,16 +17,28 @@ const RUNNING_MAX: usize = 64;
 /// The most reads that are running or queued.
 const OPEN_MAX: usize = 16_384;
 
-/// A read of one block of a table, for the shell to carry out on another thread.
+/// A read of a part of a table, for the shell to carry out on another thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Prefetch {
     pub(super) file: FileId,
     pub(super) offset: u64,
     pub(super) length: u64,
+    /// Whether it is one block, for the cache.
+    pub(super) is_block: bool,
 }
 
 impl Prefetch {
-    /// Reads the block. Returns `None` after any error: the lookup that needs the block reads it again, and reports that.
+    pub(super) fn of_block(file: FileId, Span { offset, length }: Span) -> Self {
+        Self { file, offset, length, is_block: true }
+    }
+
+    /// The file, the offset and the length, for a shell that brings its own buffer instead of calling [`Self::run`].
+    #[must_use]
+    pub fn range(self) -> (FileId, u64, u64) {
+        (self.file, self.offset, self.length)
+    }
+
+    /// Reads the bytes. Returns `None` after any error: the work that needs them reads them again, and reports that.
     #[must_use]
     pub fn run(self, disk: &dyn Disk) -> Option<Bytes> {
         disk.read_at(self.file, self.offset, self.length).ok().map(Bytes::from)
@@ -40,6 +53,8 @@ pub(super) struct Prefetches {
     queued: VecDeque<(PrefetchId, Prefetch)>,
     running: BTreeMap<PrefetchId, Prefetch>,
     open_bytes: u64,
+    /// The part of them that is for scans.
+    scan_bytes: u64,
     running_bytes: u64,
     last: PrefetchId,
 }
@@ -60,6 +75,7 @@ impl Prefetches {
             self.ids.insert(read, self.last);
             self.queued.push_back((self.last, read));
             self.open_bytes += read.length;
+            self.scan_bytes += if read.is_block { 0 } else { read.length };
         }
         self.last
     }
@@ -67,6 +83,16 @@ impl Prefetches {
     /// Whether more reads could be open before their blocks would push each other out of the cache.
     pub(super) fn has_room(&self) -> bool {
         self.open_bytes < self.bytes_max && self.ids.len() < OPEN_MAX
+    }
+
+    /// The bytes of the open reads that are for scans.
+    pub(super) fn scan_bytes(&self) -> u64 {
+        self.scan_bytes
+    }
+
+    /// Whether a read is queued or running.
+    pub(super) fn is_open(&self, id: PrefetchId) -> bool {
+        self.running.contains_key(&id) || self.queued.front().is_some_and(|(first, _)| *first <= id)
     }
 
     /// Starts the next read, if there is one and the limits allow it.
@@ -86,6 +112,7 @@ impl Prefetches {
         self.ids.remove(&read);
         self.running_bytes -= read.length;
         self.open_bytes -= read.length;
+        self.scan_bytes -= if read.is_block { 0 } else { read.length };
         Some(read)
     }
 
@@ -100,7 +127,7 @@ mod tests {
     use super::*;
 
     fn read(offset: u64) -> Prefetch {
-        Prefetch { file: FileId(1), offset, length: 100 }
+        Prefetch { file: FileId(1), offset, length: 100, is_block: true }
     }
 
     #[test]

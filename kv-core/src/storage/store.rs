@@ -17,7 +17,6 @@ mod view;
 mod write_stalls;
 
 pub use disk_reserve::Loan;
-pub use read::Waits;
 pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
 pub use view::{LevelView, Probe, StoreView, TableView};
@@ -36,7 +35,7 @@ use super::log_recovery::{self, OpenError, Recovery};
 use super::log_writer::{Log, StoreError, Unsynced};
 use super::memtable::Memtable;
 use super::options::StoreOptions;
-use super::prefetches::{Prefetch, Prefetches};
+use super::prefetcher::Prefetcher;
 use super::root::{self, Flushed};
 use crate::model::id::LogPosition;
 use crate::storage::disk::{Disk, DiskError};
@@ -57,10 +56,10 @@ pub struct Store {
     /// The serial numbers of all snapshots that are still held, ascending. Snapshots at the same serial
     /// number each count.
     snapshots: Vec<u64>,
+    /// Whether the last part of an unlogged batch is still to come.
+    has_open_batch: bool,
     cache: Cache,
-    prefetches: Prefetches,
-    /// The latest prefetch, if its block was unreadable or too large for the cache. Nobody waits for it again.
-    uncacheable: Option<Prefetch>,
+    prefetcher: Prefetcher,
     counts: Counts,
     work: Work,
     /// Whether the reserve file exists in full size.
@@ -211,12 +210,28 @@ impl Store {
         stream: u64,
         position: u64,
     ) -> Result<(), StoreError> {
+        self.apply_unlogged_part(batch)?;
+        self.stream_positions.insert(stream, position);
+        self.has_open_batch = false;
+        self.freeze_if_full();
+        Ok(())
+    }
+
+    /// Applies a first or further part of an unlogged batch, which reads see at once. [`Self::apply_unlogged`] must
+    /// bring the last part before the store changes otherwise. Only the first part can be refused.
+    pub fn apply_unlogged_part(&mut self, part: &Batch) -> Result<(), StoreError> {
         if MEMTABLES_HARD_LIMIT <= self.frozen.len() {
             return Err(self.overloaded());
         }
-        self.stream_positions.insert(stream, position);
-        self.apply_to_memtable(batch);
+        self.has_open_batch = true;
+        self.insert(part);
         Ok(())
+    }
+
+    /// Whether the memtable is due to be flushed, so that an open batch should end.
+    #[must_use]
+    pub fn is_memtable_full(&self) -> bool {
+        self.options.memtable_bytes <= self.active.bytes()
     }
 
     /// The position in another log up to which its changes are in tables and survive a crash. Later entries
@@ -241,6 +256,7 @@ impl Store {
 
     /// Keeps the current state of the store readable.
     pub fn snapshot(&mut self) -> Snapshot {
+        assert!(!self.has_open_batch, "a snapshot has all of a batch or nothing");
         self.snapshots.push(self.serial);
         Snapshot(self.serial)
     }
@@ -335,9 +351,9 @@ impl Store {
             serial,
             stream_positions: BTreeMap::new(),
             snapshots: Vec::new(),
+            has_open_batch: false,
             cache: Cache::new(options.cache_bytes),
-            prefetches: Prefetches::new(options.cache_bytes / 4),
-            uncacheable: None,
+            prefetcher: Prefetcher::new(&options),
             counts: Counts::default(),
             reserved: true,
             borrowed: 0,
@@ -372,16 +388,25 @@ impl Store {
 
     /// Applies a batch to the memtable, and freezes the memtable if it is full.
     fn apply_to_memtable(&mut self, batch: &Batch) {
+        self.insert(batch);
+        self.freeze_if_full();
+    }
+
+    fn insert(&mut self, batch: &Batch) {
         let active = Arc::make_mut(&mut self.active);
         log_recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
         self.counts.user_bytes += batch.payload().len() as u64;
         self.added_while_full += if self.reserved { 0 } else { batch.payload().len() as u64 };
-        if self.options.memtable_bytes <= active.bytes() {
+    }
+
+    fn freeze_if_full(&mut self) {
+        if self.is_memtable_full() {
             self.freeze();
         }
     }
 
     fn freeze(&mut self) {
+        assert!(!self.has_open_batch, "a table has all of a batch or nothing");
         let flushed = Flushed {
             log_start: self.log.last_segment().unwrap_or(self.tables.root.log_start),
             seq: self.log.last_seq,

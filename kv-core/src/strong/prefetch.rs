@@ -4,12 +4,15 @@
 //! in order. So while one waits, the blocks for the following ones are read at the same time.
 
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
 use super::command::{Change, Command};
 use super::shard::replica::ShardReplica;
+use super::state::KnownRecords;
 use super::{Env, store_key};
+use crate::model::error::ReadFault;
 use crate::model::id::{Index, PrefetchId, ShardId};
 use crate::model::memory;
 use crate::model::message::raft::{Entry, Payload};
@@ -23,36 +26,50 @@ const BACKLOG_MAX: u64 = 4_096;
 /// How far the committed entries of a replica have their blocks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EntryPrefetch {
-    /// The read that the next entry waits for.
-    awaited: Option<PrefetchId>,
-    /// The last entry that has waited, and how often.
-    waits: (Index, Waits),
+    /// Whether the next entry waits for a read.
+    is_waiting: bool,
+    waits: Waits,
+    /// What the entry with this index has looked up.
+    known: (Index, KnownRecords),
     /// The last entry whose blocks were asked for.
     asked_upto: Index,
 }
 
 impl EntryPrefetch {
     pub(super) fn is_waiting(&self) -> bool {
-        self.awaited.is_some()
+        self.is_waiting
     }
 
     pub(super) fn on_prefetched(&mut self, id: PrefetchId) {
-        self.awaited.take_if(|awaited| *awaited == id);
+        self.is_waiting &= self.waits.awaited() != Some(id);
     }
 
-    /// Whether the entry that is due must wait. `change` is what it does.
-    pub(super) fn must_wait(
+    /// [Attempts](Store::attempt) what the entry that is due reads. `change` is what it does.
+    pub(super) fn attempt<T>(
         &mut self,
-        (shard, index): (ShardId, Index),
-        change: &Change,
+        (shard, index, change): (ShardId, Index, &Change),
         store: &mut Store,
         disk: &dyn Disk,
-    ) -> bool {
-        if self.waits.0 != index {
-            self.waits = (index, Waits::default());
+        mut work: impl FnMut(&mut Store, &dyn Disk, &mut KnownRecords) -> Result<T, ReadFault>,
+    ) -> Poll<Result<T, ReadFault>> {
+        let (of_entry, known) = core::mem::take(&mut self.known);
+        let mut known = if of_entry == index { known } else { KnownRecords::default() };
+        let known_before = known.len();
+        let result = store.attempt(&mut self.waits, disk, |store, disk| {
+            let result = work(store, disk, &mut known);
+            if has_missed(&result) {
+                known.expect(keys_of_change(shard, change), store, disk)?;
+            }
+            result
+        });
+        self.is_waiting = result.is_pending();
+        if self.is_waiting {
+            if known_before < known.len() {
+                self.waits.note_progress();
+            }
+            self.known = (index, known);
         }
-        self.awaited = store.prefetch(keys_of_change(shard, change), &mut self.waits.1, disk);
-        self.is_waiting()
+        result
     }
 
     /// Asks for the blocks of the entries behind the one that waits.
@@ -76,6 +93,12 @@ impl EntryPrefetch {
             }
         }
     }
+}
+
+/// Whether an attempt has ended at something that it would have to wait for. It should then name all keys that it knows
+/// of, so that their blocks are read side by side.
+pub(super) fn has_missed<T>(result: &Result<T, ReadFault>) -> bool {
+    result.as_ref().is_err_and(|fault| !fault.is_damage())
 }
 
 /// Whether so many entries wait for the disk that a replica must take no new ones.
@@ -111,7 +134,12 @@ fn keys_of_change(shard: ShardId, change: &Change) -> impl Iterator<Item = Vec<u
         Change::Transact { transaction, .. } => (&[][..], Some(transaction)),
         _ => (&[][..], None),
     };
+    let leases = transaction.into_iter().flat_map(Transaction::leases).chain(match change {
+        Change::Lease { id, .. } => Some(*id),
+        _ => None,
+    });
     in_store(shard, operations.iter().map(|operation| &operation.key), transaction)
+        .chain(leases.map(move |id| store_key::lease(shard, id)))
 }
 
 /// These keys and the single keys of a transaction, in both of its branches, as the store has them.

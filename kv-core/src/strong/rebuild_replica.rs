@@ -6,6 +6,8 @@
 //!
 //! A replica that lacks entries, or the [space](super::full_disk) for them, gets its state replaced in the same way.
 
+use core::task::Poll;
+
 use alloc::vec::Vec;
 
 use super::full_disk::{fits_without_state, has_space_for, note_replaced_chunks};
@@ -86,11 +88,12 @@ impl Strong {
     pub(super) fn install_snapshot(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let Some(group) = env.groups.get(shard.group()) else { return };
         let Some(manifest) = group.to_install() else { return };
-        let Some(replica) = self.shards.get(shard) else { return };
+        let Some(replica) = self.shards.get_mut(shard) else { return };
         let (last, count) = (manifest.last.index, manifest.chunks.len() as u32);
         let (number, is_cleared) = (replica.transfer.installed(), replica.transfer.is_installing());
         if number < count && (replica.awaits_snapshot() || replica.state().applied() < last) {
-            let chunk = group.received_chunk(number, env.store, &*env.disk);
+            let chunk = replica.transfer.poll_received(env.now.mono, group, env.store, &*env.disk);
+            let Poll::Ready(chunk) = chunk else { return };
             // If a chunk cannot be read or written now, it is tried again with the next input.
             let Ok(Some(bytes)) = chunk else {
                 self.shards.delay_transfer(shard);

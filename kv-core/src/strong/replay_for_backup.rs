@@ -146,10 +146,12 @@ fn apply(
     store: &mut Store,
     disk: &dyn Disk,
 ) -> Result<(), ReadFault> {
-    state.apply(entry, None, store, disk).map(drop).map_err(|error| match error {
-        NotApplied::Unreadable(fault) => fault,
-        NotApplied::Refused(_) | NotApplied::Waiting => {
-            ReadFault::Undecodable("the log of a shard")
+    state.apply(entry, None, store, disk).map(|_| state.end_batch(store)).map_err(|error| {
+        match error {
+            NotApplied::Unreadable(fault) => fault,
+            NotApplied::Refused(_) | NotApplied::Waiting => {
+                ReadFault::Undecodable("the log of a shard")
+            }
         }
     })
 }

@@ -260,6 +260,10 @@ impl Operations {
         Some(recalled)
     }
 
+    pub(super) fn is_open(&self, id: CorrelationId) -> bool {
+        self.open.get(&id).is_some()
+    }
+
     pub(super) fn next_deadline(&self) -> Option<Mono> {
         let retry = self.retries.first().map(|(at, _)| *at);
         earliest(earliest(self.open.next_deadline(), retry), self.sources.next_deadline())

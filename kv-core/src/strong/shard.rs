@@ -170,6 +170,11 @@ impl Shards {
         self.gather(shard);
     }
 
+    /// Forgets the operations that have ended while they waited for the disk, which may hang.
+    pub(super) fn forget_ended(&mut self, is_open: impl Fn(CorrelationId) -> bool) {
+        self.replicas.values_mut().for_each(|replica| replica.reads.forget_ended(&is_open));
+    }
+
     fn gather(&mut self, shard: ShardId) {
         self.gathered.insert(shard);
         self.awaits_turn_end = true;
@@ -266,8 +271,14 @@ impl Shards {
         if share < replica.feed.bytes() {
             self.trim_other_feeds(shard, share, env.settings);
         }
-        self.review_ticks(env, shard);
         Ok(Some(woken))
+    }
+
+    /// Must follow the entries that were applied, before anything else uses the store.
+    pub(super) fn end_batch(&mut self, env: &mut Env<'_>, shard: ShardId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.end_batch(env.store);
+        self.review_ticks(env, shard);
     }
 
     /// If the last revisions of all shards are too large together, those of the other shards go.

@@ -12,6 +12,7 @@
 
 mod history;
 mod key_and_lease_expiry;
+mod known_records;
 mod leases;
 mod pending_effects;
 mod read_at_revision;
@@ -21,9 +22,11 @@ mod tests;
 mod transaction;
 
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use self::pending_effects::Draft;
 
+pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
 use super::command::{Change, Command, Retention, WriteId};
 use super::prefetch::EntryPrefetch;
@@ -38,7 +41,7 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{KeyChange, Scope, StrongReply, Transaction};
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, StoreError};
+use crate::storage::{Batch, Store, StoreError};
 use crate::timers::earliest;
 
 /// The most bytes of a transaction's answer that a session keeps.
@@ -54,6 +57,8 @@ pub(crate) struct State {
     sessions: Sessions,
     /// Nothing expires before this time, and nothing at all if it is `None`. Each tick makes it exact.
     next_expiry: Option<LogTime>,
+    /// What the open batch must end with, and by how many bytes its entries have shrunk the state.
+    unwritten: Option<(Info, u64)>,
 }
 
 /// Why an entry was not applied. It must be applied again before any later one.
@@ -98,7 +103,14 @@ impl State {
             session_base: 0,
             expiries_from: LogTime(0),
         };
-        Self { shard, stream, info, sessions: Sessions::default(), next_expiry: None }
+        Self {
+            shard,
+            stream,
+            info,
+            sessions: Sessions::default(),
+            next_expiry: None,
+            unwritten: None,
+        }
     }
 
     /// Reads the state from a store. It is empty if the store has none.
@@ -184,10 +196,11 @@ impl State {
         store: &'a mut Store,
         disk: &'a dyn Disk,
     ) -> View<'a> {
-        View { shard: self.shard, info: self.info, now, store, disk }
+        View { shard: self.shard, info: self.info, now, store, disk, known: None }
     }
 
     /// Applies the next entry. Nothing has changed if it fails. Without `prefetch`, it waits for the disk if it must.
+    /// Entries that are applied one after the other form a batch, which [`Self::end_batch`] must end.
     pub(super) fn apply(
         &mut self,
         entry: &Entry,
@@ -202,32 +215,43 @@ impl State {
             return Ok(Applied::default());
         };
         let Command { stamp, keeps_history, change } = Command::decode(bytes)?;
-        if prefetch.is_some_and(|it| it.must_wait((self.shard, index), &change, store, disk)) {
-            return Err(NotApplied::Waiting);
-        }
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
         let new_draft =
             || Draft::new(self.shard, info, keeps_history, self.sessions.expired(info.clock));
-        let mut draft = new_draft();
-        let answer =
-            match self.carry_out(change, &mut draft, &mut self.view(info.clock, store, disk)) {
-                Ok(reply) => reply.map(Ok),
-                Err(Failure::Unreadable(fault)) => return Err(fault.into()),
-                Err(Failure::Refused(error)) => {
-                    draft = new_draft();
-                    Some(Err(error))
-                }
-            };
+        let work = |store: &mut Store, disk: &dyn Disk, known: &mut KnownRecords| {
+            let mut draft = new_draft();
+            let mut view = View { known: Some(known), ..self.view(info.clock, store, disk) };
+            match self.carry_out(&change, &mut draft, &mut view) {
+                Ok(reply) => Ok((draft, reply.map(Ok))),
+                Err(Failure::Refused(error)) => Ok((new_draft(), Some(Err(error)))),
+                Err(Failure::Unreadable(fault)) => Err(fault),
+            }
+        };
+        let result = match prefetch {
+            Some(prefetch) => prefetch.attempt((self.shard, index, &change), store, disk, work),
+            None => Poll::Ready(work(store, disk, &mut KnownRecords::default())),
+        };
+        let Poll::Ready((draft, answer)) = result? else { return Err(NotApplied::Waiting) };
         self.commit(draft, store).map(|applied| Applied { answer, ..applied })
+    }
+
+    /// Writes the position of the shard, once for all entries since the last call.
+    pub(super) fn end_batch(&mut self, store: &mut Store) {
+        let Some((info, freed)) = self.unwritten.take() else { return };
+        let mut batch = Batch::default();
+        batch.put_record(store_key::kind(self.shard, store_key::INFO), &info);
+        let ended = store.apply_unlogged(&batch, self.stream, info.applied.0);
+        ended.expect("only the first part of a batch can be refused");
+        store.note_dead(freed);
     }
 
     fn carry_out(
         &self,
-        change: Change,
+        change: &Change,
         draft: &mut Draft,
         view: &mut View<'_>,
     ) -> Result<Option<StrongReply>, Failure> {
-        Ok(Some(match change {
+        Ok(Some(match *change {
             Change::Tick { retention, most } => {
                 draft.remove_history(view, retention, most)?;
                 draft.expire(view, most)?;
@@ -242,22 +266,22 @@ impl State {
                 draft.session = Some((name, Session::opened(clock)));
                 StrongReply::Session(name)
             }
-            Change::Write { operations, id } => self.once(id, draft, |draft| {
+            Change::Write { ref operations, id } => self.once(id, draft, |draft| {
                 let outcome =
-                    draft.transact(view, &Transaction::of_batch(&operations), &Scope::ALL)?;
-                Ok(outcome.of_batch(&operations))
+                    draft.transact(view, &Transaction::of_batch(operations), &Scope::ALL)?;
+                Ok(outcome.of_batch(operations))
             })?,
-            Change::Transact { transaction, scope, reply_limit, id } => {
+            Change::Transact { ref transaction, ref scope, reply_limit, id } => {
                 self.once(id, draft, |draft| {
-                    let reply = StrongReply::Outcome(draft.transact(view, &transaction, &scope)?);
+                    let reply = StrongReply::Outcome(draft.transact(view, transaction, scope)?);
                     if id.is_some() && SESSION_REPLY_BYTES < reply.bytes() {
                         return Err(Conflict::TooMuchData.into());
                     }
-                    fitting(reply, reply_limit)
+                    Ok(fitting(reply, reply_limit)?)
                 })?
             }
-            Change::Lease { id, action, scope } => {
-                let lease = draft.change_lease(view, id, action, &scope)?;
+            Change::Lease { id, action, ref scope } => {
+                let lease = draft.change_lease(view, id, action, scope)?;
                 StrongReply::Lease { lease, revision: draft.info.revision }
             }
             Change::Compact(revision) => {
@@ -305,11 +329,10 @@ impl State {
     /// Writes a draft to the store, and then updates the state in memory.
     fn commit(&mut self, mut draft: Draft, store: &mut Store) -> Result<Applied, NotApplied> {
         draft.complete();
-        store
-            .apply_unlogged(&draft.batch, self.stream, draft.info.applied.0)
-            .map_err(NotApplied::Refused)?;
+        store.apply_unlogged_part(&draft.batch).map_err(NotApplied::Refused)?;
         let freed = draft.freed + draft.removed_history;
-        store.note_dead(freed);
+        self.unwritten =
+            Some((draft.info, freed + self.unwritten.map_or(0, |(_, earlier)| earlier)));
         self.info = draft.info;
         for id in draft.ended_sessions {
             self.sessions.remove(id);
@@ -324,9 +347,20 @@ impl State {
 }
 
 /// Refuses a reply beyond its limit.
-pub(super) fn fitting(reply: StrongReply, reply_limit: ReplyLimit) -> Result<StrongReply, Failure> {
-    reply_limit.check(reply.bytes()).map_err(RequestError::from)?;
+pub(super) fn fitting(reply: StrongReply, limit: ReplyLimit) -> Result<StrongReply, RequestError> {
+    limit.check(reply.bytes())?;
     Ok(reply)
+}
+
+impl Failure {
+    /// Takes the refusals out of the errors, so that only faults of the disk remain.
+    pub(super) fn split<T>(result: Result<T, Self>) -> Result<Result<T, RequestError>, ReadFault> {
+        match result {
+            Ok(value) => Ok(Ok(value)),
+            Err(Self::Refused(error)) => Ok(Err(error)),
+            Err(Self::Unreadable(fault)) => Err(fault),
+        }
+    }
 }
 
 impl From<ReadFault> for NotApplied {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::shard::Proposal;
 use super::shard::proposals::NotProposed;
-use super::shard::replica::ShardReplica;
+use super::shard::replica::{ShardReplica, Woken};
 use super::state::NotApplied;
 use super::{Env, Strong};
 use crate::model::id::{Epoch, Index, PrefetchId, ShardId};
@@ -73,12 +73,15 @@ impl Strong {
         self.shards.schedule_ticks(env.me.node, env.now);
     }
 
-    /// Continues the reads and entries that have waited for a block.
+    /// Continues the reads, entries and snapshots that have waited for the disk.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, id: PrefetchId) {
         self.shards.set_now(env.now.mono);
         for shard in self.shards.ids().collect::<Vec<_>>() {
             let Some(replica) = self.shards.get_mut(shard) else { continue };
             replica.prefetch.on_prefetched(id);
+            if replica.transfer.awaits(id) {
+                env.groups.touch(shard.group());
+            }
             let applied = replica.state().applied();
             for read in replica.reads.on_prefetched(id, applied) {
                 self.operations.read(env, &mut self.shards, read);
@@ -141,21 +144,48 @@ impl Strong {
 
     /// Applies entries of a shard until one cannot be applied, or [`APPLIED_MAX`] leaves the rest to the next turn.
     fn apply_some(&mut self, env: &mut Env<'_>, shard: ShardId) {
-        for _ in 0..env.settings.limit(APPLIED_MAX) {
-            let Some(entry) = env.groups.next_committed(shard.group()) else { return };
-            self.shards.digest_if_wanted(env, shard, entry.id.index.previous());
-            match self.shards.apply(env, shard, &entry) {
-                Ok(Some(woken)) => self.operations.on_applied(env, &mut self.shards, woken),
-                Ok(None) => {}
-                Err(error) => {
-                    env.groups.put_back(env.now.mono, shard.group(), entry);
-                    if let NotApplied::Unreadable(fault) = error {
-                        self.shards.damage.report(shard, &fault, env.out);
-                    }
-                    return;
+        let mut left = env.settings.limit(APPLIED_MAX);
+        while left > 0 {
+            let mut woken = Vec::new();
+            let goes_on = self.apply_batch(env, shard, &mut left, &mut woken);
+            self.shards.end_batch(env, shard);
+            woken.into_iter().for_each(|it| self.operations.on_applied(env, &mut self.shards, it));
+            match goes_on {
+                Ok(true) => {}
+                Err(NotApplied::Unreadable(fault)) => {
+                    return self.shards.damage.report(shard, &fault, env.out);
                 }
+                Ok(false) | Err(_) => return,
             }
         }
         self.shards.await_turn_end();
+    }
+
+    /// Applies entries as one batch of the store. It ends early if the memtable is full, or if a check waits for the
+    /// state in between. Returns whether more entries may be committed.
+    fn apply_batch(
+        &mut self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+        left: &mut usize,
+        woken: &mut Vec<Woken>,
+    ) -> Result<bool, NotApplied> {
+        while let Some(entry) = env.groups.next_committed(shard.group()) {
+            let index = entry.id.index;
+            self.shards.digest_if_wanted(env, shard, index.previous());
+            match self.shards.apply(env, shard, &entry) {
+                Ok(applied) => woken.extend(applied),
+                Err(error) => {
+                    env.groups.put_back(env.now.mono, shard.group(), entry);
+                    return Err(error);
+                }
+            }
+            *left -= 1;
+            let is_checked = env.checks.wanted_at(shard.group()).is_some_and(|at| at <= index);
+            if *left == 0 || is_checked || env.store.is_memtable_full() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }

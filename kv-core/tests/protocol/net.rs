@@ -380,6 +380,14 @@ impl Net {
         self.deliver();
     }
 
+    /// Delivers the messages that were held back for a node as if they had arrived together.
+    pub(crate) fn release_together(&mut self, to: usize) {
+        let (together, others): (Vec<_>, Vec<_>) =
+            self.held.drain(..).partition(|it| it.to == id(to));
+        self.held.extend(others);
+        Input::of_messages(together.into_iter().map(Box::new)).for_each(|it| self.handle(to, it));
+    }
+
     /// Advances time and handles all expired timers.
     pub(crate) fn run(&mut self, millis: u64) {
         let until = self.now.mono + Micros::from_millis(millis);

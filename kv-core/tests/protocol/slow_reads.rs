@@ -1,11 +1,15 @@
 //! Disks that are slow to read: a node asks for the blocks of a key, and serves other keys meanwhile.
 
+use kv_core::model::auth::KeyRange;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
-use kv_core::model::id::RequestId;
-use kv_core::model::request::Request;
+use kv_core::model::id::{RequestId, Revision, ShardId};
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::causal::{Access, CausalRequest};
+use kv_core::model::request::causal::{Access, CausalRequest, CausalScan};
+use kv_core::model::request::eventual::{EventualRequest, ScanRequest};
+use kv_core::model::request::strong::{Freshness, StrongReply, StrongRequest};
+use kv_core::model::request::{Reply, Request};
+use kv_core::model::time::Micros;
 
 use super::damaged_tables::tables;
 use super::net::{Answer, Net};
@@ -35,6 +39,19 @@ fn filled((put, _): Keyspace) -> Net {
     net.run(1_000);
     (0..3).for_each(|node| net.change(node, Request::Admin(AdminRequest::Compact)));
     net.run(1_000);
+    (0..3).for_each(|node| net.disk(node).set_slow_reads(true));
+    net
+}
+
+/// Like [`filled`], but with caches that hold a page, and without the latest changes in memory for watches.
+fn restarted(keyspace: Keyspace) -> Net {
+    let mut net = filled(keyspace);
+    (0..3).for_each(|node| net.disk(node).set_slow_reads(false));
+    for node in 0..3 {
+        net.boot(node).storage.cache_bytes = 1 << 20;
+        net.restart(node);
+        net.run(3_000);
+    }
     (0..3).for_each(|node| net.disk(node).set_slow_reads(true));
     net
 }
@@ -150,4 +167,76 @@ fn a_leader_whose_read_hangs_leaves_the_shard_to_the_others() {
     end_reads(&mut net);
     net.run_until(5_000, |net| net.view(hung).not_ready.is_none());
     assert_eq!(strong::value(&mut net, hung, strong::get("k3")).unwrap(), "new");
+}
+
+#[test]
+fn scans_are_never_read_by_the_node_itself() {
+    let eventual = ScanRequest { limit: 100, values: true, ..ScanRequest::default() };
+    let causal =
+        CausalRequest::Scan(CausalScan { limit: 100, values: true, ..CausalScan::default() });
+    let (prefix, freshness) = (strong::bytes("k"), Freshness::Linearizable);
+    let strong =
+        StrongRequest::Scan { shard: ShardId(0), prefix, after: None, limit: 100, freshness };
+    for (keyspace, scan) in [
+        (EVENTUAL, Request::Eventual(EventualRequest::Scan(eventual))),
+        (CAUSAL, Request::Causal { request: causal, timeout: None }),
+        (STRONG, strong::strong(strong)),
+        (STRONG, watch_from_the_start()),
+    ] {
+        let mut net = restarted(keyspace);
+        let (before, scan) = (reads(&mut net), net.request(0, scan));
+        let prefetches: u64 = end_reads(&mut net).iter().sum();
+        assert_shows(net.answer(0, scan), "old value");
+        assert!(0 < prefetches);
+        assert_eq!(reads(&mut net) - before, prefetches);
+    }
+}
+
+fn watch_from_the_start() -> Request {
+    strong::strong(StrongRequest::Watch {
+        shard: ShardId(0),
+        keys: KeyRange::ALL,
+        previous: true,
+        waits: true,
+        after: Some(Revision::FIRST),
+        limit: 100,
+    })
+}
+
+#[test]
+fn a_watch_whose_read_hangs_skips_no_change() {
+    let mut net = restarted(STRONG);
+    let Request::Strong { request, .. } = watch_from_the_start() else { unreachable!() };
+    let watch = Request::Strong { request, timeout: Some(Micros::from_millis(100)) };
+    let nothing = StrongReply::Changes { changes: Vec::new(), upto: Revision::FIRST };
+    assert_eq!(net.ask(0, watch), Ok(Reply::Strong(nothing)));
+}
+
+#[test]
+fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself() {
+    let mut net = Net::cluster(3);
+    let keys: Vec<String> = (0..400).map(|number| format!("k{number}")).collect();
+    for (number, key) in keys.iter().enumerate() {
+        // No two of the keys share a block, and no block can be compressed.
+        let neighbour: String = (0..100_u64)
+            .map(|it| {
+                format!(
+                    "{:x}",
+                    kv_core::hash::of(&[it.to_le_bytes(), (number as u64).to_le_bytes()].concat())
+                )
+            })
+            .collect();
+        net.ask(0, strong::put(key, "small")).unwrap();
+        net.ask(0, strong::put(&format!("{key}+"), &neighbour)).unwrap();
+    }
+    net.run(1_000);
+    (0..3).for_each(|node| net.change(node, Request::Admin(AdminRequest::Compact)));
+    net.run(1_000);
+    (0..3).for_each(|node| net.disk(node).set_slow_reads(true));
+    let request = strong::write(keys.iter().map(|key| strong::put_operation(key, "new")).collect());
+    let (before, write) = (reads(&mut net), net.request(0, request));
+    let prefetches: u64 = end_reads(&mut net).iter().sum();
+    assert!(net.answer(0, write).is_some_and(Result::is_ok), "{:?}", net.answer(0, write));
+    // The write fills a memtable, and the jobs read the indexes of the new tables.
+    assert!(1_000 < prefetches && reads(&mut net) - before < prefetches + 20);
 }

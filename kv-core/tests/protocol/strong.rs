@@ -27,12 +27,12 @@ pub(crate) fn strong(request: StrongRequest) -> Request {
     Request::Strong { request, timeout: None }
 }
 
-fn put_operation(key: &str, value: &str) -> WriteOperation {
+pub(crate) fn put_operation(key: &str, value: &str) -> WriteOperation {
     let action = Action::Put { value: bytes(value), ttl: None };
     WriteOperation { key: bytes(key), condition: Condition::Any, action }
 }
 
-fn write(operations: Vec<WriteOperation>) -> Request {
+pub(crate) fn write(operations: Vec<WriteOperation>) -> Request {
     strong(StrongRequest::Write { operations, session: None })
 }
 

@@ -60,7 +60,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
         warn!("{warning}");
     }
     let servers = servers(&args.servers, &listen)?;
-    let runtime = run_node::runtime(args.limits.threads)?;
+    let runtime = run_node::runtime(args.limits)?;
     let result = runtime.block_on(run_until_stopped(args, &listen, servers));
     runtime.shutdown_background();
     result

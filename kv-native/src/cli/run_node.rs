@@ -31,7 +31,7 @@ use crate::api;
 use crate::api::http::app::App;
 use crate::api::http::page_files::PageFiles;
 use crate::server::clock::SystemClock;
-use crate::server::config::{Access, Address, NodeArgs, NodeConfig};
+use crate::server::config::{Access, Address, LimitArgs, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
 use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
 use crate::server::driver::{Control, Ending, Handle};
@@ -62,7 +62,7 @@ pub(crate) fn run(
     }
     let page = PageFiles::choose(args.page.as_deref(), embedded).map_err(Exit::misuse)?;
     keep_files_private();
-    let runtime = runtime(args.limits.threads)?;
+    let runtime = runtime(args.limits)?;
     let result = runtime.block_on(serve(config, args, &page));
     // Only connections of clients and nodes are still open, and they can be cut safely.
     runtime.shutdown_background();
@@ -70,8 +70,8 @@ pub(crate) fn run(
 }
 
 /// The threads that serve connections.
-pub(crate) fn runtime(threads: Option<u16>) -> Result<Runtime, Exit> {
-    let threads = threads.map_or_else(serving_threads, usize::from);
+pub(crate) fn runtime(limits: LimitArgs) -> Result<Runtime, Exit> {
+    let threads = limits.serving_threads(thread::available_parallelism().map_or(1, usize::from));
     // A single thread is faster with the scheduler that never hands tasks to other threads.
     let mut builder =
         if threads == 1 { Builder::new_current_thread() } else { Builder::new_multi_thread() };
@@ -80,12 +80,6 @@ pub(crate) fn runtime(threads: Option<u16>) -> Result<Runtime, Exit> {
         .enable_all()
         .build()
         .map_err(|error| Exit::failed(format!("cannot start a thread: {error}")))
-}
-
-/// How many threads serve the sockets and the node. One processor is left for the disk and the system,
-/// because more threads than processors only wake each other.
-fn serving_threads() -> usize {
-    thread::available_parallelism().map_or(1, |processors| processors.get().max(2) - 1)
 }
 
 /// Makes all files that this process creates accessible to their owner only.

@@ -11,6 +11,7 @@
 
 mod admission;
 mod answer;
+mod gathering;
 mod request;
 mod serve;
 mod socket;

@@ -82,9 +82,21 @@ impl FileDisk {
         Self { syncs_in_steps: true, ..self.another() }
     }
 
-    /// Another handle, for prefetches. While its reads are slow, no bytes count as cached for this one either.
+    /// Another handle, for prefetches. While its reads are often slow, no bytes count as cached for this one either.
     pub(crate) fn for_prefetches(&self) -> Self {
         Self { slow_reads: Arc::clone(&self.slow_reads), ..self.another() }
+    }
+
+    /// Like [`Disk::read_at`], into an empty buffer.
+    pub(crate) fn read_into(
+        &self,
+        file: FileId,
+        offset: u64,
+        length: u64,
+        buffer: Vec<u8>,
+    ) -> Result<Vec<u8>, DiskError> {
+        let file = self.folder.file(file)?;
+        self.slow_reads.watch(length, || file.read_into(offset, length, buffer))
     }
 
     pub(crate) fn file_check(&self) -> FileCheck {
@@ -118,13 +130,12 @@ impl Disk for FileDisk {
     }
 
     fn read_at(&self, file: FileId, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        let file = self.folder.file(file)?;
-        self.slow_reads.watch(|| file.read(offset, length))
+        self.read_into(file, offset, length, Vec::new())
     }
 
     fn is_cached(&self, file: FileId, offset: u64, length: u64) -> bool {
         // A read of a missing file fails at once.
-        !self.slow_reads.are_recent()
+        !self.slow_reads.are_common()
             && self.folder.file(file).map_or(true, |file| file.is_cached(offset, length))
     }
 

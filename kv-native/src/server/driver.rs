@@ -42,7 +42,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kv_core::io::{Input, Output};
-use kv_core::links::{BacklogLimits, CloseReason, FirstDials, Parcel, Verdict};
+use kv_core::links::{BacklogLimits, CloseReason, ConnectionId, FirstDials, Parcel, Verdict};
 use kv_core::model::error::Unavailable;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
@@ -369,20 +369,26 @@ impl Driver {
                 let _ = verdict.send(decision);
             }
             Arrival::Messages { connection, envelopes, permit } => {
-                for envelope in envelopes {
-                    if self.is_unchecked_claim(&envelope.message) {
-                        self.change_links(|links| links.on_closed(connection));
-                    } else if self
-                        .links
-                        .connection(envelope.from)
-                        .is_some_and(|it| it.id == connection)
-                    {
-                        self.first_dials.end();
-                        self.handle(Input::Message(envelope));
-                    }
+                if self.taps.is_empty() {
+                    Input::of_messages(envelopes).for_each(|it| self.receive(connection, it));
+                } else {
+                    // A trace follows the outputs of single messages.
+                    envelopes
+                        .into_iter()
+                        .for_each(|it| self.receive(connection, Input::Message(it)));
                 }
                 drop(permit);
             }
+        }
+    }
+
+    fn receive(&mut self, connection: ConnectionId, input: Input) {
+        let Some(envelope) = input.first_message() else { return };
+        if self.is_unchecked_claim(&envelope.message) {
+            self.change_links(|links| links.on_closed(connection));
+        } else if self.links.connection(envelope.from).is_some_and(|it| it.id == connection) {
+            self.first_dials.end();
+            self.handle(input);
         }
     }
 

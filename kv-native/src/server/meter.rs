@@ -68,6 +68,8 @@ pub(crate) struct Totals {
     /// By keyspace and outcome.
     pub(crate) outcomes: [[u64; 4]; 3],
     pub(crate) syncs: Histogram,
+    /// The time in which the driver did not wait for an event.
+    pub(crate) busy: Duration,
 }
 
 /// Durations, counted in the buckets of [`BOUNDS_US`]. Those of the Prometheus library cannot be read back.
@@ -144,12 +146,9 @@ impl Meter {
         .await
     }
 
-    pub(crate) fn busy_time(&self) -> Duration {
-        Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed))
-    }
-
     pub(crate) fn totals(&self) -> Totals {
-        lock(&self.state).totals.clone()
+        let busy = Duration::from_nanos(self.busy_ns.load(Ordering::Relaxed));
+        Totals { busy, ..lock(&self.state).totals.clone() }
     }
 
     pub(crate) fn take_notable(&self) -> Vec<NotableRequest> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{self, Sender};
 use std::{io, thread};
 
+use bytes::Bytes;
 use kv_core::io::Input;
 use kv_core::model::id::{JobId, LogPosition, PrefetchId};
 use kv_core::storage::disk::DiskError;
@@ -62,7 +63,9 @@ impl Workers {
 }
 
 /// Reads blocks on the runtime's pool for blocking work, which starts a thread for each read that would have to wait.
-pub(crate) struct Readers(Arc<dyn Fn(PrefetchId, Prefetch) + Send + Sync>);
+pub(crate) struct Readers(Arc<Read>);
+
+type Read = dyn Fn(PrefetchId, Prefetch, Vec<u8>) + Send + Sync;
 
 impl Readers {
     /// `report` is the same as for [`Workers::start`].
@@ -71,12 +74,19 @@ impl Readers {
         report: impl Fn(Input) -> bool + Send + Sync + 'static,
     ) -> Self {
         let disk = disk.for_prefetches();
-        Self(Arc::new(move |id, read| _ = report(Input::Prefetched { id, bytes: read.run(&disk) })))
+        Self(Arc::new(move |id, read, buffer| {
+            let (file, offset, length) = read.range();
+            let bytes = disk.read_into(file, offset, length, buffer).ok().map(Bytes::from);
+            report(Input::Prefetched { id, bytes });
+        }))
     }
 
     pub(crate) fn read(&self, id: PrefetchId, read: Prefetch) {
+        // The allocator takes back what another thread has freed only after a hundred further allocations of the thread
+        // that made it. So each thread of the pool would keep a hundred buffers.
+        let buffer = Vec::with_capacity(read.range().2 as usize);
         let run = Arc::clone(&self.0);
-        tokio::task::spawn_blocking(move || run(id, read));
+        tokio::task::spawn_blocking(move || run(id, read, buffer));
     }
 }
 

@@ -156,6 +156,10 @@ impl<'a> Monitor<'a> {
             failures_per_minute: per_minute(now.failures() - before.failures()),
             request_p99_us: requests.p99_us(),
             sync_p99_us: now.syncs.since(&before.syncs).p99_us(),
+            serial_busy_percent: (Duration::from_secs(2) <= since.elapsed()).then(|| {
+                (now.busy.saturating_sub(before.busy).div_duration_f64(since.elapsed()) * 100.0)
+                    as u64
+            }),
             disk_bytes,
             disk_free_bytes,
             certificate_left_s: expires

@@ -152,6 +152,8 @@ pub enum Guarantee {
     Convergence,
     /// Every queue of a node has a bounded length.
     BoundedQueues,
+    /// A node waits for at most a few reads of a slow disk while it handles one input.
+    ShortSteps,
     /// The promise that a drill checks, such as `progress`. No checker or trial reports it.
     Promise(&'static str),
 }
@@ -177,6 +179,7 @@ impl fmt::Display for Guarantee {
             Self::Recovery => "recovery",
             Self::Convergence => "convergence",
             Self::BoundedQueues => "bounded queues",
+            Self::ShortSteps => "short steps",
             Self::Promise(promise) => promise,
         })
     }

@@ -138,6 +138,15 @@ impl DurabilityChecker {
             }
             self.remember(as_request, correlation, OpenRequest::Store(objects));
         };
+        let confirm = |this: &mut Self, correlations: &[CorrelationId]| {
+            for correlation in correlations {
+                if let Some(OpenRequest::Store(objects)) = this.take(as_answer, *correlation) {
+                    for (key, object) in &objects {
+                        this.check_versions(from, "confirms", key, dots(object));
+                    }
+                }
+            }
+        };
         match message {
             EventualMessage::Fetch { .. }
             | EventualMessage::Fetched { .. }
@@ -160,13 +169,8 @@ impl DurabilityChecker {
                 }
             }
             EventualMessage::Stored { correlation, refused: None }
-            | EventualMessage::HandedOff { correlation } => {
-                if let Some(OpenRequest::Store(objects)) = self.take(as_answer, *correlation) {
-                    for (key, object) in &objects {
-                        self.check_versions(from, "confirms", key, dots(object));
-                    }
-                }
-            }
+            | EventualMessage::HandedOff { correlation } => confirm(self, &[*correlation]),
+            EventualMessage::StoredAll { correlations } => confirm(self, correlations),
             EventualMessage::Forward { correlation, request, .. } => {
                 if let Some(key) = written_key(request) {
                     self.remember(as_request, *correlation, OpenRequest::Write(key.clone()));

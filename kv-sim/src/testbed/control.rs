@@ -21,6 +21,7 @@ use crate::testbed::config::{ActionRefused, RandomSource, refuse};
 use crate::testbed::machine::{Ending, Machine};
 use crate::testbed::network::Network;
 use crate::testbed::scheduled::Scheduled;
+use crate::testbed::steps::AMPLE_CACHE_BYTES;
 use crate::testbed::{Listener, Testbed};
 
 impl Testbed {
@@ -115,9 +116,11 @@ impl Testbed {
     pub(crate) fn resume(&mut self, node: u16, listener: &mut dyn Listener) {
         let machine = self.machine_mut(node);
         machine.paused = false;
-        for event in core::mem::take(&mut machine.waiting) {
-            self.handle_event(event, listener);
-        }
+        let waiting = core::mem::take(&mut machine.waiting);
+        // Messages that arrive just now must not join a frame with earlier ones, and overtake others.
+        let shares_frames = core::mem::take(&mut self.shares_frames);
+        waiting.into_iter().for_each(|event| self.handle_event(event, listener));
+        self.shares_frames = shares_frames;
         self.set_timer(node);
         self.connect(node);
     }
@@ -147,6 +150,10 @@ impl Testbed {
         self.machines.iter_mut().for_each(|machine| machine.scale = scale);
         let has_slow_reads = rng.below(3) == 0;
         self.machines.iter_mut().for_each(|machine| machine.has_slow_reads = has_slow_reads);
+        self.shares_frames = rng.below(3) == 0;
+        if has_slow_reads && rng.below(3) > 0 {
+            self.machines.iter_mut().for_each(|it| it.storage.cache_bytes = AMPLE_CACHE_BYTES);
+        }
         // Short enough to end during the faults of an attack.
         self.machines.iter_mut().for_each(|it| it.access.rights_delay = Micros::from_millis(1_000));
         self.network.has_dormant_links = true;

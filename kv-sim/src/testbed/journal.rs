@@ -186,6 +186,7 @@ fn describe(step: &Step) -> String {
         Step::Open { boot, .. } => format!("the opening of {}", of_bytes(boot.name.as_bytes())),
         Step::Input { input, .. } => match input {
             Input::Message(envelope) => format!("message {} from {}", envelope.id.0, envelope.from),
+            Input::Frame(_) => String::from("a frame of messages"),
             Input::Request { id, .. } => format!("request {}", id.0),
             Input::Cancel { id } => format!("the cancellation of request {}", id.0),
             Input::Link { peer, up } => {

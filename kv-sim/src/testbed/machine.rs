@@ -25,6 +25,7 @@ use crate::testbed::config::{RandomSource, SimConfig};
 use crate::testbed::journal::{BYTES_MAX, Recorder, RecordingDisk};
 use crate::testbed::queue::Ticket;
 use crate::testbed::scheduled::Scheduled;
+use crate::testbed::steps::{Step, Steps};
 
 /// Whether journals can be recorded. This is a constant, so builds without the feature contain no code for
 /// it.
@@ -57,6 +58,7 @@ pub(crate) struct Machine {
     pub(crate) disk_delay: Micros,
     /// Whether its node prefetches blocks, from the next start on.
     pub(crate) has_slow_reads: bool,
+    pub(crate) steps: Steps,
     pub(crate) clocks: Clocks,
     /// Whether the node's process is paused.
     pub(super) paused: bool,
@@ -107,6 +109,7 @@ impl Machine {
             outdated: None,
             disk_delay: config.sync,
             has_slow_reads: false,
+            steps: Steps::default(),
             clocks: Clocks::default(),
             paused: false,
             waiting: Vec::new(),
@@ -177,13 +180,18 @@ impl Machine {
         if let Some(recorder) = &mut recorder {
             recorder.input(now, &input);
         }
+        let before = self.disk.reads();
         node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
+        if self.disk.has_slow_reads() {
+            self.steps.add(Step { reads: self.disk.reads() - before, at: now.mono });
+        }
     }
 
     /// The next output of the node, if it is running and has one.
     pub(crate) fn poll(&mut self) -> Option<Output> {
         let State::Running(node) = &mut self.state else { return None };
         let output = node.poll();
+        output.iter().for_each(|output| self.steps.note(output));
         if let Some(recorder) = latest(&mut self.journals) {
             match &output {
                 Some(output) => recorder.output(output),

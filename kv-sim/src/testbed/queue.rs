@@ -5,6 +5,7 @@
 //! so taking it does not move any others.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use kv_core::model::time::Mono;
@@ -60,6 +61,15 @@ impl<T> Queue<T> {
     /// When the next entry is due.
     pub(crate) fn next(&self) -> Option<Mono> {
         self.entries.last_key_value().map(|(Reverse(ticket), _)| ticket.at)
+    }
+
+    /// Removes the entries that are due by `now` and are `wanted`, and returns them in order.
+    pub(crate) fn take_due(&mut self, now: Mono, wanted: impl Fn(&T) -> bool) -> Vec<T> {
+        let due = Reverse(Ticket { at: now, number: u64::MAX })..;
+        let taken = self.entries.extract_if(due, |_, entry| wanted(entry));
+        let mut taken: Vec<T> = taken.map(|(_, entry)| entry).collect();
+        taken.reverse();
+        taken
     }
 
     pub(crate) fn take(&mut self) -> Option<(Mono, T)> {

@@ -9,6 +9,7 @@ const BADGES: Partial<Record<Problem, string>> = {
   disk_full: 'disk full',
   disk_nearly_full: 'disk nearly full',
   slow_disk: 'slow disk',
+  saturated: 'at its limit',
   impaired: 'impaired',
   damaged: 'damaged',
   lagging: 'lags',

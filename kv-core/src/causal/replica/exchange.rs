@@ -4,6 +4,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use super::Replica;
 use crate::causal::{Env, send, stored};
@@ -15,7 +16,7 @@ use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
-use crate::storage::Batch;
+use crate::storage::{Batch, Waits};
 
 impl Replica {
     /// Handles another replica's report of what it has on disk.
@@ -79,17 +80,18 @@ impl Replica {
     pub(crate) fn on_copy(
         &mut self,
         env: &mut Env<'_>,
-        from: NodeId,
-        correlation: CorrelationId,
+        (from, correlation): (NodeId, CorrelationId),
         start: &Cursor,
         theirs: &Seen,
+        waits: &mut Waits,
     ) {
         let Some(actor) = env.layout.causal.actor(from) else { return };
         let lacks = |update: &Update| !theirs.covers(&update.key, update.version.dot);
-        let page =
-            self.claims.read(env, |env| stored::page(env, start, actor.span.end, false, &lacks));
+        let page = self.claims.attempt(env, waits, |source| {
+            stored::page(source, start, actor.span.end, false, &lacks)
+        });
         self.stop_after_damage(env.now.mono);
-        if let Ok((updates, next)) = page {
+        if let Poll::Ready(Ok((updates, next))) = page {
             let seen = Box::new(self.claims.state().seen.clone());
             let page = CausalMessage::Page { correlation, updates, next, seen };
             send(env.out, from, self.claims.state_at(), page);

@@ -7,6 +7,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -23,7 +24,7 @@ use crate::model::request::causal::{
 };
 use crate::model::request::{Coverage, Reply};
 use crate::model::time::Stamp;
-use crate::storage::Batch;
+use crate::storage::{Batch, Waits};
 
 impl Replica {
     pub(crate) fn serves(&self, partition: u16) -> bool {
@@ -37,12 +38,13 @@ impl Replica {
         env: &mut Env<'_>,
         request: &CausalRequest,
         partition: u16,
+        waits: &mut Waits,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
         let served = match request {
             CausalRequest::Key { key, access, context } => {
                 self.access(env, partition, key, access, context)
             }
-            CausalRequest::Scan(scan) => self.scan(env, scan).map(Some),
+            CausalRequest::Scan(scan) => self.scan(env, scan, waits),
             CausalRequest::Pin { coverage, .. } => Ok(self.pin(env, partition, *coverage)),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => Ok(None),
         };
@@ -149,12 +151,13 @@ impl Replica {
         &mut self,
         env: &mut Env<'_>,
         scan: &CausalScan,
-    ) -> Result<(Reply, LogPosition), RequestError> {
+        waits: &mut Waits,
+    ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
         let end = self.claims.state().serving.end;
-        let page = self.claims.read(env, |env| {
+        let page = self.claims.attempt(env, waits, |source| {
             let (mut records, mut bytes) = (Vec::new(), 0);
             let next =
-                stored::walk(env, &scan.start, end, false, &mut |Update { key, version }| {
+                stored::walk(source, &scan.start, end, false, &mut |Update { key, version }| {
                     let Some(value) = version.value.filter(|_| key.starts_with(&scan.prefix))
                     else {
                         return true;
@@ -163,11 +166,12 @@ impl Replica {
                     bytes += (key.len() + value.len()) as u64;
                     records.push((key, value));
                     records.len() < scan.limit as usize
-                        && bytes < env.settings.limit(MESSAGE_BYTES) as u64
+                        && bytes < source.limit(MESSAGE_BYTES) as u64
                 })?;
             Ok(CausalPage { records, next })
-        })?;
-        Ok((Reply::Causal(CausalReply::Page(page)), self.claims.state_at()))
+        });
+        let Poll::Ready(page) = page? else { return Ok(None) };
+        Ok(Some((Reply::Causal(CausalReply::Page(page)), self.claims.state_at())))
     }
 }
 

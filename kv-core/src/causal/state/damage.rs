@@ -2,7 +2,10 @@
 //! can still read, and takes no further part in the generation. In the next one, it copies its partitions like a new
 //! replica.
 
+use core::task::Poll;
+
 use super::{Claims, Role};
+use crate::causal::stored::Source;
 use crate::causal::{Env, stored};
 use crate::format::causal::State;
 use crate::model::causality::{PARTITIONS, partition_of};
@@ -10,7 +13,7 @@ use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
-use crate::storage::{Batch, Unreadable};
+use crate::storage::{Batch, Unreadable, Waits};
 
 impl Claims {
     /// Reads from the store. Only what fails twice counts as damage.
@@ -19,13 +22,31 @@ impl Claims {
         env: &mut Env<'_>,
         read: impl Fn(&mut Env<'_>) -> Result<T, ReadFault>,
     ) -> Result<T, RequestError> {
-        read(env).or_else(|_| read(env)).map_err(|fault| {
-            env.out.event((&fault).into());
-            if fault.is_damage() {
-                self.on_damage(env);
-            }
-            fault.into()
+        read(env).or_else(|_| read(env)).map_err(|fault| self.on_fault(env, fault))
+    }
+
+    /// Like [`Self::read`], but does not wait for the disk. If it is pending, call it again with the same `waits`.
+    pub(crate) fn attempt<T>(
+        &mut self,
+        env: &mut Env<'_>,
+        waits: &mut Waits,
+        read: impl Fn(&Source<'_>) -> Result<T, ReadFault>,
+    ) -> Poll<Result<T, RequestError>> {
+        let (settings, so_far) = (env.settings, *waits);
+        let first = env.store.attempt(waits, &*env.disk, |store, disk| {
+            read(&Source { settings, store, disk, waits: so_far })
+        });
+        first.map(|first| {
+            first.or_else(|_| read(&Source::blocking(env))).map_err(|it| self.on_fault(env, it))
         })
+    }
+
+    fn on_fault(&mut self, env: &mut Env<'_>, fault: ReadFault) -> RequestError {
+        env.out.event((&fault).into());
+        if fault.is_damage() {
+            self.on_damage(env);
+        }
+        fault.into()
     }
 
     /// A replica that reaches no other one serves what it can still read, and reports the rest as damaged.
@@ -55,7 +76,9 @@ impl Claims {
     /// After damage, replaces the next page by what can be read of it. Returns whether it did.
     pub(crate) fn salvage(&mut self, env: &mut Env<'_>) -> bool {
         let Some(start) = &self.state.salvage else { return false };
-        let Ok((updates, next)) = stored::page(env, start, PARTITIONS, true, &|_| true) else {
+        let Ok((updates, next)) =
+            stored::page(&Source::blocking(env), start, PARTITIONS, true, &|_| true)
+        else {
             return false;
         };
         let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));

@@ -14,6 +14,7 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -27,6 +28,7 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Root, 
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::storage::Waits;
 
 /// How long the node waits before it looks at a difference again, and before it compares its copies with
 /// those of a member that has returned.
@@ -50,6 +52,8 @@ pub(super) struct Comparisons {
     /// The partitions of which another owner holds different values. A write under way counts, too.
     differences: BTreeMap<(NodeId, PartitionId), KnownDifference>,
     listings: VecDeque<Listing>,
+    /// For the first of them.
+    waits: Waits,
     /// The partition of each member from which on differences are looked into next, so that all get their turn.
     next_difference: BTreeMap<NodeId, PartitionId>,
 }
@@ -274,9 +278,14 @@ impl Comparisons {
             buckets: buckets as u32,
             numbers: numbers.clone(),
         };
+        let limit = self.waits.step_size(env.settings.limit(STEP_OBJECTS));
+        let page = replica.read_range(env, (partition, &covered(None)), limit, &mut self.waits);
+        let Poll::Ready(page) = page else {
+            self.listings.push_front(listing);
+            return None;
+        };
         // The list is given up if some objects cannot be read now.
-        let (objects, end) =
-            replica.read_range(env, partition, &covered(None), env.settings.limit(STEP_OBJECTS))?;
+        let (objects, end) = page?;
         let outlines = objects.into_iter().map(|(key, object)| (key, object.outline()));
         let versions = Versions {
             correlation: UNAWAITED,

@@ -2,17 +2,19 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
 use crate::eventual::objects::load;
-use crate::eventual::replica::{Replica, merkle};
+use crate::eventual::replica::{Page, Replica, merkle};
 use crate::eventual::{Env, UNAWAITED};
 use crate::hash;
 use crate::model::event::EventKind;
 use crate::model::id::NodeId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::version::Object;
+use crate::storage::Waits;
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
 /// may hold more in the same range.
@@ -21,9 +23,6 @@ const COMPARED_MAX: usize = 4_096;
 /// The size of the objects to send at once, in bytes. The next comparison finds the rest.
 const SENT_MAX: usize = 1 << 20;
 
-/// Objects by their keys and, if there are more, where they end.
-type Page = (BTreeMap<Bytes, Object>, Option<Bytes>);
-
 /// Compares the versions of another node with those of this one. Sends what the other one lacks, and asks
 /// for what this one lacks. Fails with a key that must be restored first.
 pub(super) fn on_versions(
@@ -31,8 +30,9 @@ pub(super) fn on_versions(
     replica: &mut Replica,
     from: NodeId,
     versions: Versions,
+    waits: &mut Waits,
 ) -> Result<(), Bytes> {
-    let Some((mine, end)) = counterparts(env, replica, &versions)? else { return Ok(()) };
+    let Some((mine, end)) = counterparts(env, replica, &versions, waits)? else { return Ok(()) };
     let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
     let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
     let theirs: BTreeMap<Bytes, Object> =
@@ -93,6 +93,7 @@ fn counterparts(
     env: &mut Env<'_>,
     replica: &Replica,
     versions: &Versions,
+    waits: &mut Waits,
 ) -> Result<Option<Page>, Bytes> {
     let partition = versions.partition;
     let keys = versions.objects.iter().map(|(key, _)| key);
@@ -100,9 +101,13 @@ fn counterparts(
         return Ok(None);
     }
     if let Some(covered) = &versions.covers {
-        let is_valid = merkle::is_valid(covered.buckets as usize);
-        let read = || replica.read_range(env, partition, covered, COMPARED_MAX);
-        return Ok(is_valid.then(read).flatten());
+        if !merkle::is_valid(covered.buckets as usize) {
+            return Ok(None);
+        }
+        return Ok(match replica.read_range(env, (partition, covered), COMPARED_MAX, waits) {
+            Poll::Ready(page) => page,
+            Poll::Pending => None,
+        });
     }
     let mut held = BTreeMap::new();
     for key in keys {

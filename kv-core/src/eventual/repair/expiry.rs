@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use crate::eventual::Env;
 use crate::eventual::coordinator::Coordinator;
-use crate::eventual::objects::load;
+use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::Replica;
 use crate::model::id::PartitionId;
 use crate::model::limit::Limit;
@@ -22,6 +22,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::Context;
 use crate::requests::Origin;
+use crate::storage::Waits;
 
 /// How long after its end a value is deleted. Until then, a node whose clock is slow still returns it.
 const GRACE: Micros = Micros::from_millis(10_000);
@@ -34,6 +35,7 @@ pub(super) fn delete_expired(
     env: &mut Env<'_>,
     replica: &mut Replica,
     coordinator: &mut Coordinator,
+    waits: &mut Waits,
 ) -> bool {
     let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
     let write_quorum = env.settings.get(Setting::WriteQuorum);
@@ -55,6 +57,9 @@ pub(super) fn delete_expired(
     let forgetful = replica.trees().iter().filter(|(_, tree)| tree.misses_expired(until));
     for partition in forgetful.map(|(partition, _)| partition).collect::<Vec<_>>() {
         replica.rebuild_tree(partition);
+    }
+    if poll_keys(env, expired.iter().map(|(_, key)| key), waits).is_pending() {
+        return true;
     }
     for (partition, key) in &expired {
         if let Ok(Some((object, _))) = load(env, *partition, key) {

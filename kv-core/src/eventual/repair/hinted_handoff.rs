@@ -12,11 +12,12 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
 use crate::eventual::Env;
-use crate::eventual::objects::load;
+use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::{Changes, Loss};
 use crate::eventual::replica::{Replica, STEP_OBJECTS};
 use crate::injected_bugs::{Bug, is_injected};
@@ -28,6 +29,7 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versio
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
+use crate::storage::Waits;
 
 /// How long an owner may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(2_000);
@@ -43,6 +45,8 @@ pub(crate) struct Hints {
     /// The partitions that this node does not own but stores something of, each with the next key to deliver.
     unowned: BTreeMap<PartitionId, Bytes>,
     delivery: Option<Delivery>,
+    missed_waits: Waits,
+    unowned_waits: Waits,
 }
 
 /// Some keys of one partition that are being delivered.
@@ -209,8 +213,11 @@ impl Hints {
         };
         let Some((partition, _)) = keys.first().cloned() else { return };
         let same = keys.iter().take_while(|(other, _)| *other == partition);
-        let keys: Vec<Bytes> =
-            same.take(env.settings.limit(STEP_OBJECTS)).map(|(_, key)| key.clone()).collect();
+        let limit = self.missed_waits.step_size(env.settings.limit(STEP_OBJECTS));
+        let keys: Vec<Bytes> = same.take(limit).map(|(_, key)| key.clone()).collect();
+        if poll_keys(env, &keys, &mut self.missed_waits).is_pending() {
+            return;
+        }
         let outline = |key: Bytes| {
             // What cannot be read now is left to anti-entropy.
             let found = load(env, partition, &key).ok().flatten();
@@ -227,11 +234,15 @@ impl Hints {
     fn deliver_unowned(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let Some((partition, start)) = self.unowned.pop_first() else { return };
         let covered = Covered::all_from(start);
-        let Some((objects, next)) =
-            replica.read_range(env, partition, &covered, env.settings.limit(STEP_OBJECTS))
-        else {
+        let limit = self.unowned_waits.step_size(env.settings.limit(STEP_OBJECTS));
+        let page = replica.read_range(env, (partition, &covered), limit, &mut self.unowned_waits);
+        let Poll::Ready(page) = page else {
+            self.unowned.insert(partition, covered.start);
             return;
         };
+        let Some((objects, next)) = page else { return };
+        // They are looked up one by one before they are removed.
+        let _ = poll_keys(env, objects.keys(), &mut Waits::default());
         let all = env.layout.owners(partition);
         let owners: Vec<NodeId> =
             all.iter().copied().filter(|owner| env.reachable.contains(owner)).collect();

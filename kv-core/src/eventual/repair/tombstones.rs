@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::eventual::Env;
-use crate::eventual::objects::load;
+use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::Changes;
 use crate::eventual::replica::merkle::Tree;
 use crate::eventual::replica::{Replica, STEP_OBJECTS};
@@ -17,25 +17,30 @@ use crate::model::event::EventKind;
 use crate::model::id::PartitionId;
 use crate::model::message::eventual::Refusal;
 use crate::model::version::Clock;
+use crate::storage::Waits;
 
 /// Examines some tombstones from `start` on. Returns where to continue, unless the walk has ended.
 pub(super) fn remove_tombstones(
     env: &mut Env<'_>,
     replica: &mut Replica,
     start: &(PartitionId, Bytes),
+    waits: &mut Waits,
 ) -> Option<(PartitionId, Bytes)> {
     let trees =
         replica.trees().iter().filter(|(at, tree)| *at >= start.0 && !tree.tombstones().is_empty());
-    let mut left = env.settings.limit(STEP_OBJECTS);
+    let mut left = waits.step_size(env.settings.limit(STEP_OBJECTS));
     for partition in trees.map(|(partition, _)| partition).collect::<Vec<_>>() {
         // Tombstones in other partitions have yet to reach the owners.
         let is_owner = env.layout.writers(partition).contains(&replica.id());
         let Some(tree) = replica.trees().get(partition).filter(|_| is_owner) else { continue };
         let first = if partition == start.0 { start.1.clone() } else { Bytes::new() };
-        let mut rest = tree.tombstones().range(first..).cloned();
+        let mut rest = tree.tombstones().range(first.clone()..).cloned();
         let keys: Vec<Bytes> = rest.by_ref().take(left).collect();
         let next = rest.next();
         drop(rest);
+        if poll_keys(env, &keys, waits).is_pending() {
+            return Some((partition, first));
+        }
         left -= keys.len();
         // If the disk refuses, the next interval tries again.
         remove_obsolete(env, replica, partition, &keys).ok()?;

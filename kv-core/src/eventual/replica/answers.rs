@@ -5,6 +5,7 @@
 //! different epochs never miss each other.
 
 use alloc::boxed::Box;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -23,9 +24,11 @@ use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scann
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::watch::WatchRequest;
 use crate::model::request::{RECORD_BYTES, ReplyLimit};
+use crate::model::ring::layout::Layout;
 use crate::model::version::Object;
 use crate::requests::Origin;
-use crate::storage::{PASSED_MAX, Step};
+use crate::storage::disk::Disk;
+use crate::storage::{PASSED_MAX, Step, Store, Waits};
 
 /// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
 const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };
@@ -43,6 +46,27 @@ pub(crate) struct Sender {
     pub(crate) from: NodeId,
     pub(crate) correlation: CorrelationId,
     pub(crate) epoch: Epoch,
+}
+
+/// Which partitions a part of a scan may come from, and how far it may go.
+#[derive(Clone, Copy)]
+struct Source<'a> {
+    layout: &'a Layout,
+    /// Whether all partitions count, whoever owns them.
+    local: bool,
+    scan_budget: usize,
+    partitions_max: usize,
+}
+
+impl<'a> Source<'a> {
+    fn of(env: &Env<'a>, waits: Waits) -> Self {
+        Self {
+            layout: env.layout,
+            local: false,
+            scan_budget: waits.step_size(env.settings.limit(PASSED_MAX)),
+            partitions_max: waits.step_size(env.layout.ring.partitions().into()),
+        }
+    }
 }
 
 impl Replica {
@@ -107,15 +131,24 @@ impl Replica {
         self.feed.watch(env, self.me, correlation, origin, request);
     }
 
-    pub(crate) fn on_scan(&self, env: &mut Env<'_>, sender: Sender, range: &ScanRange) {
+    pub(crate) fn on_scan(
+        &self,
+        env: &mut Env<'_>,
+        sender: Sender,
+        range: &ScanRange,
+        waits: &mut Waits,
+    ) {
         let Sender { from, correlation, epoch } = sender;
-        let part = match refuses_epoch(env, from, epoch) {
-            true => Err(Refusal::StaleEpoch),
-            false => self.part(env, range, false, OnDamage::Fail).or_else(|damage| {
+        let part = if refuses_epoch(env, from, epoch) {
+            Err(Refusal::StaleEpoch)
+        } else {
+            let Poll::Ready(part) = self.poll_part(env, range, false, waits) else { return };
+            part.or_else(|damage| {
                 env.out.event((&damage).into());
-                let salvaged = range.salvages.then(|| self.part(env, range, false, OnDamage::Skip));
-                salvaged.and_then(Result::ok).ok_or(Refusal::Unreadable)
-            }),
+                let source = Source::of(env, Waits::default());
+                let salvage = || self.part(source, env.store, &*env.disk, range, OnDamage::Skip);
+                range.salvages.then(salvage).and_then(Result::ok).ok_or(Refusal::Unreadable)
+            })
         };
         let after = part.as_ref().map_or(LogPosition::START, |(_, at)| *at);
         let part = part.and_then(|(part, _)| fit_part(part, range.reply_limit));
@@ -125,20 +158,37 @@ impl Replica {
 
     /// What this node holds in a range, and the log position that this depends on. Unless it is for this node
     /// alone, only the partitions that the range asks for count.
-    pub(crate) fn part(
+    pub(crate) fn poll_part(
         &self,
-        env: &Env<'_>,
+        env: &mut Env<'_>,
         range: &ScanRange,
         local: bool,
+        waits: &mut Waits,
+    ) -> Poll<Result<(ScanPart, LogPosition), ReadFault>> {
+        let source = Source { local, ..Source::of(env, *waits) };
+        env.store.attempt(waits, &*env.disk, |store, disk| {
+            self.part(source, store, disk, range, OnDamage::Fail)
+        })
+    }
+
+    fn part(
+        &self,
+        Source { layout, local, mut scan_budget, partitions_max }: Source<'_>,
+        store: &Store,
+        disk: &dyn Disk,
+        range: &ScanRange,
         on_damage: OnDamage,
     ) -> Result<(ScanPart, LogPosition), ReadFault> {
         let (mut part, mut after, mut bytes) = (ScanPart::default(), LogPosition::START, 0);
         let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
-        let mut scan_budget = env.settings.limit(PASSED_MAX);
-        for partition in range.start.partition.0..range.end.min(env.layout.ring.partitions()) {
-            let partition = PartitionId(partition);
+        let partitions = range.start.partition.0..range.end.min(layout.ring.partitions());
+        for (number, partition) in partitions.map(PartitionId).enumerate() {
+            if number == partitions_max {
+                part.next = Some(Position { partition, key: Bytes::new() });
+                break;
+            }
             // The sender may already count owners that this node does not count yet.
-            if !local && env.layout.writers(partition).contains(&self.me) == range.unowned {
+            if !local && layout.writers(partition).contains(&self.me) == range.unowned {
                 continue;
             }
             let (seen, seen_at) = self.learned(partition);
@@ -153,8 +203,8 @@ impl Replica {
             };
             let (prefix, start) =
                 (object_key(partition, &range.prefix), object_key(partition, &start));
-            let mut objects = Objects::new(env.store.scan_prefix(&prefix, &start), on_damage);
-            while let Some(step) = objects.step(&*env.disk, &mut scan_budget)? {
+            let mut objects = Objects::new(store.scan_prefix(&prefix, &start), on_damage);
+            while let Some(step) = objects.step(disk, &mut scan_budget)? {
                 let stored = match step {
                     Step::Found(stored) => stored,
                     Step::Passed(key) => {
@@ -238,6 +288,6 @@ fn reads_before_sync() -> bool {
     is_injected(Bug::ReadBeforeSync)
 }
 
-fn confirmed_after(stored_at: LogPosition) -> LogPosition {
+pub(crate) fn confirmed_after(stored_at: LogPosition) -> LogPosition {
     if is_injected(Bug::AcknowledgeBeforeSync) { LogPosition::START } else { stored_at }
 }

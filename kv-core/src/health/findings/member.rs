@@ -14,6 +14,9 @@ const FREE_PERCENT_MIN: u64 = 10;
 /// A disk is slow if one sync in a hundred takes longer than this, in microseconds.
 const SYNC_US_MAX: u64 = 250_000;
 
+/// From this share of its time on, in percent, the serial task limits a member.
+const BUSY_PERCENT_MAX: u64 = 90;
+
 /// How long before its end a certificate is reported, in seconds.
 const CERTIFICATE_WARNING_S: i64 = 14 * 86_400;
 
@@ -26,6 +29,7 @@ pub(super) fn findings(
     let found = [
         hung_disk,
         slow_disk,
+        saturation,
         impairment,
         full_disk,
         damage,
@@ -74,6 +78,17 @@ fn slow_disk(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding
         "Writes that need this member wait for it.",
         "Check the disk, and what else uses it.",
         [format!("Its slowest syncs of the last seconds took about {} ms.", us / 1_000)],
+    ))
+}
+
+fn saturation(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let percent = vitals.as_ref()?.serial_busy_percent.filter(|it| BUSY_PERCENT_MAX <= *it)?;
+    Some(finding(
+        Problem::Saturated,
+        format!("The serial task of {name} is at its limit."),
+        "Requests wait for it, and more threads would not help.",
+        "Check that other programs leave it a processor. Then spread the clients over all members, or add nodes; one machine can run several.",
+        [format!("It was busy for {percent} % of the last seconds.")],
     ))
 }
 

@@ -112,6 +112,8 @@ pub enum EventualMessage {
     AntiEntropy(anti_entropy::AntiEntropy),
     /// Member to member: requests and answers for scans of the `eventual` keyspace.
     Scanning(scan::Scanning),
+    /// Replica to coordinator: the objects of several [`Self::Store`] are durable. From cluster version 3 on.
+    StoredAll { correlations: Vec<CorrelationId> },
 }
 
 /// Why a replica refused a coordinator's request. Nothing changed on the replica.
@@ -135,7 +137,7 @@ impl EventualMessage {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Store { .. } | Self::StoreBatch { .. } => "store",
-            Self::Stored { .. } => "stored",
+            Self::Stored { .. } | Self::StoredAll { .. } => "stored",
             Self::Fetch { .. } => "fetch",
             Self::Fetched { .. } | Self::FetchedEqual { .. } => "fetched",
             Self::Forward { .. } => "forward",

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
+use core::task::Poll;
 
 use super::Env;
 use crate::model::error::Unavailable;
@@ -13,6 +14,7 @@ use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Mono;
 use crate::outbox::Outbox;
 use crate::pins;
+use crate::storage::Waits;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Exports {
@@ -34,12 +36,15 @@ impl Exports {
         last_id: &mut CorrelationId,
         id: RequestId,
         (cursor, reply_limit): (ExportCursor, ReplyLimit),
+        waits: &mut Waits,
     ) {
         let (now, member) = (env.now.mono, cursor.node);
         if member == env.cluster.hello().node {
-            match env.pins.read(now, (&cursor, reply_limit), env.settings, env.store, env.disk) {
-                Ok((page, at)) => env.out.reply(id, at, Ok(Reply::Exported(page))),
-                Err(error) => env.out.refuse(id, error),
+            let page = (&cursor, reply_limit);
+            match env.pins.read(now, page, (env.settings, waits), env.store, env.disk) {
+                Poll::Ready(Ok((page, at))) => env.out.reply(id, at, Ok(Reply::Exported(page))),
+                Poll::Ready(Err(error)) => env.out.refuse(id, error),
+                Poll::Pending => {}
             }
         } else if env.gossip.reachable().contains(&member) {
             *last_id += 1;
@@ -51,12 +56,19 @@ impl Exports {
         }
     }
 
-    pub(crate) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: ExportMessage) {
+    pub(crate) fn on_message(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        message: ExportMessage,
+        waits: &mut Waits,
+    ) {
         let now = env.now.mono;
         match message {
             ExportMessage::Read { correlation, cursor, reply_limit } => {
-                let read =
-                    env.pins.read(now, (&cursor, reply_limit), env.settings, env.store, env.disk);
+                let page = (&cursor, reply_limit);
+                let read = env.pins.read(now, page, (env.settings, waits), env.store, env.disk);
+                let Poll::Ready(read) = read else { return };
                 let at = read.as_ref().map_or(LogPosition::START, |(_, at)| *at);
                 let result = Box::new(read.map(|(page, _)| page));
                 let page = ExportMessage::Page { correlation, result };

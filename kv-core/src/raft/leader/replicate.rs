@@ -243,6 +243,8 @@ impl Leader {
         transfer.next = transfer.next.max(have);
         let end = count.min(transfer.acked.saturating_add(core.limits.chunks_in_flight));
         while transfer.next < end {
+            // An earlier request may still wait for the disk.
+            core.out.chunks.retain(|chunk| *chunk != (from, snapshot, transfer.next));
             core.out.chunks.push_back((from, snapshot, transfer.next));
             transfer.next += 1;
         }

@@ -168,6 +168,12 @@ impl MemoryDisk {
         self.faults.slow_reads = are_slow;
     }
 
+    /// What [`Self::set_slow_reads`] has set.
+    #[must_use]
+    pub fn has_slow_reads(&self) -> bool {
+        self.faults.slow_reads
+    }
+
     /// The number of reads so far.
     #[must_use]
     pub fn reads(&self) -> u64 {

@@ -1,24 +1,21 @@
-//! Point lookups: first in the memtables, then in tables, from the newest to the oldest.
-//!
-//! A lookup need not wait for the disk if its blocks are *prefetched*: brought into the cache in the background.
-//! A caller names its keys, and puts its work aside if a block is missing. When that has arrived, it asks again,
-//! because a filter may have been wrong or a compaction may have moved the key. Prefetching never changes what a lookup
-//! returns: if it fails, the lookup reads the block itself.
-//!
-//! Left out: scans. They read ahead, but wait for the disk.
+//! Point lookups: first in the memtables, then in tables, from the newest to the oldest. Lookups and scans need
+//! not [wait for the disk](super::super::prefetcher).
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
 use super::super::bloom_filter;
 use super::super::cache::Cache;
+use super::super::fetched::{NonBlocking, WOULD_WAIT};
 use super::super::memtable::Memtable;
+use super::super::prefetcher::Waits;
 use super::super::prefetches::Prefetch;
 use super::super::root::{Root, Suspect};
-use super::super::table::reader::{Found, Table, Unreadable, unseal};
+use super::super::table::reader::{Found, Table, TableEnd, Unreadable, unseal};
 use super::{Frozen, Snapshot, Store};
 use crate::model::id::{FileId, LogPosition, PrefetchId};
 use crate::storage::disk::Disk;
@@ -125,14 +122,7 @@ impl Store {
     }
 }
 
-/// How often one piece of work waits. Without a limit, work that needs more blocks than the cache holds would never
-/// begin.
-const WAITS_MAX: u8 = 16;
-
-/// How often a piece of work has waited for blocks.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Waits(u8);
-
+// Reading without waiting.
 impl Store {
     /// Asks for the blocks that lookups of these keys would have to wait for. Returns the read after which to call this
     /// again, with the same `waits`, or `None` if the lookups should go ahead.
@@ -142,20 +132,81 @@ impl Store {
         waits: &mut Waits,
         disk: &dyn Disk,
     ) -> Option<PrefetchId> {
-        if WAITS_MAX <= waits.0 || !self.has_tables() {
-            return None;
+        if !self.prefetcher.still_awaits(waits)
+            && !waits.are_used_up()
+            && let Some(read) = self.ask_for_blocks(keys, disk)
+        {
+            waits.wait_for(read);
         }
-        let mut last = None;
-        for key in keys {
-            if let Some(read) = self.missing_block(key.as_ref(), disk) {
-                last = last.max(Some(self.prefetches.ask(read)));
-            }
-        }
-        waits.0 += u8::from(last.is_some());
-        last
+        waits.awaited()
     }
 
-    /// Whether any lookup can need the disk.
+    /// Like [`Self::prefetch`], for work that repeats by itself. Once it may go ahead, `waits` is ready for its next step.
+    pub fn poll_keys(
+        &mut self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        waits: &mut Waits,
+        disk: &dyn Disk,
+    ) -> Poll<()> {
+        if self.prefetch(keys, waits, disk).is_some() {
+            return Poll::Pending;
+        }
+        *waits = Waits::default();
+        Poll::Ready(())
+    }
+
+    /// Runs work that changes nothing, with a disk that never waits. If it is pending, call this again with the same
+    /// `waits`, at the earliest after [`Waits::awaited`]. Otherwise, `waits` is ready for the next piece of work.
+    pub fn attempt<T, E>(
+        &mut self,
+        waits: &mut Waits,
+        disk: &dyn Disk,
+        mut work: impl FnMut(&mut Self, &dyn Disk) -> Result<T, E>,
+    ) -> Poll<Result<T, E>> {
+        if self.prefetcher.still_awaits(waits) {
+            return Poll::Pending;
+        }
+        if !waits.are_used_up() && self.has_tables() {
+            let fetched = self.prefetcher.begin_attempt();
+            let non_blocking = NonBlocking::new(disk, &fetched);
+            let result = work(self, &non_blocking);
+            // The bytes may have been misread. Only the disk can say whether they are damaged.
+            let is_in_doubt = result.is_err() && non_blocking.has_used_fetched();
+            let missed = non_blocking.into_missed();
+            match self.prefetcher.end_attempt((fetched, missed), waits, &mut self.cache, disk) {
+                true if is_in_doubt => self.prefetcher.forget(|_| true, &mut self.cache),
+                true => {
+                    *waits = Waits::default();
+                    return Poll::Ready(result);
+                }
+                false if waits.awaited().is_some() => return Poll::Pending,
+                false => {}
+            }
+        }
+        *waits = Waits::default();
+        Poll::Ready(work(self, disk))
+    }
+
+    /// Within an [attempt](Self::attempt), names keys that it is going to look up, so that their blocks are read side by
+    /// side. Fails if the attempt must wait for them.
+    pub fn expect_lookups(
+        &mut self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        disk: &dyn Disk,
+    ) -> Result<(), Unreadable> {
+        if self.prefetcher.is_attempting() && self.ask_for_blocks(keys, disk).is_some() {
+            return Err(Unreadable { file: FileId::table(0), offset: 0, error: Some(WOULD_WAIT) });
+        }
+        Ok(())
+    }
+
+    /// Whether a key can be looked up without waiting for the disk.
+    pub fn is_at_hand(&mut self, key: &[u8], disk: &dyn Disk) -> bool {
+        let Self { active, frozen, tables, cache, .. } = self;
+        missing_block((active, frozen, tables), key, cache, disk).is_none()
+    }
+
+    /// Whether any read can need the disk.
     #[must_use]
     pub fn has_tables(&self) -> bool {
         self.tables.levels.iter().any(|level| !level.is_empty())
@@ -164,61 +215,74 @@ impl Store {
     /// Whether it helps to prefetch for work that is not due yet.
     #[must_use]
     pub fn has_room_to_prefetch(&self) -> bool {
-        self.prefetches.has_room()
+        self.prefetcher.reads().has_room()
     }
 
     /// Returns the next read for the shell. Report its result with [`Self::prefetched`].
     pub fn next_prefetch(&mut self) -> Option<(PrefetchId, Prefetch)> {
-        self.prefetches.start()
+        self.prefetcher.start()
     }
 
     /// Takes in the result of a read.
-    pub fn prefetched(&mut self, id: PrefetchId, section: Option<&Bytes>) {
-        let Some(read @ Prefetch { file, offset, .. }) = self.prefetches.end(id) else { return };
-        if let Some(block) = section.and_then(|section| unseal(file, offset, section)) {
-            self.cache.add_early(file, offset, block);
-        }
-        self.uncacheable = self.cache.peek(file, offset).is_none().then_some(read);
+    pub fn prefetched(&mut self, id: PrefetchId, bytes: Option<&Bytes>) {
+        self.prefetcher.end(id, bytes, &mut self.cache);
     }
 
     /// The read that the shell has had longest.
     #[must_use]
     pub fn oldest_prefetch(&self) -> Option<PrefetchId> {
-        self.prefetches.oldest()
+        self.prefetcher.reads().oldest()
     }
 
-    /// The first block that a lookup of this key would have to wait for.
-    fn missing_block(&mut self, key: &[u8], disk: &dyn Disk) -> Option<Prefetch> {
-        let Self { active, frozen, tables, cache, uncacheable, .. } = self;
-        let hash = bloom_filter::hash(key);
-        let reads = || {
-            tables.spanning(key).filter_map(move |table| {
-                let span = table.block_of(key, hash)?;
-                Some(Prefetch { file: table.meta.file, offset: span.offset, length: span.length })
-            })
-        };
-        let mut memtables = frozen.iter().map(|frozen| &frozen.memtable).chain([&*active]);
-        if reads().all(|read| cache.peek(read.file, read.offset).is_some())
-            || memtables.any(|memtable| memtable.get(key, u64::MAX).is_some())
-        {
+    fn ask_for_blocks(
+        &mut self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        disk: &dyn Disk,
+    ) -> Option<PrefetchId> {
+        if !self.has_tables() {
             return None;
         }
-        let mut reads = reads().peekable();
-        while let Some(read @ Prefetch { file, offset, length }) = reads.next() {
-            let cached = cache.peek(file, offset).cloned();
-            if cached.is_none() && !disk.is_cached(file, offset, length) {
-                return Some(read).filter(|read| Some(*read) != *uncacheable);
-            }
-            // An older table matters only if this block lacks the key.
-            reads.peek()?;
-            let block = cached.or_else(|| unseal(file, offset, &read.run(disk)?))?;
-            cache.add_early(file, offset, block.clone());
-            if block.contains(key) {
-                break;
-            }
-        }
-        None
+        let Self { active, frozen, tables, cache, prefetcher, .. } = self;
+        let mut missing = |key: &[u8]| missing_block((active, frozen, tables), key, cache, disk);
+        prefetcher.ask_for_blocks(keys.into_iter().filter_map(|key| missing(key.as_ref())))
     }
+}
+
+/// The first block that a lookup of this key would have to wait for.
+fn missing_block(
+    (active, frozen, tables): (&Memtable, &VecDeque<Frozen>, &Tables),
+    key: &[u8],
+    cache: &mut Cache,
+    disk: &dyn Disk,
+) -> Option<Prefetch> {
+    let hash = bloom_filter::hash(key);
+    let reads = || {
+        tables.spanning(key).filter_map(move |table| {
+            let span = table.block_of(key, hash)?;
+            Some(Prefetch::of_block(table.meta.file, span))
+        })
+    };
+    let mut memtables = frozen.iter().map(|frozen| &*frozen.memtable).chain([active]);
+    if reads().all(|read| cache.peek(read.file, read.offset).is_some())
+        || memtables.any(|memtable| memtable.get(key, u64::MAX).is_some())
+    {
+        return None;
+    }
+    let mut reads = reads().peekable();
+    while let Some(read @ Prefetch { file, offset, length, .. }) = reads.next() {
+        let cached = cache.peek(file, offset).cloned();
+        if cached.is_none() && !disk.is_cached(file, offset, length) {
+            return Some(read);
+        }
+        // An older table matters only if this block lacks the key.
+        reads.peek()?;
+        let block = cached.or_else(|| unseal(file, offset, &read.run(disk)?))?;
+        cache.add_early(file, offset, block.clone());
+        if block.contains(key) {
+            break;
+        }
+    }
+    None
 }
 
 #[expect(clippy::too_many_arguments, reason = "the parts of a store, borrowed apart")]
@@ -251,17 +315,21 @@ fn look_up<'a>(
 impl Tables {
     /// Opens the tables that a root names.
     pub(super) fn open(root: Root, disk: &dyn Disk) -> Self {
-        Self { root: Root::empty(), levels: Vec::new(), level_0_blocks: 0 }.replaced(root, disk)
+        Self { root: Root::empty(), levels: Vec::new(), level_0_blocks: 0 }.replaced(
+            root,
+            &[],
+            disk,
+        )
     }
 
     /// Opens the tables of another root, and reuses those that are already open.
-    pub(super) fn replaced(&self, root: Root, disk: &dyn Disk) -> Self {
+    pub(super) fn replaced(&self, root: Root, ends: &[TableEnd], disk: &dyn Disk) -> Self {
         let mut open: BTreeMap<FileId, &Arc<Table>> = BTreeMap::new();
         open.extend(self.levels.iter().flat_map(|level| level.iter()).map(|t| (t.meta.file, t)));
         let levels = root.levels.iter().map(|level| {
             let tables = level.iter().map(|meta| match open.get(&meta.file) {
                 Some(table) => Arc::clone(table),
-                None => Arc::new(Table::open(meta.clone(), disk)),
+                None => Arc::new(Table::open_with(meta.clone(), ends, disk)),
             });
             Arc::new(tables.collect())
         });

@@ -270,13 +270,16 @@ impl Scan<'_> {
     ) -> Result<(), Unreadable> {
         let mut moved = step(&mut self.merge, disk);
         while let Err(unreadable) = moved {
+            if unreadable.is_transient() {
+                self.merge.give_up(disk);
+                return Err(unreadable);
+            }
             let table = self.store.open_tables().find(|table| table.meta.file == unreadable.file);
             let lost = self.merge.skip().zip(table);
             let hidden = lost.is_some_and(|((start, end), table)| {
                 self.hides(&start, &end, table.meta.properties.newest)
             });
-            let is_skipped = self.skips_damage && !unreadable.is_transient();
-            if !hidden && !is_skipped {
+            if !hidden && !self.skips_damage {
                 return Err(unreadable);
             }
             moved = self.merge.settle(disk);

@@ -9,7 +9,7 @@
 //! At most one job of each kind runs at a time. An edit takes effect when both slots of the root are
 //! durable. Until then, all data is read from where it was before.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::super::compaction::{self, Compaction, Pick};
@@ -153,8 +153,9 @@ impl Store {
             (Running::Sweep(sweep), result @ (Ok(_) | Err(DiskError::Full))) => {
                 self.swept(&sweep, result, disk)
             }
-            (Running::Install { root, edits, garbage }, Ok(JobResult::Installed)) => {
-                self.publish(root, edits, garbage, &*disk);
+            (Running::Install { root, edits, garbage }, Ok(JobResult::Installed(ends))) => {
+                self.tables = self.tables.replaced(root, &ends, &*disk);
+                self.publish(edits, garbage);
                 None
             }
             (running, Err(DiskError::Exhausted(_))) => {
@@ -279,7 +280,10 @@ impl Store {
         work.generation += 1;
         root.generation = work.generation;
         root.next_table = work.next_table;
-        let job = Job::Install { root: root.encode() };
+        let known: BTreeSet<FileId> = self.tables.root.tables().map(|(_, it)| it.file).collect();
+        let added = root.tables().filter(|(_, table)| !known.contains(&table.file));
+        let added = added.map(|(_, table)| table.clone()).collect();
+        let job = Job::Install { root: root.encode(), added };
         Some((job, Running::Install { root, edits, garbage }))
     }
 
@@ -492,8 +496,8 @@ impl Store {
             || self.tables.root.tables().any(|(_, table)| table.file == file)
     }
 
-    /// Makes a root current after both slots have become durable.
-    fn publish(&mut self, root: Root, edits: usize, garbage: Vec<FileId>, disk: &dyn Disk) {
+    /// Lets go of what a new root has replaced, after both of its slots have become durable.
+    fn publish(&mut self, edits: usize, garbage: Vec<FileId>) {
         if self.work.pending.iter().take(edits).any(|pending| pending.edit.flushed.is_some()) {
             self.repay();
         }
@@ -507,9 +511,9 @@ impl Store {
         }
         self.work.slots = Slots::Equal;
         self.work.search_again();
+        self.prefetcher.forget(|file| garbage.contains(file), &mut self.cache);
         self.work.garbage.extend(garbage);
-        self.work.garbage.extend(self.log.release(root.log_start.0));
-        self.tables = self.tables.replaced(root, disk);
+        self.work.garbage.extend(self.log.release(self.tables.root.log_start.0));
     }
 
     /// Resets the state of a job that could not finish for lack of resources, so that it starts again.

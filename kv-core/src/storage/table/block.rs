@@ -113,7 +113,7 @@ struct Entry {
 
 impl Block {
     /// Returns `None` if the bytes are not a valid block.
-    pub(super) fn decode(bytes: Bytes) -> Option<Self> {
+    pub(in super::super) fn decode(bytes: Bytes) -> Option<Self> {
         let (rest, count) = bytes.split_last_chunk::<4>()?;
         let restarts = (u32::from_le_bytes(*count) as usize).checked_mul(4)?;
         let end = rest.len().checked_sub(restarts).filter(|_| restarts > 0)?;

@@ -1,6 +1,7 @@
 //! An open table: its filter, index and removed ranges are in memory, its blocks are read from the disk.
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::super::bloom_filter::Filter;
 use super::super::cache::Cache;
@@ -29,6 +30,34 @@ struct Parts {
     ranges: Ranges,
 }
 
+/// The bytes of a table behind its blocks: its filter, index, properties and footer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableEnd {
+    file: FileId,
+    offset: u64,
+    bytes: Bytes,
+}
+
+impl TableEnd {
+    /// `None` after any error: opening the table then reads it again, and reports that.
+    pub(in super::super) fn read(
+        &TableMeta { file, bytes, .. }: &TableMeta,
+        disk: &dyn Disk,
+    ) -> Option<Self> {
+        let footer =
+            read(file, Span { offset: bytes.checked_sub(FOOTER)?, length: FOOTER }, disk).ok()?;
+        let offset = u64::from_le_bytes(*footer.first_chunk()?);
+        let bytes = read(file, Span { offset, length: bytes.checked_sub(offset)? }, disk).ok()?;
+        Some(Self { file, offset, bytes })
+    }
+
+    fn section(&self, Span { offset, length }: Span) -> Option<Bytes> {
+        let start = usize::try_from(offset.checked_sub(self.offset)?).ok()?;
+        // A copy, so that the index does not keep the filter in memory a second time.
+        self.bytes.get(start..)?.get(..usize::try_from(length).ok()?).map(Bytes::copy_from_slice)
+    }
+}
+
 /// The result of a lookup in one table.
 pub(in super::super) enum Found {
     /// The newest version, with its value.
@@ -42,13 +71,21 @@ pub(in super::super) enum Found {
 impl Table {
     /// Opens a table that the root lists.
     pub(in super::super) fn open(meta: TableMeta, disk: &dyn Disk) -> Self {
-        let parts = Self::read(meta.file, Some(&meta), disk).map(|(_, parts)| parts);
+        Self::open_with(meta, &[], disk)
+    }
+
+    /// The same without reading the disk, if its end is among these and intact.
+    pub(in super::super) fn open_with(meta: TableMeta, ends: &[TableEnd], disk: &dyn Disk) -> Self {
+        let end = ends.iter().find(|end| end.file == meta.file);
+        let from = |end| Self::read(meta.file, Some(&meta), end, disk);
+        let opened = end.and_then(|end| from(Some(end)).ok()).map_or_else(|| from(None), Ok);
+        let parts = opened.map(|(_, parts)| parts);
         Self { meta, parts }
     }
 
     /// Opens a file that should be a table, without information from the root.
     pub(in super::super) fn open_file(file: FileId, disk: &dyn Disk) -> Result<Self, Unreadable> {
-        let (meta, parts) = Self::read(file, None, disk)?;
+        let (meta, parts) = Self::read(file, None, None, disk)?;
         Ok(Self { meta, parts: Ok(parts) })
     }
 
@@ -161,6 +198,7 @@ impl Table {
     fn read(
         file: FileId,
         expected: Option<&TableMeta>,
+        end: Option<&TableEnd>,
         disk: &dyn Disk,
     ) -> Result<(TableMeta, Parts), Unreadable> {
         let damaged = |offset| Unreadable { file, offset, error: None };
@@ -168,8 +206,10 @@ impl Table {
             Some(meta) => meta.bytes,
             None => disk.len(file).map_err(|error| failed(file, 0, error))?,
         };
+        let read =
+            |span| end.and_then(|end| end.section(span)).map_or_else(|| read(file, span, disk), Ok);
         let footer_at = bytes.checked_sub(FOOTER).ok_or_else(|| damaged(0))?;
-        let footer = read(file, Span { offset: footer_at, length: FOOTER }, disk)?;
+        let footer = read(Span { offset: footer_at, length: FOOTER })?;
         let number = |at: usize| {
             footer[at..].first_chunk().map_or(u64::MAX, |bytes| u64::from_le_bytes(*bytes))
         };
@@ -185,7 +225,7 @@ impl Table {
             return Err(damaged(footer_at));
         }
         let section = |offset: u64, end: u64| {
-            let section = read(file, Span { offset, length: end - offset }, disk)?;
+            let section = read(Span { offset, length: end - offset })?;
             section::open(file, offset, &section).ok_or_else(|| damaged(offset))
         };
         let filter = section(places[0], places[1])?;

@@ -1,6 +1,7 @@
 //! Carrying out a request on this node: whether its replica can, and what happens when the wait there ends.
 
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use super::Operations;
 use super::operation::{Need, Operation, Phase, change_of};
@@ -16,12 +17,12 @@ use crate::raft::Group;
 use crate::requests::Origin;
 use crate::strong::command::Change;
 use crate::strong::placement::lost_majority::is_outdated;
-use crate::strong::prefetch::{has_backlog, keys_of_read};
+use crate::strong::prefetch::has_backlog;
 use crate::strong::shard::Shards;
 use crate::strong::shard::leader_balancing::transfer_leadership;
 use crate::strong::shard::proposals::NotProposed;
 use crate::strong::shard::replica::{ShardReplica, Woken};
-use crate::strong::state::{Failure, fitting};
+use crate::strong::state::fitting;
 use crate::strong::{Env, store_key};
 
 /// How often a follower tries a large read itself. A change of leader takes a few attempts.
@@ -103,14 +104,19 @@ impl Operations {
     /// Lets a write wait for the end of the turn, on the leader of its shard.
     fn queue_proposal(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
         let Some(operation) = self.open.get_mut(&id) else { return };
-        let Some(replica) = shards.get(operation.shard) else { return };
-        if let StrongRequest::Transact { transaction, .. } = &operation.request
-            && let mut view = replica.state().view(replica.state().clock(), env.store, &*env.disk)
-            && let Err(error) = view.check_effort(transaction)
-        {
-            return self.fail(env, id, error.into());
-        }
+        let Some(replica) = shards.get_mut(operation.shard) else { return };
         operation.phase = Phase::Here;
+        if let StrongRequest::Transact { transaction, .. } = &operation.request {
+            let state = replica.state();
+            let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
+                Ok::<_, ReadFault>(state.view(state.clock(), store, disk).check_effort(transaction))
+            });
+            match checked {
+                Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
+                Poll::Ready(Ok(Err(error))) => return self.fail(env, id, error.into()),
+                Poll::Ready(_) => {}
+            }
+        }
         shards.queue_write(operation.shard, id);
     }
 
@@ -167,8 +173,12 @@ impl Operations {
         }
     }
 
-    /// Answers an operation from the applied entries. A watch without changes continues to wait.
+    /// Answers an operation from the applied entries. A watch without changes continues to wait. A write, which has only
+    /// waited for the disk to check its effort, begins again.
     pub(crate) fn read(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        if self.open.get(&id).is_some_and(|operation| operation.need() == Need::Leader) {
+            return self.route(env, shards, id);
+        }
         self.on_served(env, shards, id, self.me);
         let Some(operation) = self.open.get_mut(&id) else { return };
         self.sources.note_place(operation, self.me);
@@ -179,15 +189,14 @@ impl Operations {
             let cursor = env.pins.pin(now, store_key::saved(shard), LogPosition::START, env.store);
             return self.finish(env, id, Ok(StrongReply::Pinned(cursor)));
         }
-        let keys = keys_of_read(operation.shard, &operation.request);
-        if let Some(block) = env.store.prefetch(keys, &mut operation.waits, &*env.disk) {
+        let reply = Reader::poll(env, (replica, now), &operation.request, &mut operation.waits);
+        let Poll::Ready(reply) = reply else {
             let applied = replica.state().applied();
-            return replica.reads.await_block(block, applied, id);
-        }
-        let reply = Reader::new(env, replica, now).answer(&operation.request);
+            return replica.reads.await_disk(operation.waits, applied, id);
+        };
         if let (
             StrongRequest::Watch { keys, after: Some(after), limit: 1.., waits: true, .. },
-            Ok(StrongReply::Changes { changes, upto }),
+            Ok(Ok(StrongReply::Changes { changes, upto })),
         ) = (&mut operation.request, &reply)
             && changes.is_empty()
             && replica.state().revision() <= *upto
@@ -197,10 +206,9 @@ impl Operations {
             return;
         }
         let shard = operation.shard;
-        let reply = match reply.and_then(|reply| fitting(reply, operation.reply_limit)) {
-            Ok(reply) => Ok(reply),
-            Err(Failure::Refused(error)) => Err(error),
-            Err(Failure::Unreadable(fault)) => {
+        let reply = match reply {
+            Ok(reply) => reply.and_then(|reply| fitting(reply, operation.reply_limit)),
+            Err(fault) => {
                 env.out.event((&fault).into());
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
@@ -245,7 +253,11 @@ impl Operations {
         let StrongRequest::Watch { keys, after, .. } = &operation.request else { return };
         let Some(replica) = shards.get_mut(operation.shard) else { return };
         replica.watches.remove(&keys.prefix(), id);
-        let upto = replica.state().revision().max(after.unwrap_or_default());
+        let upto = match operation.waits.awaited() {
+            // It has not read the changes since then.
+            Some(_) => after.unwrap_or_default(),
+            None => replica.state().revision().max(after.unwrap_or_default()),
+        };
         self.finish(env, id, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
     }
 }

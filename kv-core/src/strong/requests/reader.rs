@@ -1,20 +1,26 @@
 //! Answers reads, ranges and watches from the entries that a replica has applied.
 
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use crate::model::auth::KeyRange;
+use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::Revision;
 use crate::model::limit::Limit;
 use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, StrongRequest};
 use crate::model::time::Mono;
-use crate::storage::PASSED_MAX;
+use crate::storage::{PASSED_MAX, Waits};
 use crate::strong::Env;
+use crate::strong::prefetch::{has_missed, keys_of_read};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
 use crate::strong::state::{Failure, View};
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
+
+/// The most changes in one answer, whatever a watch asks for. A revision is never divided.
+const CHANGES_MAX: usize = 16_384;
 
 /// A replica, with the limits of one answer.
 pub(super) struct Reader<'a> {
@@ -23,20 +29,34 @@ pub(super) struct Reader<'a> {
     revision: Revision,
     bytes_max: u64,
     scan_budget: usize,
+    changes_max: u32,
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(env: &'a mut Env<'_>, replica: &'a ShardReplica, now: Mono) -> Self {
-        Self {
-            view: replica.state().view(replica.log_time(now), env.store, &*env.disk),
-            feed: &replica.feed,
-            revision: replica.state().revision(),
-            bytes_max: env.settings.limit(PAGE_BYTES) as u64,
-            scan_budget: env.settings.limit(PASSED_MAX),
-        }
+    /// Answers a read. If it is pending, it must be tried again with the same `waits`.
+    pub(super) fn poll(
+        env: &mut Env<'_>,
+        (replica, now): (&'a ShardReplica, Mono),
+        request: &StrongRequest,
+        waits: &mut Waits,
+    ) -> Poll<Result<Result<StrongReply, RequestError>, ReadFault>> {
+        let state = replica.state();
+        let bytes_max = waits.step_size(env.settings.limit(PAGE_BYTES)) as u64;
+        let scan_budget = waits.step_size(env.settings.limit(PASSED_MAX));
+        let changes_max = waits.step_size(CHANGES_MAX) as u32;
+        env.store.attempt(waits, &*env.disk, |store, disk| {
+            let (view, feed) = (state.view(replica.log_time(now), store, disk), &replica.feed);
+            let revision = state.revision();
+            let mut reader = Reader { view, feed, revision, bytes_max, scan_budget, changes_max };
+            let result = Failure::split(reader.answer(request));
+            if has_missed(&result) {
+                store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
+            }
+            result
+        })
     }
 
-    pub(super) fn answer(&mut self, request: &StrongRequest) -> Result<StrongReply, Failure> {
+    fn answer(&mut self, request: &StrongRequest) -> Result<StrongReply, Failure> {
         let revision = self.revision;
         Ok(match request {
             StrongRequest::Get { key, .. } => {
@@ -74,13 +94,14 @@ impl<'a> Reader<'a> {
                 StrongReply::Changes { changes: Vec::new(), upto: *after }
             }
             StrongRequest::Watch { keys, previous, after: Some(after), limit, .. } => {
+                let limit = self.changes_max.min(*limit);
                 let (mut changes, upto) =
-                    match self.feed.since(*after, keys, (*limit, self.bytes_max)) {
+                    match self.feed.since(*after, keys, (limit, self.bytes_max)) {
                         Some((changes, upto)) => (changes, upto.unwrap_or(revision)),
                         None => self.view.changes(
                             keys,
                             *after,
-                            (*limit, self.bytes_max, self.scan_budget),
+                            (limit, self.bytes_max, self.scan_budget),
                         )?,
                     };
                 let cut_at = if *previous { self.add_previous(&mut changes)? } else { None };
@@ -99,6 +120,7 @@ impl<'a> Reader<'a> {
     /// Adds the replaced records to changes. If these fill an answer, drops the later revisions, and returns the last
     /// one that is left.
     fn add_previous(&mut self, changes: &mut Vec<KeyChange>) -> Result<Option<Revision>, Failure> {
+        self.view.expect_previous(changes)?;
         let mut bytes = 0;
         for number in 0..changes.len() {
             let last = number.checked_sub(1).map(|last| changes[last].revision);

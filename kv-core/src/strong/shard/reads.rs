@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use crate::model::id::{Index, PrefetchId};
 use crate::model::message::CorrelationId;
+use crate::storage::Waits;
 
 /// The maximum number of read rounds in progress. Reads that arrive meanwhile share the next round.
 const ROUNDS_MAX: usize = 4;
@@ -65,8 +66,18 @@ impl Reads {
         correlations
     }
 
-    pub(crate) fn await_block(&mut self, id: PrefetchId, applied: Index, read: CorrelationId) {
-        self.cold.entry(id).or_default().push((applied, read));
+    /// Puts aside an operation that needs the entries up to `applied`.
+    pub(crate) fn await_disk(&mut self, waits: Waits, applied: Index, operation: CorrelationId) {
+        let read = waits.awaited().expect("pending work awaits a read");
+        self.cold.entry(read).or_default().push((applied, operation));
+    }
+
+    /// Forgets the operations that have ended while they waited for the disk.
+    pub(crate) fn forget_ended(&mut self, is_open: impl Fn(CorrelationId) -> bool) {
+        self.cold.retain(|_, operations| {
+            operations.retain(|(_, operation)| is_open(*operation));
+            !operations.is_empty()
+        });
     }
 
     /// Returns the reads that have waited for a block. If a snapshot is replacing the state, they wait for that, too.

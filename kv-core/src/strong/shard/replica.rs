@@ -167,6 +167,10 @@ impl ShardReplica {
         Ok(Woken { write, reads, watches, before })
     }
 
+    pub(super) fn end_batch(&mut self, store: &mut Store) {
+        self.state.end_batch(store);
+    }
+
     /// Returns whether the shard needs ticks.
     pub(super) fn review_ticks(&mut self, env: &Env<'_>) -> bool {
         let stamp = (self.leader() == Some(env.me.node)).then(|| self.stamp(env.now));

@@ -9,6 +9,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -16,13 +17,13 @@ use crate::format::Entry;
 use crate::format::strong::Chunk;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
-use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::id::{Index, NodeId, PrefetchId, ShardId};
 use crate::model::limit::Limit;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, Snapshot, Store, Unreadable};
+use crate::storage::{Batch, Direction, RETRY_WHILE_READING, Snapshot, Store, Unreadable, Waits};
 use crate::strong::state::{NotApplied, State};
 use crate::strong::{Env, store_key};
 use crate::{format, hash};
@@ -48,6 +49,10 @@ pub(crate) struct Transfer {
     paused_until: Mono,
     /// When the next step may begin.
     next_step_at: Mono,
+    /// For the chunk that is hashed or installed next.
+    step_waits: Waits,
+    /// For the chunk that is sent next.
+    send_waits: Waits,
 }
 
 /// A snapshot that this replica makes for others.
@@ -105,10 +110,14 @@ impl Transfer {
             }
         }
         group.send_chunks(|id, number| {
-            let Source { snapshot, first_keys, .. } = self.source_in(Stage::Offered(id))?;
-            let first_key = first_keys.get(number as usize)?;
-            let chunk = read_chunk(shard, snapshot, first_key, env.settings, env.store, env.disk);
-            chunk.ok().map(|(bytes, _)| bytes)
+            let source = self.source.as_ref().filter(|source| source.stage == Stage::Offered(id));
+            let chunk =
+                source.and_then(|it| Some((&it.snapshot, it.first_keys.get(number as usize)?)));
+            let Some((snapshot, first_key)) = chunk else { return Poll::Ready(None) };
+            let chunk = env.store.attempt(&mut self.send_waits, &*env.disk, |store, disk| {
+                read_chunk(shard, snapshot, first_key, env.settings, store, disk)
+            });
+            chunk.map(|chunk| chunk.ok().map(|(bytes, _)| bytes))
         });
         if group.drop_idle_snapshot() && self.source_in(Stage::Hashing).is_none() {
             self.release(env.store);
@@ -117,20 +126,53 @@ impl Transfer {
     }
 
     /// Hashes one more chunk of the snapshot that is being made, if that is due. Returns whether it was the last.
-    pub(super) fn hash_chunk(&mut self, env: &Env<'_>, shard: ShardId) -> Result<bool, Unreadable> {
+    pub(super) fn hash_chunk(
+        &mut self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+    ) -> Result<bool, Unreadable> {
         if env.now.mono < self.next_step_at {
             return Ok(false);
         }
-        let Some(source) = self.source_in(Stage::Hashing) else { return Ok(false) };
+        let source = self.source.as_mut().filter(|source| source.stage == Stage::Hashing);
+        let Some(source) = source else { return Ok(false) };
         let Some(first_key) = source.first_keys.last() else { return Ok(false) };
-        let (bytes, next) =
-            read_chunk(shard, &source.snapshot, first_key, env.settings, env.store, &*env.disk)?;
+        let chunk = env.store.attempt(&mut self.step_waits, &*env.disk, |store, disk| {
+            read_chunk(shard, &source.snapshot, first_key, env.settings, store, disk)
+        });
+        let Poll::Ready((bytes, next)) = chunk? else {
+            self.next_step_at = env.now.mono + RETRY_WHILE_READING;
+            return Ok(false);
+        };
         source.hashes.push(hash::of(&bytes));
         match next {
             Some(next) => source.first_keys.push(next),
             None => source.stage = Stage::Hashed,
         }
         Ok(source.stage == Stage::Hashed)
+    }
+
+    /// Reads the next chunk of a received snapshot.
+    pub(crate) fn poll_received(
+        &mut self,
+        now: Mono,
+        group: &Group,
+        store: &mut Store,
+        disk: &dyn Disk,
+    ) -> Poll<Result<Option<Bytes>, Unreadable>> {
+        let number = self.installed();
+        let chunk = store.attempt(&mut self.step_waits, disk, |store, disk| {
+            group.received_chunk(number, store, disk)
+        });
+        if chunk.is_pending() {
+            self.next_step_at = now + RETRY_WHILE_READING;
+        }
+        chunk
+    }
+
+    /// Whether a chunk waits for this read.
+    pub(crate) fn awaits(&self, read: PrefetchId) -> bool {
+        [self.step_waits, self.send_waits].iter().any(|waits| waits.awaited() == Some(read))
     }
 
     fn source_in(&mut self, stage: Stage) -> Option<&mut Source> {

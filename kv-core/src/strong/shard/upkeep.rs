@@ -112,7 +112,7 @@ impl Shards {
     }
 
     /// Hashes one more chunk of each snapshot that is being made.
-    pub(crate) fn make_snapshots(&mut self, env: &Env<'_>) {
+    pub(crate) fn make_snapshots(&mut self, env: &mut Env<'_>) {
         for shard in self.transferring.iter().copied().collect::<Vec<_>>() {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             match replica.transfer.hash_chunk(env, shard) {

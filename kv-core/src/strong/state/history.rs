@@ -151,6 +151,8 @@ impl View<'_> {
             scan_budget = scan_budget.saturating_sub(1);
             found.extend(keys.contains(&event.key).then_some((revision, event)));
         }
+        let written = found.iter().filter(|(_, event)| !event.is_delete);
+        self.expect(written.map(|(_, event)| event.key.as_ref()))?;
         let (mut changes, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);
         for (revision, Event { key, is_delete, at, .. }) in found {
             if let Some(last) = changes
@@ -172,6 +174,15 @@ impl View<'_> {
             changes.push(KeyChange { revision, key, record, previous: None });
         }
         Ok((changes, upto))
+    }
+
+    /// [Names changes](Store::expect_lookups) whose [previous](Self::previous) records are going to be looked up.
+    pub(in crate::strong) fn expect_previous(
+        &mut self,
+        changes: &[KeyChange],
+    ) -> Result<(), ReadFault> {
+        let old = changes.iter().map(|it| store_key::old(self.shard, &it.key, it.revision));
+        Ok(self.store.expect_lookups(old, self.disk)?)
     }
 
     /// The record that a change has replaced, if there was one and it is still kept.

@@ -35,6 +35,18 @@ impl Draft {
                 break;
             }
         }
+        let (shard, now) = (self.shard, view.now);
+        let due = entries.iter().filter_map(|entry| store_key::parse_expiring(entry));
+        let due = due.filter(|(at, _)| *at <= now).map(|(_, what)| what);
+        let leases = due.clone().filter_map(|what| match what {
+            Expiring::Lease(id) => Some(store_key::lease(shard, id)),
+            Expiring::Key(_) => None,
+        });
+        view.store.expect_lookups(leases, view.disk)?;
+        view.expect(due.filter_map(|what| match what {
+            Expiring::Key(key) => Some(key),
+            Expiring::Lease(_) => None,
+        }))?;
         for (number, entry) in entries.iter().enumerate() {
             let (at, what) = store_key::parse_expiring(entry).ok_or(UNDECODABLE)?;
             if view.now < at

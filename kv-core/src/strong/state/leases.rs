@@ -68,7 +68,9 @@ impl Draft {
         lease: &StoredLease,
     ) -> Result<(), Failure> {
         self.batch.remove(store_key::expiring(self.shard, lease.expires, Expiring::Lease(id)));
-        for key in view.keys_of(id)? {
+        let keys = view.keys_of(id)?;
+        view.expect(keys.iter().map(Bytes::as_ref))?;
+        for key in keys {
             let old = view.stored(&key, view.info.revision)?.ok_or(UNDECODABLE)?;
             self.change(view, &key, Some(&old), None)?;
         }

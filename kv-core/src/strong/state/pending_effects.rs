@@ -17,8 +17,8 @@ use crate::storage::Batch;
 use crate::strong::store_key::{self, End, Expiring, Stored};
 use crate::timers::earliest;
 
-/// About what the event of a change and the position of the shard add to a batch, besides the key.
-const BOOKKEEPING_BYTES: usize = 160;
+/// About what the event of a change adds to a batch, besides the key.
+const BOOKKEEPING_BYTES: usize = 96;
 
 #[derive(Debug)]
 pub(super) struct Draft {
@@ -150,7 +150,6 @@ impl Draft {
         if let Some((id, session)) = &self.session {
             self.batch.put_record(store_key::session(self.shard, *id), session);
         }
-        self.batch.put_record(store_key::kind(self.shard, store_key::INFO), &self.info);
     }
 
     /// Adds a change to the history.

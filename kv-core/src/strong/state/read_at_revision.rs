@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::replaced::Replaced;
-use super::{Failure, Info};
+use super::{Failure, Info, KnownRecords};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
@@ -30,6 +30,8 @@ pub(in crate::strong) struct View<'a> {
     pub(super) now: LogTime,
     pub(super) store: &'a mut Store,
     pub(super) disk: &'a dyn Disk,
+    /// Only while an entry is applied.
+    pub(super) known: Option<&'a mut KnownRecords>,
 }
 
 /// Gets a key with its encoded record, and returns whether to go on.
@@ -76,10 +78,25 @@ impl View<'_> {
         }
     }
 
+    /// [Names keys](Store::expect_lookups) whose records are going to be looked up.
+    pub(super) fn expect<'k>(
+        &mut self,
+        keys: impl Iterator<Item = &'k [u8]>,
+    ) -> Result<(), ReadFault> {
+        let keys = keys.map(|key| store_key::data(self.shard, key));
+        Ok(match &mut self.known {
+            Some(known) => known.expect(keys, self.store, self.disk),
+            None => self.store.expect_lookups(keys, self.disk),
+        }?)
+    }
+
     /// The encoded record under a key at a revision.
     pub(super) fn stored(&mut self, key: &[u8], at: Revision) -> Result<Option<Bytes>, ReadFault> {
-        let current =
-            self.store.get(&store_key::data(self.shard, key), self.disk)?.map(|(bytes, _)| bytes);
+        let in_store = store_key::data(self.shard, key);
+        let current = match self.known.as_ref().and_then(|known| known.get(&in_store)) {
+            Some(record) => record.clone(),
+            None => self.store.get(&in_store, self.disk)?.map(|(bytes, _)| bytes),
+        };
         if at >= self.info.revision
             || current.as_deref().map(|it| existed(it, at)).transpose()? == Some(true)
         {

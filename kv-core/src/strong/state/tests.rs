@@ -44,6 +44,7 @@ impl Machine {
             payload: Payload::Command(command),
         };
         let applied = self.state.apply(&entry, None, &mut self.store, &self.disk).unwrap();
+        self.state.end_batch(&mut self.store);
         self.store.synced(self.store.end());
         while let Some((id, job)) = self.store.next_job() {
             let result = job.run(&mut self.disk);

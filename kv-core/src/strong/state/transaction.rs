@@ -86,11 +86,11 @@ impl View<'_> {
             if keys.only_key().is_some() || scan_budget == 0 {
                 return;
             }
-            let (at, mut found) = (revision.unwrap_or(current), 0);
+            let (at, mut cost) = (revision.unwrap_or(current), Cost::default());
             // Other faults show when the transaction is carried out, if it takes this branch.
-            let _ = self.walk(keys, at, &mut scan_budget, &mut |_, _| {
-                found += 1;
-                Ok(found <= REVISION_KEYS_MAX)
+            let _ = self.walk(keys, at, &mut scan_budget, &mut |_, encoded| {
+                cost.examine(encoded);
+                Ok(cost.check().is_ok())
             });
         };
         for step in &transaction.0 {
@@ -227,9 +227,7 @@ impl Run<'_, '_> {
         let (at, cost) = (self.view.readable(revision)?, &mut self.cost);
         let mut visit = |key: &[u8], encoded: Option<&[u8]>| {
             let Some(encoded) = encoded else { return Ok(()) };
-            cost.examined_keys += 1;
-            cost.largest_record = cost.largest_record.max(encoded.len() as u64);
-            cost.examined_bytes += encoded.len() as u64;
+            cost.examine(encoded);
             visit(key, encoded, cost).and_then(|()| cost.check())
         };
         let own = self.draft.written.range::<Bytes, _>(&keys.from..);
@@ -251,6 +249,12 @@ impl Run<'_, '_> {
 type Visitor<'a> = dyn FnMut(&[u8], &[u8], &mut Cost) -> Result<(), Failure> + 'a;
 
 impl Cost {
+    fn examine(&mut self, encoded: &[u8]) {
+        self.examined_keys += 1;
+        self.largest_record = self.largest_record.max(encoded.len() as u64);
+        self.examined_bytes += encoded.len() as u64;
+    }
+
     fn check(&self) -> Result<(), Failure> {
         let fits = self.examined_keys <= REVISION_KEYS_MAX
             && self.examined_bytes <= EXAMINED_BYTES_MAX + 4 * self.largest_record

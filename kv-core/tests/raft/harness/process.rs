@@ -359,6 +359,7 @@ impl Member {
                 self.snapshots.insert(manifest.id(), chunks);
             }
         }
-        self.group.send_chunks(|id, number| self.snapshots.get(&id)?.get(number as usize).cloned());
+        let chunk = |id, number: u32| self.snapshots.get(&id)?.get(number as usize).cloned();
+        self.group.send_chunks(|id, number| chunk(id, number).into());
     }
 }

@@ -20,6 +20,7 @@ use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
 use crate::cli::{Exit, confirm, report, warn};
 use crate::client::{Client, Request, encoded, with_secret};
+use crate::server::config::LimitArgs;
 use crate::server::secure::KeyRing;
 
 /// Runs `kv auth`.
@@ -107,7 +108,8 @@ fn reset(client: &Client, name: &str, secret_file: &Path) -> Result<(), Exit> {
     let body = Credentials { user: name.into(), password };
     let request = Request::new(Method::POST, PASSWORD_RESET).json(&body);
     client.try_nodes(|node| {
-        runtime(Some(1))?.block_on(with_secret::call(&node.address, &secret, &request))
+        runtime(LimitArgs { threads: Some(1), ..LimitArgs::default() })?
+            .block_on(with_secret::call(&node.address, &secret, &request))
     })?;
     let message = format!(
         "{name} has a new password, and all earlier tokens of {name} are revoked; get a new one with kv auth login"

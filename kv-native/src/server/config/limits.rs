@@ -11,6 +11,9 @@ use crate::server::limits::{Budget, Limits, Program};
 /// File descriptors reserved for data, links and listeners.
 const RESERVED_FILES: u64 = 64;
 
+/// With the largest values, the allocator keeps up to a quarter of this for each thread, after it was freed.
+const MIB_PER_THREAD: u32 = 256;
+
 /// Options for the limits of a node or a proxy.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LimitArgs {
@@ -25,12 +28,29 @@ pub struct LimitArgs {
     /// its cgroup's, at most 4GiB]
     #[arg(long, env = "KV_MEMORY", value_name = "SIZE", value_parser = mebibytes)]
     pub memory: Option<u32>,
-    /// Number of threads that serve connections [default: one less than there are processors, at least 1]
+    /// Number of threads that serve connections [default: one less than there are processors, at most 1 per
+    /// 256 MiB of --memory]
     #[arg(long, env = "KV_THREADS", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=256))]
     pub threads: Option<u16>,
 }
 
 impl LimitArgs {
+    /// How many threads serve the sockets and the node. One of these `processors` is left for the disk and the system,
+    /// because more threads than processors only wake each other.
+    pub(crate) fn serving_threads(self, processors: usize) -> usize {
+        let mib = self.memory.unwrap_or_else(Budget::default_mib).max(Budget::MIN_MIB);
+        let most = (mib / MIB_PER_THREAD) as usize;
+        let Some(asked) = self.threads.map(usize::from) else {
+            return (processors.max(2) - 1).min(most);
+        };
+        if most < asked {
+            tracing::warn!(
+                "with {asked} threads, large values may take this process beyond its memory budget of {mib} MiB; allow {MIB_PER_THREAD} MiB of --memory for each, or lower --threads"
+            );
+        }
+        asked
+    }
+
     /// The limits of a process that may open `files` files.
     pub(crate) fn of_process(self, program: Program, files: u64) -> Result<Arc<Limits>, Misuse> {
         let mib = self.memory.unwrap_or_else(Budget::default_mib);
@@ -116,5 +136,14 @@ mod tests {
         let parsed: Vec<u32> = sizes.iter().map_while(|text| mebibytes(text).ok()).collect();
         assert_eq!(parsed, [256, 512, 512, 2_048, 2_048]);
         assert!(sizes[parsed.len()..].iter().all(|text| mebibytes(text).is_err()));
+    }
+
+    #[test]
+    fn a_small_budget_gets_few_threads_unless_more_are_asked_for() {
+        let threads = |memory, threads| {
+            LimitArgs { memory: Some(memory), threads, ..LimitArgs::default() }.serving_threads(8)
+        };
+        assert_eq!([256, 1_024, 4_096].map(|memory| threads(memory, None)), [1, 4, 7]);
+        assert_eq!(threads(256, Some(3)), 3);
     }
 }

@@ -23,6 +23,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::Connections;
+use super::gathering::Gathering;
 use super::socket::{Peer, Socket};
 use crate::server::limits::Cause;
 use crate::server::secure::Security;
@@ -117,7 +118,8 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
         .max_concurrent_streams(STREAMS)
         .max_header_list_size(HEAD_BYTES)
         .max_send_buf_size(HEAD_BYTES as usize);
-    let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(socket), service));
+    let socket = TokioIo::new(Gathering::new(socket));
+    let mut serving = pin!(builder.serve_connection_with_upgrades(socket, service));
     let result = tokio::select! {
         biased;
         result = &mut serving => result,

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
+use super::gathering::Multiplexed;
 use super::{Connection, Connections};
 use crate::server::limits::Client;
 use crate::server::link::{ReadMarker, tune};
@@ -95,6 +96,12 @@ impl Socket {
         let most = 2 * self.connection.all.limits.idle;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(most)));
         stalled.as_mut().poll(context).map(|()| Err(ErrorKind::TimedOut.into()))
+    }
+}
+
+impl Multiplexed for Socket {
+    fn is_http_2(&self) -> bool {
+        self.is_http_2 == Some(true)
     }
 }
 

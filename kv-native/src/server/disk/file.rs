@@ -147,11 +147,21 @@ impl OpenFile {
 
     /// Reads exactly `length` bytes.
     pub(super) fn read(&self, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+        self.read_into(offset, length, Vec::new())
+    }
+
+    /// The same into an empty buffer.
+    pub(super) fn read_into(
+        &self,
+        offset: u64,
+        length: u64,
+        mut bytes: Vec<u8>,
+    ) -> Result<Vec<u8>, DiskError> {
         if offset.checked_add(length).is_none_or(|end| end > self.len()) {
             return Err(DiskError::OutOfBounds);
         }
         self.write_out()?;
-        let mut bytes = vec![0; usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?];
+        bytes.resize(usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?, 0);
         with_retries(|| self.file.read_exact_at(&mut bytes, offset)).map_err(disk_error)?;
         Ok(bytes)
     }

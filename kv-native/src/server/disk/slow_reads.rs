@@ -1,35 +1,56 @@
 //! Notices when reads wait for the device, although the operating system could not say so beforehand.
 //!
-//! Only Linux can be asked whether bytes are in its cache, and not for every file system. So after one slow read, no
-//! bytes count as cached for a while.
+//! Only Linux can be asked whether bytes are in its cache, and not for every file system. So while many reads are slow,
+//! no bytes count as cached. A single slow read proves nothing: its thread may only have lost the processor.
 
-use std::sync::Mutex;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use crate::server::mutex::lock;
-
-/// A read from the cache of the operating system takes less than this.
+/// A read from the cache of the operating system takes less than this, for each [`UNIT_BYTES`] that it begins.
 const SLOW: Duration = Duration::from_millis(1);
-/// For how long a slow read is remembered.
-const MEMORY: Duration = Duration::from_secs(10);
+const UNIT_BYTES: u64 = 256 << 10;
+/// How many fast reads make up for a slow one.
+const WEIGHT: u32 = 8;
+/// The score from which on reads count as slow, and its maximum.
+const SCORES: (u32, u32) = (3 * WEIGHT, 8 * WEIGHT);
 
-/// When the last slow read of a node has ended, apart from those of its jobs.
+/// A score of the latest reads of a node, apart from those of its jobs.
 #[derive(Debug, Default)]
-pub(super) struct SlowReads(Mutex<Option<Instant>>);
+pub(super) struct SlowReads(AtomicU32);
 
 impl SlowReads {
-    /// Carries out a read, and notes if it was slow.
-    pub(super) fn watch<T>(&self, read: impl FnOnce() -> T) -> T {
+    /// Carries out a read of this many bytes, and notes how long it took.
+    pub(super) fn watch<T>(&self, bytes: u64, read: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let result = read();
-        let ended = Instant::now();
-        if SLOW < ended - began {
-            *lock(&self.0) = Some(ended);
-        }
+        self.note(began.elapsed() / u32::try_from(1 + bytes / UNIT_BYTES).unwrap_or(u32::MAX));
         result
     }
 
-    pub(super) fn are_recent(&self) -> bool {
-        lock(&self.0).is_some_and(|last| last.elapsed() < MEMORY)
+    pub(super) fn are_common(&self) -> bool {
+        SCORES.0 <= self.0.load(Relaxed)
+    }
+
+    fn note(&self, took: Duration) {
+        let _ = self.0.fetch_update(Relaxed, Relaxed, |score| match SLOW < took {
+            true => Some(SCORES.1.min(score + WEIGHT)),
+            false => score.checked_sub(1),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_frequent_slow_reads_count() {
+        let are_common_if_one_in = |count| {
+            let reads = SlowReads::default();
+            (0..1_000).for_each(|number| reads.note(SLOW * 5 * u32::from(number % count == 0)));
+            reads.are_common()
+        };
+        assert_eq!([1, 5, 20].map(are_common_if_one_in), [true, true, false]);
     }
 }

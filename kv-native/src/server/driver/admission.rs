@@ -51,7 +51,9 @@ impl Handle {
         let mut guess = with_values.and_then(|gate| self.shared.windows.guess(gate));
         loop {
             let turn = match patience {
-                Patience::List { is_long: true, .. } => Some(KEYS_AT_ONCE.acquire().await),
+                Patience::List { is_long: true, .. } => {
+                    Some(Box::pin(KEYS_AT_ONCE.acquire()).await)
+                }
                 _ => None,
             };
             let reserved = match with_values {

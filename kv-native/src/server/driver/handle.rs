@@ -232,7 +232,11 @@ impl Handle {
     ) -> Result<Reply, RequestError> {
         let id = RequestId(self.shared.next_request.fetch_add(1, Ordering::Relaxed));
         let (sender, answer) = oneshot::channel();
-        let place = queue.reserve().await.map_err(|_| Unavailable::Stopped)?;
+        let place = match queue.try_reserve() {
+            Ok(place) => place,
+            // Waits are rare. They are boxed, so that the future of every request stays small.
+            Err(_) => Box::pin(queue.reserve()).await.map_err(|_| Unavailable::Stopped)?,
+        };
         let (request, caller) = (request.clone(), self.caller.clone());
         place.send(ClientRequest { id, caller, request, reply_limit, answer: sender });
         let mut waiting = Waiting { handle: self, id, answer, done: false };

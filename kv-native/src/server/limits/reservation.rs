@@ -145,7 +145,7 @@ impl Reservation {
         match self.try_grow_for_reply(bytes) {
             Err(Shortage::Busy) => {
                 let awaited = bytes.min(self.left());
-                self.grow(awaited).await.map(|()| self.force(bytes - awaited))
+                Box::pin(self.grow(awaited)).await.map(|()| self.force(bytes - awaited))
             }
             grown => grown,
         }

@@ -1,6 +1,6 @@
 //! The metrics that are not in the status: durations, outcomes, and the resources of the process.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 use std::{fmt, fs};
 
 use prometheus_client::collector::Collector;
@@ -20,7 +20,6 @@ use crate::service::status::Status;
 pub(crate) struct NodeMetrics {
     status: Status,
     totals: Totals,
-    busy: Duration,
     space: (u64, u64),
     certificate_expires: Option<u64>,
     started_s: u64,
@@ -34,7 +33,6 @@ impl NodeMetrics {
         Self {
             status,
             totals: service.handle.meter().totals(),
-            busy: service.handle.meter().busy_time(),
             space: monitor.recorder.space(),
             certificate_expires: service.shared.security.certificate_expires(),
             has_outdated_files: OutdatedFiles::latest(&monitor.data).is_some(),
@@ -53,7 +51,7 @@ impl Collector for NodeMetrics {
         histogram(&self.totals.syncs, family)?;
         let help = "Time in which the one serial task of the node was at work.";
         let family = out.family("kv_serial_busy_seconds", help, MetricType::Counter)?;
-        ConstCounter::new(self.busy.as_secs_f64()).encode(family)?;
+        ConstCounter::new(self.totals.busy.as_secs_f64()).encode(family)?;
         out.gauge("kv_disk_free_bytes", "Free space for the data folder.", self.space.0)?;
         let help = "Size of the file system with the data folder.";
         out.gauge("kv_disk_size_bytes", help, self.space.1)?;

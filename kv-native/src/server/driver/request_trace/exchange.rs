@@ -126,7 +126,9 @@ impl Expected {
     /// The answer, if the message has it. An error is the reason for a refusal.
     pub(super) fn answer_in(self, message: &Message) -> Option<Result<(), &'static str>> {
         let kind = match message {
-            Message::Eventual(EventualMessage::Stored { .. }) => HopKind::Write,
+            Message::Eventual(
+                EventualMessage::Stored { .. } | EventualMessage::StoredAll { .. },
+            ) => HopKind::Write,
             Message::Eventual(
                 EventualMessage::Fetched { .. } | EventualMessage::FetchedEqual { .. },
             ) => HopKind::Read,
@@ -140,6 +142,9 @@ impl Expected {
             Message::Eventual(message) => match message {
                 EventualMessage::Stored { correlation, refused } => {
                     answer(Keyspace::Eventual, correlation, refused.as_ref().map(reason))
+                }
+                EventualMessage::StoredAll { correlations } => {
+                    correlations.iter().find_map(|it| answer(Keyspace::Eventual, it, None))
                 }
                 EventualMessage::Fetched { correlation, object, .. } => {
                     answer(Keyspace::Eventual, correlation, object.as_ref().err().map(reason))

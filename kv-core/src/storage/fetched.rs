@@ -1,0 +1,248 @@
+//! The parts of tables that were prefetched for scans, and the disk that reads only what is at hand.
+//!
+//! They are kept apart from the block cache, so that a long scan does not push out the blocks of hot keys. Tables never
+//! change, so nothing here can become stale.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cell::{Cell, RefCell};
+
+use bytes::Bytes;
+
+use super::disk::{Disk, DiskError};
+use crate::model::id::FileId;
+
+/// Ranges of files. The oldest ones make way for new ones.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Fetched {
+    /// By their first byte.
+    parts: BTreeMap<(FileId, u64), Part>,
+    /// The oldest comes first.
+    order: VecDeque<(FileId, u64)>,
+    bytes: u64,
+    bytes_max: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Part {
+    end: u64,
+    /// `None` if the read has failed. Whoever needs a block in it must then ask the disk, to learn the reason.
+    bytes: Option<Bytes>,
+}
+
+enum Lookup {
+    Found(Vec<u8>),
+    Failed,
+    MissingFrom(u64),
+}
+
+impl Fetched {
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Raises the limit to at least this many bytes.
+    pub(super) fn allow(&mut self, bytes: u64) {
+        self.bytes_max = self.bytes_max.max(bytes);
+    }
+
+    /// Lowers the limit to at most this many bytes.
+    pub(super) fn trim(&mut self, bytes: u64) {
+        self.bytes_max = self.bytes_max.min(bytes);
+        self.make_room(0);
+    }
+
+    /// Adds the result of a read, even if it alone exceeds the limit.
+    pub(super) fn add(&mut self, FileRange { file, start, end }: FileRange, bytes: Option<Bytes>) {
+        self.make_room(end - start);
+        match self.parts.insert((file, start), Part { end, bytes }) {
+            Some(replaced) => self.bytes -= replaced.end - start,
+            None => self.order.push_back((file, start)),
+        }
+        self.bytes += end - start;
+    }
+
+    /// Drops the parts of these files.
+    pub(super) fn forget(&mut self, is_gone: impl Fn(&FileId) -> bool) {
+        self.order.retain(|(file, _)| !is_gone(file));
+        self.parts.retain(|(file, _), _| !is_gone(file));
+        self.bytes = self.parts.iter().map(|((_, start), part)| part.end - start).sum();
+    }
+
+    fn make_room(&mut self, bytes: u64) {
+        while self.bytes_max < self.bytes + bytes
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.bytes -= self.parts.remove(&oldest).map_or(0, |part| part.end - oldest.1);
+        }
+    }
+
+    fn look_up(&self, FileRange { file, start, end }: FileRange) -> Lookup {
+        let (mut pieces, mut at) = (Vec::new(), start);
+        while at < end {
+            let before = self.parts.range((file, 0)..=(file, at)).next_back();
+            let Some(((_, first), part)) = before.filter(|(_, part)| at < part.end) else {
+                return Lookup::MissingFrom(at);
+            };
+            let upto = end.min(part.end);
+            let within = (at - first) as usize..(upto - first) as usize;
+            let Some(piece) = part.bytes.as_ref().and_then(|bytes| bytes.get(within)) else {
+                return Lookup::Failed;
+            };
+            pieces.push(piece);
+            at = upto;
+        }
+        Lookup::Found(pieces.concat())
+    }
+}
+
+/// The bytes of a file from `start` up to but not including `end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FileRange {
+    pub(super) file: FileId,
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+/// A disk whose reads fail instead of waiting for the device. It notes what they have missed.
+pub(super) struct NonBlocking<'a> {
+    disk: &'a dyn Disk,
+    fetched: &'a Fetched,
+    /// Each with the offset of the read that has missed it.
+    missed: RefCell<Vec<(u64, FileRange)>>,
+    has_used_fetched: Cell<bool>,
+}
+
+impl<'a> NonBlocking<'a> {
+    pub(super) fn new(disk: &'a dyn Disk, fetched: &'a Fetched) -> Self {
+        Self { disk, fetched, missed: RefCell::default(), has_used_fetched: Cell::new(false) }
+    }
+
+    pub(super) fn has_used_fetched(&self) -> bool {
+        self.has_used_fetched.get()
+    }
+
+    pub(super) fn into_missed(self) -> Vec<FileRange> {
+        self.missed.into_inner().into_iter().map(|(_, range)| range).collect()
+    }
+}
+
+/// The error of a read that would have to wait. Like a lack of resources, it never counts as damage.
+pub(super) const WOULD_WAIT: DiskError = DiskError::Exhausted(String::new());
+
+impl Disk for NonBlocking<'_> {
+    fn read_at(&self, file: FileId, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
+        // A scan that cannot read ahead asks again for less.
+        self.missed.borrow_mut().pop_if(|(at, missed)| (missed.file, *at) == (file, offset));
+        let range = FileRange { file, start: offset, end: offset.saturating_add(length) };
+        match self.fetched.look_up(range) {
+            Lookup::Found(bytes) => {
+                self.has_used_fetched.set(true);
+                Ok(bytes)
+            }
+            Lookup::MissingFrom(start) if !self.disk.is_cached(file, offset, length) => {
+                self.missed.borrow_mut().push((offset, FileRange { start, ..range }));
+                Err(WOULD_WAIT)
+            }
+            Lookup::MissingFrom(_) | Lookup::Failed => self.disk.read_at(file, offset, length),
+        }
+    }
+
+    fn is_cached(&self, file: FileId, offset: u64, length: u64) -> bool {
+        self.disk.is_cached(file, offset, length)
+    }
+
+    fn len(&self, file: FileId) -> Result<u64, DiskError> {
+        self.disk.len(file)
+    }
+
+    fn list(&self) -> Result<Vec<FileId>, DiskError> {
+        self.disk.list()
+    }
+
+    fn create(&mut self, _: FileId, _: u64) -> Result<(), DiskError> {
+        unreachable!("{ONLY_READ}")
+    }
+
+    fn append(&mut self, _: FileId, _: &[u8]) -> Result<(), DiskError> {
+        unreachable!("{ONLY_READ}")
+    }
+
+    fn write_at(&mut self, _: FileId, _: u64, _: &[u8]) -> Result<(), DiskError> {
+        unreachable!("{ONLY_READ}")
+    }
+
+    fn truncate(&mut self, _: FileId, _: u64) -> Result<(), DiskError> {
+        unreachable!("{ONLY_READ}")
+    }
+
+    fn remove(&mut self, _: FileId) -> Result<(), DiskError> {
+        unreachable!("{ONLY_READ}")
+    }
+}
+
+const ONLY_READ: &str = "this disk is never lent mutably";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::disk::memory::MemoryDisk;
+
+    const FILE: FileId = FileId::table(1);
+
+    fn slow_disk() -> MemoryDisk {
+        let mut disk = MemoryDisk::default();
+        disk.create(FILE, 0).unwrap();
+        disk.append(FILE, b"0123456789").unwrap();
+        disk.set_slow_reads(true);
+        disk
+    }
+
+    fn range(start: u64, end: u64) -> FileRange {
+        FileRange { file: FILE, start, end }
+    }
+
+    fn fetched(parts: &[(u64, &'static str)], bytes_max: u64) -> Fetched {
+        let mut fetched = Fetched::default();
+        fetched.allow(bytes_max);
+        for (start, text) in parts {
+            fetched.add(range(*start, start + text.len() as u64), Some((*text).into()));
+        }
+        fetched
+    }
+
+    #[test]
+    fn a_read_is_joined_from_neighbouring_parts() {
+        let (disk, fetched) = (slow_disk(), fetched(&[(3, "3456"), (0, "0123")], 100));
+        assert_eq!(NonBlocking::new(&disk, &fetched).read_at(FILE, 1, 5), Ok(b"12345".into()));
+        assert_eq!(disk.reads(), 0);
+    }
+
+    #[test]
+    fn only_what_the_shortest_read_lacks_is_missed() {
+        let (disk, fetched) = (slow_disk(), fetched(&[(0, "0123")], 100));
+        let disk = NonBlocking::new(&disk, &fetched);
+        assert_eq!(disk.read_at(FILE, 0, 10), Err(WOULD_WAIT));
+        assert_eq!(disk.read_at(FILE, 0, 2), Ok(b"01".into()));
+        assert_eq!(disk.read_at(FILE, 2, 8), Err(WOULD_WAIT));
+        assert_eq!(disk.read_at(FILE, 2, 4), Err(WOULD_WAIT));
+        assert_eq!(disk.into_missed(), [range(4, 6)]);
+    }
+
+    #[test]
+    fn the_oldest_part_makes_way() {
+        let (disk, fetched) = (slow_disk(), fetched(&[(0, "01"), (2, "23"), (4, "45")], 4));
+        assert_eq!(fetched.bytes(), 4);
+        let disk = NonBlocking::new(&disk, &fetched);
+        assert_eq!(disk.read_at(FILE, 0, 2), Err(WOULD_WAIT));
+        assert_eq!(disk.read_at(FILE, 2, 4), Ok(b"2345".into()));
+    }
+
+    #[test]
+    fn after_a_failed_prefetch_the_disk_itself_is_asked() {
+        let (disk, mut fetched) = (slow_disk(), Fetched::default());
+        fetched.add(range(0, 10), None);
+        assert_eq!(NonBlocking::new(&disk, &fetched).read_at(FILE, 2, 2), Ok(b"23".into()));
+    }
+}

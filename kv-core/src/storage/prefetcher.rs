@@ -1,0 +1,248 @@
+//! Reading without waiting for the device. The work is put aside instead, until the shell has *prefetched* what it needs.
+//!
+//! - Work that knows its keys names them first ([`Store::prefetch`](super::Store::prefetch)). When a block has arrived, it asks again, because a
+//!   filter may have been wrong or a compaction may have moved the key.
+//! - Any other work that only reads is *attempted* ([`Store::attempt`](super::Store::attempt)). If it misses something, its result is dropped,
+//!   and it begins again later. Each further wait reads farther ahead.
+//!
+//! Prefetching never changes what a read returns. If it fails, or the work needs several times the size of the cache, the work reads the disk
+//! itself.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::cache::Cache;
+use super::disk::Disk;
+use super::fetched::{Fetched, FileRange};
+use super::options::StoreOptions;
+use super::prefetches::{Prefetch, Prefetches};
+use super::table::reader::unseal;
+use crate::model::id::{FileId, PrefetchId};
+use crate::model::time::Micros;
+
+/// How often one piece of work waits. Without a limit, work that needs more than the memory holds would never begin.
+const WAITS_MAX: u8 = 32;
+
+/// From this wait on, work that can be divided takes smaller steps.
+const WAITS_BEFORE_SHRINKING: u8 = 4;
+
+/// All waiting work together may keep this many times the size of the cache.
+const CACHES_MAX: u64 = 3;
+
+/// How far the first and the later waits read ahead, in blocks.
+const BLOCKS_AHEAD: [u64; 3] = [4, 32, 256];
+
+/// However small the blocks are, reading fewer bytes than this saves no time.
+const AHEAD_MIN: u64 = 16 << 10;
+
+/// How soon work that runs on a timer looks again whether its read has ended.
+pub const RETRY_WHILE_READING: Micros = Micros::from_millis(2);
+
+/// How one piece of work has waited for the disk so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Waits {
+    count: u8,
+    /// What its attempts have asked for.
+    bytes: u64,
+    /// How much had been read ahead for anybody when it first did so.
+    since: u64,
+    awaited: Option<PrefetchId>,
+}
+
+impl Waits {
+    /// For work that cannot be put aside.
+    pub const NEVER: Self = Self { count: WAITS_MAX, bytes: 0, since: 0, awaited: None };
+
+    /// The read after which the work should be tried again. `None` unless it was put aside.
+    #[must_use]
+    pub fn awaited(self) -> Option<PrefetchId> {
+        self.awaited
+    }
+
+    pub(super) fn are_used_up(self) -> bool {
+        WAITS_MAX <= self.count
+    }
+
+    /// Whether the work has not waited yet.
+    #[must_use]
+    pub fn is_first_try(self) -> bool {
+        self.count == 0
+    }
+
+    /// The size of a step of this work. Further waits halve the `usual` one, until all that it reads fits the memory.
+    #[must_use]
+    pub fn step_size(self, usual: usize) -> usize {
+        (usual >> self.count.saturating_sub(WAITS_BEFORE_SHRINKING)).max(1)
+    }
+
+    /// Notes that the work has kept a part of its result, so that its earlier waits no longer count.
+    pub fn note_progress(&mut self) {
+        (self.count, self.bytes) = (self.count.min(1), 0);
+    }
+
+    pub(super) fn wait_for(&mut self, read: PrefetchId) {
+        (self.count, self.awaited) = (self.count + 1, Some(read));
+    }
+}
+
+/// Whether work is being attempted.
+#[derive(Clone, Copy, Debug, Default)]
+enum Attempt {
+    #[default]
+    None,
+    Running,
+    /// It must wait for this read.
+    Awaits(PrefetchId),
+}
+
+/// Decides what is read for waiting work, and keeps the results.
+#[derive(Clone, Debug)]
+pub(super) struct Prefetcher {
+    block_bytes: u64,
+    cache_bytes: u64,
+    reads: Prefetches,
+    fetched: Fetched,
+    /// All bytes that were ever read ahead.
+    total: u64,
+    attempt: Attempt,
+    /// The latest block, if it was unreadable or too large for the cache. Nobody waits for it again.
+    uncacheable: Option<Prefetch>,
+}
+
+impl Prefetcher {
+    pub(super) fn new(&StoreOptions { block_bytes, cache_bytes, .. }: &StoreOptions) -> Self {
+        let (reads, fetched) = (Prefetches::new(cache_bytes / 4), Fetched::default());
+        Self {
+            block_bytes,
+            cache_bytes,
+            reads,
+            fetched,
+            total: 0,
+            attempt: Attempt::None,
+            uncacheable: None,
+        }
+    }
+
+    pub(super) fn reads(&self) -> &Prefetches {
+        &self.reads
+    }
+
+    pub(super) fn start(&mut self) -> Option<(PrefetchId, Prefetch)> {
+        self.reads.start()
+    }
+
+    /// Takes in the result of a read.
+    pub(super) fn end(&mut self, id: PrefetchId, bytes: Option<&Bytes>, cache: &mut Cache) {
+        let Some(read) = self.reads.end(id) else { return };
+        let Prefetch { file, offset, length, is_block } = read;
+        if !is_block {
+            let range = FileRange { file, start: offset, end: offset + length };
+            self.fetched.add(range, bytes.cloned());
+            self.total += length;
+            return cache.lend(self.fetched.bytes());
+        }
+        if let Some(block) = bytes.and_then(|section| unseal(file, offset, section)) {
+            cache.add_early(file, offset, block);
+        }
+        self.uncacheable = cache.peek(file, offset).is_none().then_some(read);
+    }
+
+    /// Drops what was read ahead of these files.
+    pub(super) fn forget(&mut self, is_gone: impl Fn(&FileId) -> bool, cache: &mut Cache) {
+        self.fetched.forget(is_gone);
+        cache.lend(self.fetched.bytes());
+    }
+
+    /// Whether work must go on waiting for the read that it has asked for.
+    pub(super) fn still_awaits(&self, waits: &mut Waits) -> bool {
+        waits.awaited = waits.awaited.filter(|read| self.reads.is_open(*read));
+        waits.awaited.is_some()
+    }
+
+    /// Asks for blocks, and returns the last read. It leaves the later ones for the next call if they would push each
+    /// other out of the cache, and leaves out those that the cache would not take.
+    pub(super) fn ask_for_blocks(
+        &mut self,
+        blocks: impl Iterator<Item = Prefetch>,
+    ) -> Option<PrefetchId> {
+        let (mut last, mut bytes, uncacheable) = (None, 0, self.uncacheable);
+        let largest = self.cache_bytes / 2;
+        for block in blocks.filter(|block| block.length <= largest && Some(*block) != uncacheable) {
+            last = last.max(Some(self.reads.ask(block)));
+            bytes += block.length;
+            if self.usual_bytes() < bytes {
+                break;
+            }
+        }
+        if let (Attempt::Running | Attempt::Awaits(_), Some(read)) = (self.attempt, last) {
+            self.attempt = Attempt::Awaits(read);
+        }
+        last
+    }
+
+    pub(super) fn is_attempting(&self) -> bool {
+        !matches!(self.attempt, Attempt::None)
+    }
+
+    /// Lends what was read ahead to an attempt.
+    pub(super) fn begin_attempt(&mut self) -> Fetched {
+        self.attempt = Attempt::Running;
+        core::mem::take(&mut self.fetched)
+    }
+
+    /// Takes that back, and asks for what the attempt has missed. Returns whether it was complete. If not, and `waits`
+    /// awaits nothing, there is no room to wait.
+    pub(super) fn end_attempt(
+        &mut self,
+        (fetched, missed): (Fetched, Vec<FileRange>),
+        waits: &mut Waits,
+        cache: &mut Cache,
+        disk: &dyn Disk,
+    ) -> bool {
+        self.fetched = fetched;
+        if let Attempt::Awaits(read) = core::mem::take(&mut self.attempt) {
+            // The blocks of named keys come first, and may be all that it has missed.
+            waits.wait_for(read);
+            return false;
+        }
+        if !missed.is_empty() {
+            self.read_ahead(&missed, waits, disk);
+        } else if self.reads.oldest().is_none() {
+            self.fetched.trim(self.usual_bytes());
+            cache.lend(self.fetched.bytes());
+        }
+        missed.is_empty()
+    }
+
+    /// Asks for the ranges that work has missed, and for what it may need next. Does nothing if that would push out what
+    /// the work has fetched before, because it would then never get to its end.
+    fn read_ahead(&mut self, missed: &[FileRange], waits: &mut Waits, disk: &dyn Disk) {
+        let blocks = BLOCKS_AHEAD[usize::from(waits.count).min(BLOCKS_AHEAD.len() - 1)];
+        // A scan reads several tables at once.
+        let ahead = (blocks * self.block_bytes).min(self.usual_bytes() / 8);
+        let ahead = ahead.max(waits.bytes / 3).max(AHEAD_MIN).min(self.usual_bytes());
+        let reads = missed.iter().map(|&FileRange { file, start, end }| {
+            let end = end.max((start + ahead).min(disk.len(file).unwrap_or(0)));
+            Prefetch { file, offset: start, length: end - start, is_block: false }
+        });
+        if waits.bytes == 0 {
+            waits.since = self.total;
+        }
+        let bytes: u64 = reads.clone().map(|read| read.length).sum();
+        let needed = self.total - waits.since + self.reads.scan_bytes() + bytes;
+        if CACHES_MAX * self.cache_bytes < needed {
+            return;
+        }
+        self.fetched.allow((self.usual_bytes() + needed).min(CACHES_MAX * self.cache_bytes));
+        waits.bytes += bytes;
+        if let Some(last) = reads.map(|read| self.reads.ask(read)).max() {
+            waits.wait_for(last);
+        }
+    }
+
+    /// How much of the cache is usually spent on what was read ahead.
+    fn usual_bytes(&self) -> u64 {
+        self.cache_bytes / 4
+    }
+}

@@ -1,0 +1,54 @@
+//! The records that a waiting entry has looked up so far.
+//!
+//! An entry may change thousands of keys, each in a block of its own, and no cache holds all of these blocks at once.
+//! But the state does not change while the entry waits. So it keeps the records, and lets their blocks go.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::model::request::strong::REVISION_BYTES_MAX;
+use crate::storage::disk::Disk;
+use crate::storage::{Store, Unreadable};
+
+/// Encoded records by their keys in the store. `None` if a key is absent.
+#[derive(Clone, Debug, Default)]
+pub(in crate::strong) struct KnownRecords {
+    records: BTreeMap<Vec<u8>, Option<Bytes>>,
+    bytes: u64,
+}
+
+impl KnownRecords {
+    pub(in crate::strong) fn len(&self) -> usize {
+        self.records.len()
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
+        self.records.get(key)
+    }
+
+    /// Like [`Store::expect_lookups`]. If the entry must wait, keeps the first records, as far as they are at hand.
+    pub(in crate::strong) fn expect(
+        &mut self,
+        keys: impl Iterator<Item = Vec<u8>>,
+        store: &mut Store,
+        disk: &dyn Disk,
+    ) -> Result<(), Unreadable> {
+        // No entry replaces more, so it ends before it needs the other keys.
+        if REVISION_BYTES_MAX < self.bytes {
+            return Ok(());
+        }
+        let unknown: Vec<_> = keys.filter(|key| !self.records.contains_key(key)).collect();
+        let Err(must_wait) = store.expect_lookups(&unknown, disk) else { return Ok(()) };
+        for key in unknown {
+            if REVISION_BYTES_MAX < self.bytes || !store.is_at_hand(&key, disk) {
+                break;
+            }
+            let record = store.get_with(&key, disk, Bytes::copy_from_slice)?.map(|(it, _)| it);
+            self.bytes += record.as_ref().map_or(0, |record| record.len() as u64);
+            self.records.insert(key, record);
+        }
+        Err(must_wait)
+    }
+}

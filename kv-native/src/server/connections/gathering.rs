@@ -1,0 +1,158 @@
+//! Lets the small answers on a connection with HTTP/2 share a system call.
+//!
+//! The HTTP library flushes after every piece of data of 256 bytes or more. So a small flush only wakes the task of the
+//! connection again, and the bytes leave when that task next reads: after all that were ready have had their turn.
+
+use std::io::{self, ErrorKind, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::{Buf, BytesMut};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// The most bytes that are kept back.
+const BYTES_MAX: usize = 16 << 10;
+
+/// A socket that may be HTTP/2.
+pub(super) trait Multiplexed {
+    fn is_http_2(&self) -> bool;
+}
+
+/// A socket whose owner must keep reading from it, as a connection with HTTP/2 does.
+pub(super) struct Gathering<S> {
+    socket: S,
+    unsent: BytesMut,
+    /// Whether the socket has yet to be flushed.
+    is_dirty: bool,
+}
+
+impl<S: AsyncWrite + Unpin> Gathering<S> {
+    pub(super) fn new(socket: S) -> Self {
+        Self { socket, unsent: BytesMut::new(), is_dirty: false }
+    }
+
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.unsent.is_empty() {
+            match ready!(Pin::new(&mut self.socket).poll_write(context, &self.unsent))? {
+                0 => return Poll::Ready(Err(ErrorKind::WriteZero.into())),
+                written => self.unsent.advance(written),
+            }
+        }
+        // An idle connection keeps no buffer.
+        self.unsent = BytesMut::new();
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_send_and_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(context))?;
+        ready!(Pin::new(&mut self.socket).poll_flush(context))?;
+        self.is_dirty = false;
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathering<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.is_dirty {
+            // If the peer does not read, the task is woken once it does.
+            let _ = self.poll_send_and_flush(context)?;
+        }
+        Pin::new(&mut self.socket).poll_read(context, buffer)
+    }
+}
+
+impl<S: AsyncWrite + Multiplexed + Unpin> AsyncWrite for Gathering<S> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        if BYTES_MAX < self.unsent.len() + bytes {
+            ready!(self.poll_send(context))?;
+        }
+        if BYTES_MAX / 2 < bytes || !self.socket.is_http_2() {
+            ready!(self.poll_send(context))?;
+            return Pin::new(&mut self.socket).poll_write_vectored(context, slices);
+        }
+        if self.unsent.is_empty() {
+            context.waker().wake_by_ref();
+        }
+        self.is_dirty = true;
+        slices.iter().for_each(|slice| self.unsent.extend_from_slice(slice));
+        Poll::Ready(Ok(bytes))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.socket.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.unsent.is_empty() {
+            true => self.poll_send_and_flush(context),
+            false => Poll::Ready(Ok(())),
+        }
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_send(context))?;
+        Pin::new(&mut self.socket).poll_shutdown(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+
+    use super::*;
+
+    impl Multiplexed for DuplexStream {
+        fn is_http_2(&self) -> bool {
+            true
+        }
+    }
+
+    fn arrived(peer: &mut DuplexStream) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(2 * BYTES_MAX);
+        let _ = peer.read_buf(&mut bytes).now_or_never();
+        bytes
+    }
+
+    #[tokio::test]
+    async fn small_writes_leave_together_at_the_next_read() {
+        let (socket, mut peer) = duplex(2 * BYTES_MAX);
+        let mut socket = Gathering::new(socket);
+        for part in ["a", "b"] {
+            socket.write_all(part.as_bytes()).await.unwrap();
+            socket.flush().await.unwrap();
+        }
+        assert_eq!(arrived(&mut peer), b"");
+        assert!(socket.read_u8().now_or_never().is_none());
+        assert_eq!(arrived(&mut peer), b"ab");
+    }
+
+    #[tokio::test]
+    async fn a_large_write_and_the_end_come_after_the_small_ones() {
+        let (socket, mut peer) = duplex(2 * BYTES_MAX);
+        let mut socket = Gathering::new(socket);
+        let parts = [vec![1], vec![2; BYTES_MAX], vec![3]];
+        for part in &parts {
+            socket.write_all(part).await.unwrap();
+        }
+        socket.shutdown().await.unwrap();
+        assert_eq!(arrived(&mut peer), parts.concat());
+    }
+}
