@@ -52,16 +52,18 @@ impl Connector {
         via: Via,
         addresses: &[String],
     ) -> Result<Self> {
-        use System::{Baseline, Floor, Kv};
+        use System::{Baseline, Floor, Kv, NineNodes};
         match (system, via) {
-            (Kv | Baseline | Floor, Via::Http) => {
+            (Kv | Baseline | NineNodes | Floor, Via::Http) => {
                 Ok(Self::Http(keyspace, addresses.to_vec(), None))
             }
-            (Kv | Baseline | Floor, Via::Https) => {
+            (Kv | Baseline | NineNodes | Floor, Via::Https) => {
                 Ok(Self::Http(keyspace, addresses.to_vec(), Some(http::trusting(CERTIFICATE)?)))
             }
-            (Kv | Baseline | Floor, Via::Grpc) => Ok(Self::Grpc(channels(addresses).await?)),
-            (Kv | Baseline | Floor, Via::Etcd) | (System::Etcd, _) => {
+            (Kv | Baseline | NineNodes | Floor, Via::Grpc) => {
+                Ok(Self::Grpc(channels(addresses).await?))
+            }
+            (Kv | Baseline | NineNodes | Floor, Via::Etcd) | (System::Etcd, _) => {
                 Ok(Self::Etcd(channels(addresses).await?))
             }
             (System::Redis, _) => {
@@ -77,8 +79,13 @@ impl Connector {
     /// have as many connections as those of kv, but all to the primary.
     pub(crate) async fn clients(&self, count: usize) -> Result<Vec<Clients>> {
         let mut all = Vec::with_capacity(count);
+        let size = match self {
+            Self::Etcd(channels) | Self::Grpc(channels) => channels.len(),
+            Self::Http(_, addresses, _) => addresses.len(),
+            Self::Pairs(..) | Self::Redis(_) => NODES,
+        };
         for number in 0..count {
-            let nodes = if count < NODES { 0..NODES } else { number % NODES..number % NODES + 1 };
+            let nodes = if count < size { 0..size } else { number % size..number % size + 1 };
             let mut clients = Vec::new();
             for node in nodes {
                 clients.push(self.client(node).await?);

@@ -88,6 +88,14 @@ pub(crate) struct Numbers {
     pub(crate) client_processor: f64,
     /// The share of operations that failed.
     pub(crate) failed: f64,
+    /// The time of the serial tasks of all of kv's nodes for each operation, in microseconds.
+    pub(crate) serial: Option<f64>,
+    /// How many terms have begun in kv's Raft groups.
+    pub(crate) elections: Option<f64>,
+    /// The 99th percentile of the latencies of another client that reads one cached key, in milliseconds.
+    pub(crate) cached_p99: Option<f64>,
+    /// The operations that have succeeded, including those before and after the measurement.
+    pub(crate) total: f64,
 }
 
 /// The state that all clients share. They run in one thread.
@@ -98,6 +106,7 @@ struct Shared {
     stopped: Cell<bool>,
     latencies: RefCell<Histogram<u64>>,
     failed: Cell<u64>,
+    total: Cell<u64>,
     last_failure: RefCell<Option<anyhow::Error>>,
 }
 
@@ -119,6 +128,7 @@ pub(crate) async fn measure(connector: &Connector, servers: &[u32], load: Load) 
         stopped: Cell::new(false),
         latencies: RefCell::new(latencies()?),
         failed: Cell::new(0),
+        total: Cell::new(0),
         last_failure: RefCell::new(None),
     });
     let tasks = LocalSet::new();
@@ -153,6 +163,8 @@ pub(crate) async fn measure(connector: &Connector, servers: &[u32], load: Load) 
         server_processor: servers / done,
         client_processor: clients / done,
         failed: failed / (done + failed),
+        total: shared.total.get() as f64,
+        ..Numbers::default()
     })
 }
 
@@ -216,6 +228,7 @@ async fn one_client(mut worker: Worker, shared: Rc<Shared>) {
         let start = Instant::now();
         let done = worker.work().await;
         let took = u64::try_from(start.elapsed().as_micros()).unwrap_or(LONGEST);
+        shared.total.update(|total| total + u64::from(done.is_ok()));
         match done {
             Ok(()) if shared.measuring.get() => {
                 shared.latencies.borrow_mut().saturating_record(took)

@@ -29,6 +29,7 @@
 //! | `fixed_rate.rs` | runs clients on a schedule |
 //! | `mixes.rs` | chooses keys as YCSB does |
 //! | `delay.rs` | delays the traffic between nodes |
+//! | `slow_reads.rs` | delays the reads of files |
 //! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
 //! | `watchers.rs` | measures the cost of a thousand idle watchers |
@@ -58,6 +59,7 @@ mod rounds;
 mod scaling;
 mod secure;
 mod servers;
+mod slow_reads;
 mod table;
 mod watchers;
 
@@ -108,7 +110,10 @@ fn run(options: &Options) -> Result<()> {
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     match &options.benchmark {
         Benchmark::Eventual(how) | Benchmark::Strong(how) => compare(how, plan, options).await?,
-        Benchmark::Causal => print!("{}", causal::run(plan, options).await?),
+        Benchmark::Causal { slow_reads: true } => {
+            compare(&options.comparison(), plan, options).await?;
+        }
+        Benchmark::Causal { .. } => print!("{}", causal::run(plan, options).await?),
         Benchmark::Secure => print!("{}", secure::run(plan, options).await?),
         Benchmark::Proxy => print!("{}", proxy::run(plan, options).await?),
         Benchmark::Overload { target, bytes } => overload::run(target, *bytes, options).await?,
@@ -133,7 +138,9 @@ async fn compare(how: &Comparison, plan: &Plan, options: &Options) -> Result<()>
     }
     let results = rounds::run(plan, options).await?;
     print!("{}", table::text(plan, &results));
-    if options.is_usual() {
+    if how.slow_reads {
+        print!("{}", table::goals_with_slow_reads(&results));
+    } else if options.is_usual() {
         print!("{}", table::goals(options.keyspace, &results));
         if options.keyspace == Keyspace::Strong
             && options.operation.is_none()

@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::load::{Data, Operation};
 use crate::servers::System;
-use crate::{backup, console, mixes, overload};
+use crate::{backup, console, mixes, overload, slow_reads};
 
 /// A keyspace of kv.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -78,7 +78,7 @@ pub(crate) struct Options {
     /// Take a fraction of the time, with less precise results
     #[arg(long, global = true)]
     pub(crate) quick: bool,
-    /// For overload, backup and --mixes: the memory budget of kv's processes
+    /// For overload, backup, --mixes and --slow-reads: the memory budget of kv's processes
     #[arg(long, global = true, value_name = "MIB", default_value_t = 256)]
     pub(crate) memory: u32,
     /// How clients connect to the strong keyspace [default: etcd]
@@ -108,7 +108,11 @@ pub(crate) enum Benchmark {
     /// The strong keyspace, compared with etcd (10 minutes)
     Strong(Comparison),
     /// The causal keyspace, compared with the other two (6 minutes)
-    Causal,
+    Causal {
+        /// Measure only causal, as with this option of the other two
+        #[arg(long)]
+        slow_reads: bool,
+    },
     /// The cost of a cluster secret and TLS for the strong keyspace
     Secure,
     /// The proxy, in front of the eventual keyspace (10 minutes)
@@ -147,6 +151,12 @@ pub(crate) struct Comparison {
     /// Use YCSB's mixes A, B, C and E, with more data than the smallest memory budget
     #[arg(long, conflicts_with_all = ["plots", "tail"])]
     pub(crate) mixes: bool,
+    /// Add 5 ms to each read of a file, with ten times as much data as the cache holds; only for kv
+    #[arg(long, conflicts_with_all = ["mixes", "plots", "tail"])]
+    pub(crate) slow_reads: bool,
+    /// Also measure nine nodes of kv, with as many clients per node
+    #[arg(long, conflicts_with_all = ["plots", "tail"])]
+    pub(crate) nine_nodes: bool,
     /// Add this much time to each round trip between nodes
     #[arg(long, value_name = "MS", conflicts_with_all = ["plots", "tail"])]
     pub(crate) round_trip: Option<u64>,
@@ -175,7 +185,7 @@ impl Options {
             | Benchmark::Proxy
             | Benchmark::Repair
             | Benchmark::Scaling { .. } => Keyspace::Eventual,
-            Benchmark::Causal => Keyspace::Causal,
+            Benchmark::Causal { .. } => Keyspace::Causal,
             _ => Keyspace::Strong,
         };
         Self { keyspace, ..options }
@@ -184,6 +194,7 @@ impl Options {
     pub(crate) fn comparison(&self) -> Comparison {
         match &self.benchmark {
             Benchmark::Eventual(it) | Benchmark::Strong(it) => it.clone(),
+            &Benchmark::Causal { slow_reads } => Comparison { slow_reads, ..Comparison::default() },
             _ => Comparison::default(),
         }
     }
@@ -191,7 +202,7 @@ impl Options {
     /// The program of a system's nodes.
     pub(crate) fn program(&self, system: System) -> &Path {
         match system {
-            System::Kv | System::Floor => &self.kv,
+            System::Kv | System::NineNodes | System::Floor => &self.kv,
             System::Baseline => self.baseline.as_ref().unwrap_or(&self.kv),
             System::Etcd => &self.etcd,
             System::Redis => &self.redis,
@@ -210,6 +221,7 @@ impl Options {
         match self.benchmark {
             Benchmark::Console => console::DATA,
             Benchmark::Backup => backup::DATA,
+            _ if self.comparison().slow_reads => slow_reads::DATA,
             _ if self.comparison().mixes => mixes::DATA,
             _ if self.comparison().round_trip.is_some() => Data { keys: 10_000, ..Data::USUAL },
             _ => Data::USUAL,
@@ -241,16 +253,22 @@ impl Options {
         };
         let mixes = [Operation::MixA, Operation::MixB, Operation::MixC, Operation::MixE];
         let operations = if self.comparison().mixes { mixes.into() } else { operations };
+        let has_slow_reads = self.comparison().slow_reads;
+        let operations =
+            if has_slow_reads { vec![Operation::Read, Operation::Put] } else { operations };
         let only = match self.benchmark {
+            _ if has_slow_reads => Some(System::Kv),
             Benchmark::Eventual(_) | Benchmark::Strong(_) | Benchmark::Backup => self.only,
             _ => Some(System::Kv),
         };
         let mut systems = only.map_or(systems, |only| vec![only]);
         systems.extend(self.baseline.as_ref().map(|_| System::Baseline));
+        systems.extend(self.comparison().nine_nodes.then_some(System::NineNodes));
         systems.retain(|system| self.is_installed(*system));
         systems.extend(self.floor.then_some(System::Floor));
         let (clients, rounds, seconds) =
             if self.quick { (vec![1, 64], 3, 1.0) } else { (vec![1, 16, 64, 256], 7, 4.0) };
+        let clients = if has_slow_reads { vec![64, 512] } else { clients };
         Plan {
             systems,
             operations: self.operation.map_or(operations, |only| vec![only]),

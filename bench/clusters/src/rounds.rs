@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use crate::client::Connector;
-use crate::load::{self, Load, Numbers, Operation};
+use crate::client::{Connector, http};
+use crate::load::{self, Data, Load, Numbers, Operation};
 use crate::measure::syncs_per_second;
 use crate::servers::{Cluster, NODES, Protection, System};
-use crate::{Options, Plan, Via};
+use crate::slow_reads::SlowReads;
+use crate::{Keyspace, Options, Plan, Via};
 
 /// The time limit for starting a cluster.
 const START_WAIT: Duration = Duration::from_secs(30);
@@ -67,6 +68,42 @@ pub(crate) struct Side {
     pub(crate) system: System,
     pub(crate) cluster: Cluster,
     pub(crate) connector: Connector,
+}
+
+impl Side {
+    async fn measure(&self, load: Load) -> Result<Numbers> {
+        let (processes, before) = (self.cluster.processes(), self.counters().await?);
+        let one_key = Data { keys: 1, ..load.data };
+        let cached = Load { operation: Operation::Read, data: one_key, clients: 1, ..load };
+        let (numbers, cached) =
+            tokio::join!(load::measure(&self.connector, &processes, load), async {
+                self.cluster.slow_reads.as_ref()?;
+                Some(load::measure(&self.connector, &processes, cached).await)
+            });
+        let (numbers, after) = (numbers?, self.counters().await?);
+        let [busy, elections] = [0, 1].map(|at| Some(after[at]? - before[at]?));
+        let serial = busy.map(|seconds| seconds * 1e6 / numbers.total);
+        let cached_p99 = cached.transpose()?.map(|it| it.p99);
+        Ok(Numbers { serial, elections, cached_p99, ..numbers })
+    }
+
+    /// The busy seconds of all serial tasks, and the sum of the terms on one node, as far as the nodes report them.
+    async fn counters(&self) -> Result<[Option<f64>; 2]> {
+        let mut pages = Vec::new();
+        for address in self.cluster.addresses.iter().filter(|_| self.system.is_kv()) {
+            let mut client = http::Client::connect(Keyspace::Eventual, address, None).await?;
+            pages.push(client.text_of("/metrics").await?);
+        }
+        let sum = |pages: &[String], name: &str| {
+            let lines = pages.iter().flat_map(|page| page.lines());
+            let values = lines.filter(|line| line.starts_with(name));
+            values
+                .filter_map(|line| line.rsplit(' ').next()?.parse().ok())
+                .reduce(|a: f64, b| a + b)
+        };
+        let first = pages.get(..1).unwrap_or_default();
+        Ok([sum(&pages, "kv_serial_busy_seconds_total"), sum(first, "kv_raft_term")])
+    }
 }
 
 /// Runs all planned measurements.
@@ -133,6 +170,7 @@ pub(crate) async fn start(
     let begin = Instant::now();
     load::fill(&connector, options.data()).await?;
     eprintln!("{}: filled in {:.1} s", system.name(), begin.elapsed().as_secs_f64());
+    cluster.slow_reads.iter().try_for_each(SlowReads::begin)?;
     Ok(Side { system, cluster, connector })
 }
 
@@ -164,14 +202,14 @@ async fn compare(
     let is_able = |system| match system {
         System::Redis => operation != Operation::MixE,
         System::Floor => matches!(operation, Operation::Put | Operation::PutNew | Operation::Read),
-        System::Kv | System::Etcd | System::Baseline => true,
+        System::Kv | System::Etcd | System::Baseline | System::NineNodes => true,
     };
     for side in sides.iter_mut().filter(|side| is_able(side.system)) {
         let syncs = syncs_per_second(&options.folder, SYNC_TIME)?;
-        let processes = side.cluster.processes();
         let seed = (round * 1_000 + count) as u64;
-        let load = Load { operation, data: options.data(), clients: count, time: plan.time, seed };
-        let numbers = load::measure(&side.connector, &processes, load).await;
+        let clients = count * side.system.nodes() / NODES;
+        let load = Load { operation, data: options.data(), clients, time: plan.time, seed };
+        let numbers = side.measure(load).await;
         side.cluster.check()?;
         let numbers = numbers.with_context(|| format!("cannot measure {}", side.system.name()))?;
         eprintln!(

@@ -11,9 +11,10 @@ use anyhow::{Context, Result};
 use clap::ValueEnum;
 use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
+use crate::slow_reads::SlowReads;
 use crate::{Benchmark, Options, backup, delay, floor};
 
-/// The number of nodes of each cluster.
+/// The usual number of nodes of a cluster.
 pub(crate) const NODES: usize = 3;
 
 /// The election timeout and heartbeat interval of etcd. These are its defaults, and kv uses the same.
@@ -31,6 +32,8 @@ pub(crate) enum System {
     Redis,
     /// Another build of kv.
     Baseline,
+    /// This project, with three times as many nodes.
+    NineNodes,
     /// Servers that only answer, and store nothing.
     Floor,
 }
@@ -43,8 +46,17 @@ impl System {
             Self::Etcd => "etcd",
             Self::Redis => "Redis",
             Self::Baseline => "baseline",
+            Self::NineNodes => "9 nodes",
             Self::Floor => "floor",
         }
+    }
+
+    pub(crate) const fn nodes(self) -> usize {
+        if matches!(self, Self::NineNodes) { 9 } else { NODES }
+    }
+
+    pub(crate) const fn is_kv(self) -> bool {
+        matches!(self, Self::Kv | Self::Baseline | Self::NineNodes)
     }
 }
 
@@ -85,6 +97,7 @@ pub(crate) struct Cluster {
     budget: Option<u32>,
     /// The time that is added to each round trip between nodes.
     round_trip: Option<Duration>,
+    pub(crate) slow_reads: Option<SlowReads>,
 }
 
 impl Cluster {
@@ -92,10 +105,14 @@ impl Cluster {
     pub(crate) fn start(system: System, protection: Protection, options: &Options) -> Result<Self> {
         let mut cluster =
             Self::prepare(options.folder.join(format!("{} {}", system.name(), protection.name())))?;
+        let how = options.comparison();
         let has_budget =
-            options.comparison().mixes || matches!(options.benchmark, Benchmark::Backup);
+            how.mixes || how.slow_reads || matches!(options.benchmark, Benchmark::Backup);
+        cluster.addresses = free_addresses(system.nodes())?;
+        cluster.slow_reads =
+            how.slow_reads.then(|| SlowReads::build(&cluster.folder)).transpose()?;
         cluster.budget = has_budget.then_some(options.memory);
-        cluster.round_trip = options.comparison().round_trip.map(Duration::from_millis);
+        cluster.round_trip = how.round_trip.map(Duration::from_millis);
         cluster.launch(system, protection, options.program(system))
     }
 
@@ -113,7 +130,7 @@ impl Cluster {
 
     fn launch(self, system: System, protection: Protection, program: &Path) -> Result<Self> {
         let commands = match system {
-            System::Kv | System::Baseline => self.kv(program, protection)?,
+            System::Kv | System::Baseline | System::NineNodes => self.kv(program, protection)?,
             System::Etcd => self.etcd(program)?,
             System::Redis => self.redis(program)?,
             System::Floor => self
@@ -217,6 +234,7 @@ impl Cluster {
             children: Vec::new(),
             budget: None,
             round_trip: None,
+            slow_reads: None,
         })
     }
 
@@ -320,6 +338,7 @@ impl Cluster {
     fn spawn(&mut self, command: &Command) -> Result<u32> {
         let (program, mut setpriv) = (command.get_program(), Command::new("setpriv"));
         setpriv.args(["--pdeathsig", "KILL"]).arg(program).args(command.get_args());
+        self.slow_reads.iter().for_each(|library| library.load_into(&mut setpriv));
         self.log(self.children.len() + 1).capture(setpriv.stdin(Stdio::null()))?;
         let process = Process::start(&mut setpriv)
             .with_context(|| format!("cannot start {} with setpriv", program.display()))?;

@@ -8,16 +8,19 @@ use crate::rounds::{Results, Row};
 use crate::servers::System;
 use crate::{Keyspace, Plan, watchers};
 
-type Pick = fn(&Numbers) -> f64;
+type Pick = fn(&Numbers) -> Option<f64>;
 
 /// The values that are shown for each row.
-const VALUES: [(&str, Pick); 6] = [
-    ("per second", |it| it.per_second),
-    ("p50 ms", |it| it.p50),
-    ("p99 ms", |it| it.p99),
-    ("servers' processor time, µs each", |it| it.server_processor),
-    ("clients' processor time, µs each", |it| it.client_processor),
-    ("failed, share", |it| it.failed),
+const VALUES: [(&str, Pick); 9] = [
+    ("per second", |it| Some(it.per_second)),
+    ("p50 ms", |it| Some(it.p50)),
+    ("p99 ms", |it| Some(it.p99)),
+    ("servers' processor time, µs each", |it| Some(it.server_processor)),
+    ("serial tasks' time, µs each", |it| it.serial),
+    ("clients' processor time, µs each", |it| Some(it.client_processor)),
+    ("failed, share", |it| Some(it.failed)),
+    ("a cached key meanwhile, p99 ms", |it| it.cached_p99),
+    ("elections", |it| it.elections),
 ];
 
 /// A goal for the ratio between a keyspace of kv and another system.
@@ -36,27 +39,76 @@ enum Limit {
 
 use Limit::{AtLeast, AtMost};
 
-const STRONG: [Goal; 7] = [
+const STRONG: [Goal; 10] = [
     rate("puts, 64 clients", System::Etcd, (Operation::Put, 64), 3.0),
     rate("updates, 64 clients", System::Etcd, (Operation::Update, 64), 2.0),
     rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 2.7),
     rate("puts, 1 client", System::Etcd, (Operation::Put, 1), 1.2),
-    cost("p99 of puts, 64 clients", (Operation::Put, 64), |it| it.p99, 0.6),
-    cost("p99 of reads, 64 clients", (Operation::Read, 64), |it| it.p99, 0.6),
-    cost("processor time per put", (Operation::Put, 64), |it| it.server_processor, 0.5),
+    cost("p99 of puts, 64 clients", (Operation::Put, 64), |it| Some(it.p99), 0.6),
+    cost("p99 of reads, 64 clients", (Operation::Read, 64), |it| Some(it.p99), 0.6),
+    cost("processor time per put", (Operation::Put, 64), |it| Some(it.server_processor), 0.33),
+    cost("processor time per read", (Operation::Read, 64), |it| Some(it.server_processor), 0.33),
+    SERIAL_TIME,
+    LATENCY,
 ];
 
-const EVENTUAL: [Goal; 3] = [
+const EVENTUAL: [Goal; 7] = [
     rate("overwrites, 64 clients", System::Redis, (Operation::Put, 64), 1.0),
     rate("new keys, 64 clients", System::Redis, (Operation::PutNew, 64), 1.1),
     rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 3.0),
+    Goal {
+        peer: System::Baseline,
+        ..cost(
+            "processor time per overwrite",
+            (Operation::Put, 64),
+            |it| Some(it.server_processor),
+            0.75,
+        )
+    },
+    // Nine nodes may cost 1.35 times as much as three.
+    Goal {
+        name: "processor time per overwrite",
+        peer: System::NineNodes,
+        row: (Operation::Put, 64),
+        pick: |it| Some(it.server_processor),
+        limit: AtLeast(0.74),
+    },
+    SERIAL_TIME,
+    LATENCY,
 ];
+
+/// The goals against a baseline assume release 0.2.0.
+const SERIAL_TIME: Goal = Goal {
+    peer: System::Baseline,
+    ..cost("serial time per put", (Operation::Put, 64), |it| it.serial, 0.65)
+};
+const LATENCY: Goal = Goal {
+    peer: System::Baseline,
+    ..cost("p50 of puts, 1 client", (Operation::Put, 1), |it| Some(it.p50), 1.1)
+};
+
+/// The goals with slow reads are no ratios: waiting takes the same time on every machine.
+const WITH_SLOW_READS: [(&str, Row, Pick, Limit); 3] = [
+    ("cold reads per second", (Operation::Read, 64), |it| Some(it.per_second), AtLeast(2_000.0)),
+    ("a cached key, p99 ms", (Operation::Read, 64), |it| it.cached_p99, AtMost(50.0)),
+    ("elections, 512 writers", (Operation::Put, 512), |it| it.elections, AtMost(0.0)),
+];
+
+impl Limit {
+    fn verdict(&self, value: f64) -> String {
+        let (met, limit) = match *self {
+            AtLeast(least) => (value >= least, format!("at least {least}")),
+            AtMost(most) => (value <= most, format!("at most {most}")),
+        };
+        format!("{value:>6.2}, goal {limit:<12} {}", if met { "met" } else { "MISSED" })
+    }
+}
 
 /// The goal for the time to list all keys in pages, relative to that of etcd.
 const LISTING_MAX: f64 = 1.5;
 
 const fn rate(name: &'static str, peer: System, row: Row, least: f64) -> Goal {
-    Goal { name, peer, row, pick: |it| it.per_second, limit: AtLeast(least) }
+    Goal { name, peer, row, pick: |it| Some(it.per_second), limit: AtLeast(least) }
 }
 
 const fn cost(name: &'static str, row: Row, pick: Pick, most: f64) -> Goal {
@@ -91,13 +143,8 @@ pub(crate) fn goals(keyspace: Keyspace, results: &Results) -> String {
     let mut text = String::new();
     for goal in if keyspace == Keyspace::Strong { &STRONG[..] } else { &EVENTUAL } {
         let Some(ratio) = ratio(results, goal.row, goal.peer, goal.pick) else { continue };
-        let (met, limit) = match goal.limit {
-            AtLeast(least) => (ratio >= least, format!("at least {least}")),
-            AtMost(most) => (ratio <= most, format!("at most {most}")),
-        };
-        let result = if met { "met" } else { "MISSED" };
         let (name, peer) = (goal.name, goal.peer.name());
-        let _ = writeln!(text, "{name:<28} kv/{peer:<5}{ratio:>6.2}, goal {limit:<12} {result}");
+        let _ = writeln!(text, "{name:<28} kv/{peer:<5}{}", goal.limit.verdict(ratio));
     }
     let seconds = |system| results.listings.get(&system).cloned().map(watchers::median);
     if let (Some(kv), Some(etcd)) = (seconds(System::Kv), seconds(System::Etcd)) {
@@ -107,6 +154,20 @@ pub(crate) fn goals(keyspace: Keyspace, results: &Results) -> String {
             text,
             "{name:<28} kv/etcd {ratio:>6.2}, goal at most {LISTING_MAX}  {result} ({kv:.2} s, {etcd:.2} s)"
         );
+    }
+    text
+}
+
+/// Compares the results on a disk with slow reads with their goals. A single election counts.
+pub(crate) fn goals_with_slow_reads(results: &Results) -> String {
+    let mut text = String::new();
+    for (name, row, pick, limit) in WITH_SLOW_READS {
+        let all = results.rows.get(&row).into_iter().flatten();
+        let value = match limit {
+            AtMost(0.0) => all.filter_map(|it| pick(it.systems.get(&System::Kv)?)).reduce(f64::max),
+            _ => median(results, row, System::Kv, pick),
+        };
+        text.extend(value.map(|value| format!("{name:<28} {}\n", limit.verdict(value))));
     }
     text
 }
@@ -134,6 +195,9 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
     }
     text.push('\n');
     for (name, pick) in VALUES {
+        if systems.iter().all(|system| median(results, row, *system, pick).is_none()) {
+            continue;
+        }
         let _ = write!(text, "  {name:<38}");
         for &system in systems {
             let _ = write!(text, "{:>12}", number(median(results, row, system, pick)));
@@ -157,7 +221,7 @@ fn ratio(results: &Results, row: Row, other: System, pick: Pick) -> Option<f64> 
 fn median(results: &Results, row: Row, system: System, pick: Pick) -> Option<f64> {
     let counted = results.counted(row);
     let systems = counted.iter().filter_map(|it| it.systems.get(&system));
-    let mut numbers: Vec<f64> = systems.map(pick).collect();
+    let mut numbers: Vec<f64> = systems.filter_map(pick).collect();
     numbers.sort_by(f64::total_cmp);
     let upper = *numbers.get(numbers.len() / 2)?;
     Some(f64::midpoint(upper, numbers[(numbers.len() - 1) / 2]))

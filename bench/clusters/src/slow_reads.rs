@@ -1,0 +1,44 @@
+//! A disk that takes 5 ms for each read, as a busy network volume does. A library that is loaded into the nodes adds that
+//! time. etcd and Redis cannot be slowed down in this way: etcd maps its file into memory, and Redis reads none.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::load::Data;
+
+/// Ten times the block cache of the smallest memory budget.
+pub(crate) const DATA: Data = Data { keys: 42_000, value_bytes: 4_000 };
+
+const LIBRARY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/tests/incidents/machine.c");
+
+/// The library, built in a folder.
+pub(crate) struct SlowReads {
+    folder: PathBuf,
+}
+
+impl SlowReads {
+    pub(crate) fn build(folder: &Path) -> Result<Self> {
+        let library = Self { folder: folder.canonicalize()? };
+        let mut compile = Command::new("cc");
+        compile.args(["-shared", "-fPIC", "-O2", LIBRARY, "-ldl", "-o"]).arg(library.path());
+        let status = compile.status().context("cannot start the C compiler, cc")?;
+        anyhow::ensure!(status.success(), "cannot compile {LIBRARY}");
+        Ok(library)
+    }
+
+    pub(crate) fn load_into(&self, command: &mut Command) {
+        command.env("LD_PRELOAD", self.path()).env("FAULTS", &self.folder);
+    }
+
+    /// Slows down all reads from now on.
+    pub(crate) fn begin(&self) -> Result<()> {
+        Ok(fs::write(self.folder.join("slow-reads"), "")?)
+    }
+
+    fn path(&self) -> PathBuf {
+        self.folder.join("machine.so")
+    }
+}
