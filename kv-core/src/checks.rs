@@ -43,8 +43,8 @@ use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError};
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{RETRY_WHILE_READING, Store};
 
 /// The time between two steps of hashing, for all groups together.
 const STEP_PAUSE: Micros = Micros::from_millis(10);
@@ -241,6 +241,10 @@ impl Checks {
         self.step_at = env.now + STEP_PAUSE;
         let part = match &mut task.stage {
             Stage::Hashing(hashing) => match hashing.step(env.settings, env.store, &*env.disk) {
+                Ok(None) if hashing.awaits_disk() => {
+                    self.step_at = env.now + RETRY_WHILE_READING;
+                    return;
+                }
                 Ok(None) => return,
                 // Damage that checksums reveal is repaired when it is read or scrubbed.
                 result => result.ok().flatten(),

@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use postcard::ser_flavors::Flavor;
+use postcard::ser_flavors::{Flavor, Size};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,11 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 pub fn encode_onto<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) {
     // This fails only for sequences of unknown length, and the core has none.
     let _ = postcard::serialize_with_flavor(value, AppendTo(bytes));
+}
+
+/// The length of the encoding of a value, in bytes.
+pub(crate) fn length_of<T: Serialize + ?Sized>(value: &T) -> usize {
+    postcard::serialize_with_flavor(value, Size::default()).unwrap_or_default()
 }
 
 /// Lets postcard write to the end of an existing vector.

@@ -35,6 +35,7 @@ mod tests;
 
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -122,6 +123,13 @@ pub fn encode<T: Record>(record: &T) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(256);
     encode_onto(record, &mut bytes);
     bytes
+}
+
+/// Like [`encode`], for a record that may be large or kept for long: it takes one allocation of the exact size.
+pub(crate) fn encode_exactly<T: Record>(record: &T) -> Bytes {
+    let mut bytes = Vec::with_capacity(1 + codec::length_of(record));
+    encode_onto(record, &mut bytes);
+    bytes.into()
 }
 
 /// Appends the encoding of a record to `bytes`.

@@ -74,7 +74,7 @@ mod sweep;
 mod table;
 mod varint;
 
-pub use batch::{Batch, Change};
+pub use batch::{Batch, Change, Key};
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use compaction::Compaction;
 pub use job::{Job, JobResult};

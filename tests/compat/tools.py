@@ -85,6 +85,11 @@ def etcd():
     return entry(f"etcd-{ETCD}", make) / "usr/bin"
 
 
+def newest_etcd():
+    """The folder with the `etcd` of Debian's unstable release, which the benchmarks compare kv with."""
+    return entry("etcd-sid", lambda folder: unpack_debian(folder, "sid", ["etcd-server"])) / "usr/bin"
+
+
 def etcd_tests():
     """The program with the end-to-end tests of etcd 3.4, the last release whose tests Debian packages."""
 
@@ -185,7 +190,7 @@ def etcd_client_tests(version):
 
 # The benchmarks ask for the programs that they compare kv with. The last line of the output is the path.
 if __name__ == "__main__":
-    folder, name = {"etcd": (etcd, "etcd"), "redis": (redis, "redis-server")}[sys.argv[1]]
+    folder, name = {"etcd": (newest_etcd, "etcd"), "redis": (redis, "redis-server")}[sys.argv[1]]
     try:
         print(folder() / name)
     except Failure as failure:

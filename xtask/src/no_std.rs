@@ -13,7 +13,7 @@ use crate::{shell, workspace};
 
 /// The crates that kv-core and kv-sim may depend on. Each is `no_std` and uses no clocks, threads or entropy.
 /// Procedural macros are not listed, because they only run in the compiler.
-const ALLOWED: [&str; 15] = [
+const ALLOWED: [&str; 16] = [
     "base64",
     "bytes",
     "cfg-if",
@@ -27,6 +27,7 @@ const ALLOWED: [&str; 15] = [
     "seahash",
     "serde",
     "serde_core",
+    "smallvec",
     "thiserror",
     "xxhash-rust",
 ];

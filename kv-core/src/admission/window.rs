@@ -120,7 +120,9 @@ impl<W> Window<W> {
 }
 
 impl Place {
-    pub(super) fn gate(&self) -> Gate {
+    /// The window that it is in.
+    #[must_use]
+    pub fn gate(&self) -> Gate {
         self.gate
     }
 }

@@ -142,7 +142,7 @@ impl StoppedNode {
         node.add_keyspace(
             "causal",
             Part::Causal(0),
-            (key_at(0, &[]), key_at(PARTITIONS, &[])),
+            (key_at(0, &[]).into_vec(), key_at(PARTITIONS, &[]).into_vec()),
             disk,
         );
         node.add_keyspace(
@@ -292,7 +292,7 @@ impl StoppedNode {
 
 /// The first store key of a partition of `eventual`.
 fn start_of(partition: u16) -> Vec<u8> {
-    object_key(PartitionId(partition), &[])
+    object_key(PartitionId(partition), &[]).into_vec()
 }
 
 fn has_lost_root(disk: &dyn Disk) -> bool {

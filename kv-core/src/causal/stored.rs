@@ -16,7 +16,7 @@ use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::model::settings::Settings;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, PASSED_MAX, Step, Store, Waits};
+use crate::storage::{Batch, Direction, Key, PASSED_MAX, Step, Store, Waits};
 
 /// After this many keys, a walk ends with the current partition, so that other work does not wait for long.
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
@@ -58,16 +58,19 @@ pub fn parse_key(bytes: &[u8]) -> Option<(u16, &[u8])> {
 
 /// The key in the store under which the write of a client's key is kept.
 #[must_use]
-pub fn version_key(key: &[u8]) -> Vec<u8> {
+pub fn version_key(key: &[u8]) -> Key {
     key_at(partition_of(key), key)
 }
 
-pub(crate) fn key_at(partition: u16, key: &[u8]) -> Vec<u8> {
-    [&[VERSIONS][..], &partition.to_be_bytes(), key].concat()
+pub(crate) fn key_at(partition: u16, key: &[u8]) -> Key {
+    let [high, low] = partition.to_be_bytes();
+    let mut bytes = Key::from_slice(&[VERSIONS, high, low]);
+    bytes.extend_from_slice(key);
+    bytes
 }
 
 /// The range of the keys of all writes.
-pub(super) fn range() -> (Vec<u8>, Vec<u8>) {
+pub(super) fn range() -> (Key, Key) {
     (key_at(0, &[]), key_at(PARTITIONS, &[]))
 }
 

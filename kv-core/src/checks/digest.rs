@@ -82,6 +82,7 @@ impl Hashing {
         disk: &dyn Disk,
     ) -> Result<Option<PartDigest>, Unreadable> {
         let mut waits = self.waits;
+        waits.extend();
         let step = store.attempt(&mut waits, disk, |store, disk| {
             let mut next = self.clone();
             next.advance(settings, store, disk).map(|digest| (next, digest))
@@ -122,6 +123,11 @@ impl Hashing {
             return Ok(is_complete.then(|| self.result(self.from.clone().into())));
         }
         Ok(Some(self.result(Bytes::new())))
+    }
+
+    /// Whether its last step was put aside.
+    pub(super) fn awaits_disk(&self) -> bool {
+        self.waits.awaited().is_some()
     }
 
     /// Lets the store drop what only this digest needed.

@@ -3,7 +3,6 @@
 //! An object that is left out looks deleted, and other owners may then drop their copies. So a block that
 //! cannot be read and an object that cannot be decoded are both errors. Only a repair may skip them.
 
-use alloc::vec::Vec;
 use core::task::Poll;
 
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use crate::model::error::ReadFault;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::version::Object;
 use crate::storage::disk::Disk;
-use crate::storage::{Item, Scan, Step, Waits};
+use crate::storage::{Item, Key, Scan, Step, Waits};
 
 pub(super) const UNDECODABLE: ReadFault =
     ReadFault::Undecodable("an object of the eventual keyspace");
@@ -23,8 +22,8 @@ pub(super) const UNDECODABLE: ReadFault =
 /// The key of an object in the store. It begins with the partition, so all objects of a partition are
 /// adjacent.
 #[must_use]
-pub fn object_key(partition: PartitionId, key: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(3 + key.len());
+pub fn object_key(partition: PartitionId, key: &[u8]) -> Key {
+    let mut bytes = Key::with_capacity(3 + key.len());
     bytes.push(OBJECTS[0]);
     bytes.extend_from_slice(&partition.0.to_be_bytes());
     bytes.extend_from_slice(key);
@@ -43,11 +42,7 @@ pub fn parse_object_key(bytes: &[u8]) -> Option<(PartitionId, &[u8])> {
 }
 
 /// The keys in the store of a part of a partition.
-pub(super) fn range_of(
-    partition: PartitionId,
-    start: &[u8],
-    end: Option<&[u8]>,
-) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn range_of(partition: PartitionId, start: &[u8], end: Option<&[u8]>) -> (Key, Key) {
     let end = match end {
         Some(end) => object_key(partition, end),
         None => object_key(PartitionId(partition.0.saturating_add(1)), &[]),
@@ -152,6 +147,8 @@ impl<'a> StoredObject<'a> {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
     use crate::storage::disk::memory::MemoryDisk;
     use crate::storage::{Batch, Store, StoreOptions};

@@ -103,7 +103,10 @@ impl Read {
                 Step::Passed(key) => return Ok(Self { next: Some([key, &[0]].concat()), ..read }),
             };
             if BATCH_BYTES <= read.bytes.max(examined_bytes / 4) || objects_left == 0 {
-                return Ok(Self { next: Some(object_key(stored.partition, stored.key)), ..read });
+                return Ok(Self {
+                    next: Some(object_key(stored.partition, stored.key).into_vec()),
+                    ..read
+                });
             }
             objects_left -= 1;
             examined_bytes += stored.encoded.len() as u64;

@@ -71,6 +71,8 @@ struct Scan {
     range: ScanRange,
     /// The members that were reachable when the round began, except those that cannot read their part.
     available: BTreeSet<NodeId>,
+    /// A member that could not read its part of this range. A round that begins again does not forget it.
+    damaged: Option<NodeId>,
     answers: BTreeMap<NodeId, ScanPart>,
     /// In a complete scan, what the members hold of this range without owning it.
     unowned: Option<BTreeMap<NodeId, ScanPart>>,
@@ -132,6 +134,21 @@ impl Scan {
         Some(Unavailable::ReplicaMissing { member: member.name.as_str().into() })
     }
 
+    fn note_damaged(&mut self, node: NodeId) {
+        self.available.remove(&node);
+        self.damaged = Some(node);
+    }
+
+    /// The error for a scan that has timed out. The others may only have been asked a moment ago, so it names a damaged
+    /// member first.
+    fn timeout_error(&self, layout: &Layout) -> Unavailable {
+        let is_silent =
+            |node: &NodeId| self.next_round.is_none() && !self.answers.contains_key(node);
+        self.missing(layout, |node| self.damaged == Some(*node))
+            .or_else(|| self.missing(layout, is_silent))
+            .unwrap_or(Unavailable::ScanTimeout)
+    }
+
     fn is_complete(&self) -> bool {
         self.request.coverage == Coverage::Complete && !self.request.local
     }
@@ -145,6 +162,7 @@ impl Scan {
     fn merge(&mut self, layout: &Layout, me: NodeId, now: Wall) -> Position {
         let end = Position { partition: PartitionId(self.range.end), key: Bytes::new() };
         let unowned = self.unowned.take().unwrap_or_default();
+        self.damaged = None;
         let nexts =
             self.answers.values().chain(unowned.values()).filter_map(|part| part.next.clone());
         let end = nexts.fold(end, Position::min);
@@ -239,6 +257,7 @@ impl Scans {
             request,
             range,
             available: BTreeSet::new(),
+            damaged: None,
             answers: BTreeMap::new(),
             unowned: None,
             examined: None,
@@ -327,7 +346,7 @@ impl Scans {
                 if scan.request.local {
                     return end_early(env, scan, damage.into());
                 }
-                scan.available.remove(&replica.id());
+                scan.note_damaged(replica.id());
             }
         }
         self.open.insert(correlation, scan);
@@ -360,7 +379,7 @@ impl Scans {
         let Some(scan) = self.open.get_mut(&correlation) else { return };
         match part {
             Ok(part) => _ = scan.answers.insert(from, part),
-            Err(Refusal::Unreadable) => _ = scan.available.remove(&from),
+            Err(Refusal::Unreadable) => scan.note_damaged(from),
             Err(Refusal::ReplyTooLarge(bytes)) => {
                 end_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });
                 self.open.remove(&correlation);
@@ -386,8 +405,7 @@ impl Scans {
         };
         let may_get_quorum = |partition| {
             let (readers, need) = scan.readers(env.layout, replica.id(), partition);
-            scan.is_complete()
-                || readers.iter().filter(|node| scan.available.contains(*node)).count() >= need
+            readers.iter().filter(|node| scan.available.contains(*node)).count() >= need
         };
         if scan.next_round.is_some() {
             return;
@@ -444,9 +462,7 @@ impl Scans {
             if scan.deadline > env.now.mono {
                 self.begin_round(env, replica, scan);
             } else {
-                let is_silent =
-                    |node: &NodeId| scan.next_round.is_none() && !scan.answers.contains_key(node);
-                let cause = scan.missing(env.layout, is_silent).unwrap_or(Unavailable::ScanTimeout);
+                let cause = scan.timeout_error(env.layout);
                 end_early(env, scan, cause.into());
             }
         }

@@ -9,6 +9,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use super::access::Call;
 use crate::causal::stored::version_key;
@@ -33,7 +34,7 @@ use crate::model::version::Object;
 use crate::outbox::Outbox;
 use crate::pins;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Waits};
+use crate::storage::{Key, Store, Waits};
 use crate::timers::earliest;
 
 /// The most inputs that wait.
@@ -237,7 +238,7 @@ impl Work {
         if !env.store.has_tables() && waits.is_first_try() {
             return None;
         }
-        let mut keys = Vec::new();
+        let mut keys = SmallVec::<[Key; 1]>::new();
         self.visit(|space, key, _| {
             keys.push(match space {
                 Space::Eventual => object_key(env.layout.ring.partition_of(key), key),

@@ -295,11 +295,12 @@ impl Node {
     #[must_use]
     pub fn store_key(&self, keyspace: Keyspace, key: &[u8]) -> Option<Vec<u8>> {
         let layout = self.cluster.layout()?;
-        Some(match keyspace {
+        let key = match keyspace {
             Keyspace::Eventual => eventual::object_key(layout.ring.partition_of(key), key),
             Keyspace::Causal => causal::stored::version_key(key),
             Keyspace::Strong => strong::data_key(layout.shard_of(key)?, key),
-        })
+        };
+        Some(key.into_vec())
     }
 
     /// The node's replica of a Raft group, if it has one.

@@ -40,6 +40,8 @@ pub(super) struct Condition {
     sync: SyncState,
     /// When the last sync was requested.
     sync_began: Mono,
+    /// Whether a timer has fired since the node was opened.
+    is_running: bool,
     /// When a sync is due even without a write.
     probe_timer: Timer,
     is_full: bool,
@@ -185,6 +187,9 @@ impl Condition {
 
     /// Returns whether it is time to ask the members that have not released this node.
     pub(super) fn on_timer(&mut self, now: Mono, out: &mut Outbox) -> bool {
+        if !core::mem::replace(&mut self.is_running, true) {
+            self.excuse_opening(now);
+        }
         if self.stall_timer.take_due(now) && notices_hung_disk() {
             self.change(out, |it| it.sync = SyncState::Stalled);
         }
@@ -198,6 +203,15 @@ impl Condition {
             self.ask_timer.set(now + ASK_AGAIN);
         }
         asks
+    }
+
+    /// The first sync is requested with the time at which opening began, but the disk gets it only afterwards.
+    fn excuse_opening(&mut self, now: Mono) {
+        for timer in [&mut self.stall_timer, &mut self.give_up_timer] {
+            if let Some(deadline) = timer.deadline() {
+                timer.set(deadline + (now - self.sync_began));
+            }
+        }
     }
 
     /// What the heartbeats say.
@@ -233,10 +247,23 @@ mod tests {
         let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
         let mut condition = Condition::default();
         condition.sync(Mono(0), LogPosition::START, &Settings::default(), out);
+        condition.on_timer(Mono(0), out);
         let late = condition.next_deadline().unwrap();
         condition.on_timer(late, out);
         assert_eq!(condition.announced(late, false, false), Announced::Stalled);
         condition.on_synced(late, out);
         assert_eq!(condition.announced(late, false, false), Announced::Working);
+    }
+
+    #[test]
+    fn the_time_that_opening_takes_does_not_count_as_a_hung_sync() {
+        let (mut condition, settings) = (Condition::default(), Settings::default());
+        let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        condition.sync(Mono(0), LogPosition::START, &settings, out);
+        let opened = Mono(0) + Micros::from_millis(60_000);
+        condition.on_timer(opened, out);
+        assert!(!condition.is_stalled());
+        condition.on_timer(opened + settings.span(Setting::ElectionTimeoutMs), out);
+        assert!(condition.is_stalled());
     }
 }

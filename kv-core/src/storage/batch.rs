@@ -6,8 +6,13 @@
 
 use alloc::vec::Vec;
 
+use smallvec::SmallVec;
+
 use super::varint;
 use crate::format::{self, Record};
+
+/// A key that is built for one lookup or change. Most need no allocation.
+pub type Key = SmallVec<[u8; 64]>;
 
 /// A group of changes that is applied atomically. If two changes affect the same key, the later one wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -79,9 +79,20 @@ impl Memtable {
     /// Adds a version of a key; without a value it is a removal. Each serial number must be greater than
     /// the one before.
     pub(super) fn insert(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>) {
+        let place = self.arena.add(key, serial, value);
+        self.add_slot(key, serial, place);
+    }
+
+    /// Like [`Self::insert`], but keeps the value instead of a copy.
+    pub(super) fn insert_shared(&mut self, key: &[u8], serial: u64, value: Bytes) {
+        let place = self.arena.add_shared(key, serial, value);
+        self.add_slot(key, serial, place);
+    }
+
+    fn add_slot(&mut self, key: &[u8], serial: u64, place: Place) {
         self.count(serial);
         self.entries += 1;
-        let slot = Slot { head: Head::of(key), place: self.arena.add(key, serial, value) };
+        let slot = Slot { head: Head::of(key), place };
         let Cursor { leaf, slot: at } = self.search(key, serial);
         if self.leaves.is_empty() {
             self.leaves.push(Arc::default());
@@ -125,10 +136,16 @@ impl Memtable {
 
     /// Returns the newest version of the key whose serial number is at most `upto`.
     pub(super) fn get(&self, key: &[u8], upto: u64) -> Option<Version<'_>> {
+        self.find(key, upto).map(|(version, _)| version)
+    }
+
+    /// Like [`Self::get`], and also returns the value if it is shared.
+    pub(super) fn find(&self, key: &[u8], upto: u64) -> Option<(Version<'_>, Option<&Bytes>)> {
         let Cursor { leaf, slot } = self.seek(key, upto);
         // Comparing the head first saves a cache miss in the arena if the key is absent.
         let slot = self.leaves.get(leaf)?.get(slot).filter(|slot| slot.head == Head::of(key))?;
-        Some(self.arena.get(slot.place)).filter(|version| version.key == key)
+        let version = self.arena.get(slot.place);
+        (version.key == key).then(|| (version, self.arena.shared(slot.place)))
     }
 
     /// Returns the position before the newest version of `key` whose serial number is at most `upto`. If there

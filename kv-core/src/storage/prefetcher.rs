@@ -81,6 +81,11 @@ impl Waits {
         (self.count, self.bytes) = (self.count.min(1), 0);
     }
 
+    /// Lets work that nobody waits for go on waiting, however often flushes and compactions replace what it has fetched.
+    pub fn extend(&mut self) {
+        self.count = self.count.min(WAITS_MAX - 1);
+    }
+
     pub(super) fn wait_for(&mut self, read: PrefetchId) {
         (self.count, self.awaited) = (self.count + 1, Some(read));
     }

@@ -26,10 +26,12 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+
 use self::read::{Counts, Tables};
 use self::scheduler::Work;
 use self::sweep_schedule::Reclaim;
-use super::batch::Batch;
+use super::batch::{Batch, Key};
 use super::cache::Cache;
 use super::log_recovery::{self, OpenError, Recovery};
 use super::log_writer::{Log, StoreError, Unsynced};
@@ -210,7 +212,7 @@ impl Store {
         stream: u64,
         position: u64,
     ) -> Result<(), StoreError> {
-        self.apply_unlogged_part(batch)?;
+        self.apply_unlogged_part(batch, Vec::new())?;
         self.stream_positions.insert(stream, position);
         self.has_open_batch = false;
         self.freeze_if_full();
@@ -219,12 +221,23 @@ impl Store {
 
     /// Applies a first or further part of an unlogged batch, which reads see at once. [`Self::apply_unlogged`] must
     /// bring the last part before the store changes otherwise. Only the first part can be refused.
-    pub fn apply_unlogged_part(&mut self, part: &Batch) -> Result<(), StoreError> {
+    ///
+    /// `shared` are further puts, whose values the memtable keeps instead of copying them.
+    pub fn apply_unlogged_part(
+        &mut self,
+        part: &Batch,
+        shared: Vec<(Key, Bytes)>,
+    ) -> Result<(), StoreError> {
         if MEMTABLES_HARD_LIMIT <= self.frozen.len() {
             return Err(self.overloaded());
         }
         self.has_open_batch = true;
         self.insert(part);
+        for (key, value) in shared {
+            self.serial += 1;
+            self.count_added(key.len() + value.len());
+            Arc::make_mut(&mut self.active).insert_shared(&key, self.serial, value);
+        }
         Ok(())
     }
 
@@ -395,8 +408,12 @@ impl Store {
     fn insert(&mut self, batch: &Batch) {
         let active = Arc::make_mut(&mut self.active);
         log_recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
-        self.counts.user_bytes += batch.payload().len() as u64;
-        self.added_while_full += if self.reserved { 0 } else { batch.payload().len() as u64 };
+        self.count_added(batch.payload().len());
+    }
+
+    fn count_added(&mut self, bytes: usize) {
+        self.counts.user_bytes += bytes as u64;
+        self.added_while_full += if self.reserved { 0 } else { bytes as u64 };
     }
 
     fn freeze_if_full(&mut self) {

@@ -58,7 +58,7 @@ pub fn summary_of(command: &[u8]) -> Summary {
 
 impl Command {
     pub(super) fn encode(&self) -> Bytes {
-        Bytes::from(format::encode(self))
+        format::encode_exactly(self)
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {

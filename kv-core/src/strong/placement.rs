@@ -141,8 +141,11 @@ impl Placement {
         let mut new = create_shard(env, opened, shard, &mut batch);
         prepare(&mut new.group);
         new.group.write(&mut batch);
-        let written = env.store.apply_always(&batch, env.disk);
-        written.map(|at| insert_shards(env, shards, Vec::from([new]), at)).is_ok()
+        let Ok(at) = env.store.apply_always(&batch, env.disk) else { return false };
+        shards.add_empty(shard, new.stream);
+        new.group.written(at);
+        env.groups.insert(new.group);
+        true
     }
 
     /// Deletes the shards that are no longer assigned to this node and whose groups no longer need it.

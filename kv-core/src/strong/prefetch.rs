@@ -18,7 +18,7 @@ use crate::model::memory;
 use crate::model::message::raft::{Entry, Payload};
 use crate::model::request::strong::{Step, StrongRequest, Transaction};
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Waits};
+use crate::storage::{Key, Store, Waits};
 
 /// With this many committed entries that wait for the disk, a replica takes no new ones.
 const BACKLOG_MAX: u64 = 4_096;
@@ -115,10 +115,7 @@ pub(super) fn has_backlog(env: &Env<'_>, replica: &ShardReplica) -> bool {
 }
 
 /// The keys in the store that a read looks up one by one.
-pub(super) fn keys_of_read(
-    shard: ShardId,
-    request: &StrongRequest,
-) -> impl Iterator<Item = Vec<u8>> {
+pub(super) fn keys_of_read(shard: ShardId, request: &StrongRequest) -> impl Iterator<Item = Key> {
     let (key, transaction) = match request {
         StrongRequest::Get { key, .. } => (Some(key), None),
         StrongRequest::Range { range, .. } => (range.keys.only_key(), None),
@@ -128,7 +125,7 @@ pub(super) fn keys_of_read(
     in_store(shard, key.into_iter(), transaction)
 }
 
-fn keys_of_change(shard: ShardId, change: &Change) -> impl Iterator<Item = Vec<u8>> {
+fn keys_of_change(shard: ShardId, change: &Change) -> impl Iterator<Item = Key> {
     let (operations, transaction) = match change {
         Change::Write { operations, .. } => (&operations[..], None),
         Change::Transact { transaction, .. } => (&[][..], Some(transaction)),
@@ -147,7 +144,7 @@ fn in_store<'a>(
     shard: ShardId,
     keys: impl Iterator<Item = &'a Bytes>,
     transaction: Option<&'a Transaction>,
-) -> impl Iterator<Item = Vec<u8>> {
+) -> impl Iterator<Item = Key> {
     let of_step = |step: &'a Step| {
         let (key, compares) = match step {
             Step::If { compares, .. } => (None, &compares[..]),

@@ -84,41 +84,19 @@ impl Strong {
         }
     }
 
-    /// Installs the next chunk of a snapshot that was received.
+    /// Takes the next step in installing a snapshot that was received.
     pub(super) fn install_snapshot(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let Some(group) = env.groups.get(shard.group()) else { return };
         let Some(manifest) = group.to_install() else { return };
-        let Some(replica) = self.shards.get_mut(shard) else { return };
+        let Some(replica) = self.shards.get(shard) else { return };
         let (last, count) = (manifest.last.index, manifest.chunks.len() as u32);
-        let (number, is_cleared) = (replica.transfer.installed(), replica.transfer.is_installing());
-        if number < count && (replica.awaits_snapshot() || replica.state().applied() < last) {
-            let chunk = replica.transfer.poll_received(env.now.mono, group, env.store, &*env.disk);
-            let Poll::Ready(chunk) = chunk else { return };
-            // If a chunk cannot be read or written now, it is tried again with the next input.
-            let Ok(Some(bytes)) = chunk else {
-                self.shards.delay_transfer(shard);
-                if let Err(fault) = chunk {
-                    let fault = ReadFault::from(fault);
-                    self.shards.damage.mark_if_corrupt(shard, &fault);
-                    if fault.is_damage() {
-                        env.groups.request_snapshot(shard.group());
-                        self.stop_serving(env, shard);
-                    }
-                }
-                return;
-            };
-            if !is_cleared && !self.clear_state(env, shard) {
+        if 0 < count && (replica.awaits_snapshot() || replica.state().applied() < last) {
+            let number = replica.transfer.installed();
+            if number < count && !(self.install_chunk(env, shard) && number + 1 == count) {
                 return;
             }
-            let upto = (number + 1 == count).then_some(last);
-            if let Err(error) = self.shards.install_chunk(env, shard, &bytes, upto) {
-                if let NotApplied::Unreadable(fault) = error {
-                    self.shards.damage.report(shard, &fault, env.out);
-                }
-                return self.shards.delay_transfer(shard);
-            }
-            if upto.is_none() {
-                return;
+            if let Err(error) = self.shards.load_installed(env, shard, last) {
+                return self.on_not_installed(env, shard, error);
             }
             env.checks.on_replaced(env.now.mono, shard.group(), env.out);
         }
@@ -127,6 +105,41 @@ impl Strong {
         if let Some(group) = env.groups.touch(shard.group()) {
             group.installed();
         }
+    }
+
+    /// Returns whether the next chunk was installed. If it cannot be read or written now, it is tried again later.
+    fn install_chunk(&mut self, env: &mut Env<'_>, shard: ShardId) -> bool {
+        let Some(group) = env.groups.get(shard.group()) else { return false };
+        let Some(replica) = self.shards.get_mut(shard) else { return false };
+        let is_cleared = replica.transfer.is_installing();
+        let chunk = replica.transfer.poll_received(env.now.mono, group, env.store, &*env.disk);
+        let Poll::Ready(chunk) = chunk else { return false };
+        let Ok(Some(bytes)) = chunk else {
+            self.shards.delay_transfer(shard);
+            if let Err(fault) = chunk {
+                let fault = ReadFault::from(fault);
+                self.shards.damage.mark_if_corrupt(shard, &fault);
+                if fault.is_damage() {
+                    env.groups.request_snapshot(shard.group());
+                    self.stop_serving(env, shard);
+                }
+            }
+            return false;
+        };
+        if !is_cleared && !self.clear_state(env, shard) {
+            return false;
+        }
+        let installed = self.shards.install_chunk(env, shard, &bytes);
+        installed.map_err(|error| self.on_not_installed(env, shard, error)).is_ok()
+    }
+
+    fn on_not_installed(&mut self, env: &mut Env<'_>, shard: ShardId, error: NotApplied) {
+        match error {
+            NotApplied::Waiting => return,
+            NotApplied::Unreadable(fault) => self.shards.damage.report(shard, &fault, env.out),
+            NotApplied::Refused(_) => {}
+        }
+        self.shards.delay_transfer(shard);
     }
 
     /// Deletes the state of a shard, because a snapshot replaces it. The new state has its own stream, so the store

@@ -329,7 +329,7 @@ impl State {
     /// Writes a draft to the store, and then updates the state in memory.
     fn commit(&mut self, mut draft: Draft, store: &mut Store) -> Result<Applied, NotApplied> {
         draft.complete();
-        store.apply_unlogged_part(&draft.batch).map_err(NotApplied::Refused)?;
+        store.apply_unlogged_part(&draft.batch, draft.shared).map_err(NotApplied::Refused)?;
         let freed = draft.freed + draft.removed_history;
         self.unwritten =
             Some((draft.info, freed + self.unwritten.map_or(0, |(_, earlier)| earlier)));

@@ -19,9 +19,7 @@ use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::Record;
 use crate::model::time::LogTime;
-
-/// The most bytes of an encoded [`Stored`] besides its value.
-const STORED_HEAD_BYTES: usize = 47;
+use crate::storage::Key;
 
 /// What an entry of the expiry index stands for.
 #[derive(Clone, Copy, Debug)]
@@ -35,10 +33,8 @@ impl Stored<'_> {
         format::decode_borrowed(bytes).map_err(|_| ReadFault::Undecodable("a record of a shard"))
     }
 
-    pub(super) fn encode(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(STORED_HEAD_BYTES + self.value.len());
-        format::encode_onto(self, &mut bytes);
-        bytes
+    pub(super) fn encode(&self) -> Bytes {
+        format::encode_exactly(self)
     }
 
     /// The record as a client sees it at this time of the log. Without `has_value`, its value is left empty.
@@ -86,8 +82,8 @@ pub(super) fn saved(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
 }
 
 /// A store key of one kind, built from parts.
-pub(super) fn key(shard: ShardId, tag: u8, parts: &[&[u8]]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(6 + parts.iter().map(|part| part.len()).sum::<usize>());
+pub(super) fn key(shard: ShardId, tag: u8, parts: &[&[u8]]) -> Key {
+    let mut bytes = Key::with_capacity(6 + parts.iter().map(|part| part.len()).sum::<usize>());
     bytes.extend_from_slice(&kind(shard, tag));
     parts.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes
@@ -95,31 +91,31 @@ pub(super) fn key(shard: ShardId, tag: u8, parts: &[&[u8]]) -> Vec<u8> {
 
 /// The key in the store under which a shard keeps a client's key.
 #[must_use]
-pub fn data(shard: ShardId, client_key: &[u8]) -> Vec<u8> {
+pub fn data(shard: ShardId, client_key: &[u8]) -> Key {
     key(shard, DATA, &[client_key])
 }
 
-pub(super) fn session(shard: ShardId, name: Index) -> Vec<u8> {
+pub(super) fn session(shard: ShardId, name: Index) -> Key {
     key(shard, SESSIONS, &[&name.0.to_be_bytes()])
 }
 
 /// The first store key and the exclusive end of a range of the kind [`DATA`] or [`OLD`].
-pub(super) fn bounds(shard: ShardId, tag: u8, keys: &KeyRange) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn bounds(shard: ShardId, tag: u8, keys: &KeyRange) -> (Key, Key) {
     let of = |client_key: &[u8]| {
         if tag == OLD { escaped(shard, client_key) } else { key(shard, tag, &[client_key]) }
     };
-    (of(&keys.from), keys.to.as_deref().map_or_else(|| kind(shard, tag + 1).into(), of))
+    (of(&keys.from), keys.to.as_deref().map_or_else(|| key(shard, tag + 1, &[]), of))
 }
 
-pub(super) fn history(shard: ShardId, revision: Revision, position: u32) -> Vec<u8> {
+pub(super) fn history(shard: ShardId, revision: Revision, position: u32) -> Key {
     key(shard, HISTORY, &[&revision.0.to_be_bytes(), &position.to_be_bytes()])
 }
 
-pub(super) fn lease(shard: ShardId, lease: LeaseId) -> Vec<u8> {
+pub(super) fn lease(shard: ShardId, lease: LeaseId) -> Key {
     key(shard, LEASES, &[&lease.0.to_be_bytes()])
 }
 
-pub(super) fn leased(shard: ShardId, lease: LeaseId, client_key: &[u8]) -> Vec<u8> {
+pub(super) fn leased(shard: ShardId, lease: LeaseId, client_key: &[u8]) -> Key {
     key(shard, LEASED, &[&lease.0.to_be_bytes(), client_key])
 }
 
@@ -130,7 +126,7 @@ pub(super) fn parse_numbered(store_key: &[u8]) -> Option<(u64, &[u8])> {
 }
 
 /// The store key of the value that a revision has replaced. These sort by the client's key, and then by revision.
-pub(super) fn old(shard: ShardId, client_key: &[u8], replaced_at: Revision) -> Vec<u8> {
+pub(super) fn old(shard: ShardId, client_key: &[u8], replaced_at: Revision) -> Key {
     let mut bytes = escaped(shard, client_key);
     bytes.extend_from_slice(&[0, 0]);
     bytes.extend_from_slice(&replaced_at.0.to_be_bytes());
@@ -138,8 +134,8 @@ pub(super) fn old(shard: ShardId, client_key: &[u8], replaced_at: Revision) -> V
 }
 
 /// Each zero is followed by a one, so that two zeros can end the key and sort before any longer key.
-fn escaped(shard: ShardId, client_key: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(client_key.len() + 16);
+fn escaped(shard: ShardId, client_key: &[u8]) -> Key {
+    let mut bytes = Key::with_capacity(client_key.len() + 16);
     bytes.extend_from_slice(&kind(shard, OLD));
     for part in client_key.split_inclusive(|byte| *byte == 0) {
         bytes.extend_from_slice(part);
@@ -162,7 +158,7 @@ pub(super) fn parse_old(store_key: &[u8]) -> Option<(Vec<u8>, Revision)> {
     Some((client_key, Revision(u64::from_be_bytes(*revision))))
 }
 
-pub(super) fn expiring(shard: ShardId, at: LogTime, what: Expiring<'_>) -> Vec<u8> {
+pub(super) fn expiring(shard: ShardId, at: LogTime, what: Expiring<'_>) -> Key {
     let at = &at.0.to_be_bytes();
     match what {
         Expiring::Key(client_key) => key(shard, EXPIRING, &[at, &[DATA], client_key]),

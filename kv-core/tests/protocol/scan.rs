@@ -2,11 +2,15 @@
 
 use bytes::Bytes;
 use kv_core::model::error::{RequestError, Unavailable};
+use kv_core::model::message::Message;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::scan::Scanning;
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, ScanRequest};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::{Coverage, Reply, Request};
 
 use super::calls::{delete, is_store, put, put_with, write_keys};
-use super::net::{Net, id};
+use super::damaged_tables::{filled, tables};
+use super::net::{Net, id, name};
 
 /// Reads all pages, and returns the keys with their values, sorted.
 fn scan_all(net: &mut Net, index: usize, request: &ScanRequest) -> Vec<(String, Vec<String>)> {
@@ -102,5 +106,24 @@ fn a_scan_without_a_quorum_fails() {
     for limit in [0, 10_001] {
         let answer = net.ask(0, Request::Eventual(EventualRequest::Scan(all_of(limit))));
         assert!(matches!(answer, Err(RequestError::Invalid(_))), "{answer:?}");
+    }
+}
+
+#[test]
+fn a_complete_scan_names_the_damaged_member_rather_than_one_that_is_late() {
+    for (damaged, late) in [(1, 2), (2, 1)] {
+        let mut net = filled();
+        for (file, _) in tables(net.disk(damaged)) {
+            net.disk(damaged).flip(file, 0, 3).unwrap();
+        }
+        net.hold(move |it| match &it.message {
+            Message::Eventual(EventualMessage::Scanning(Scanning::Scanned { part, .. })) => {
+                it.from == id(late) && part.as_ref().is_ok_and(|part| !part.objects.is_empty())
+            }
+            _ => false,
+        });
+        let scan = ScanRequest { coverage: Coverage::Complete, ..all_of(100) };
+        let error = Unavailable::ReplicaMissing { member: name(damaged).as_str().into() };
+        assert_eq!(net.ask(0, Request::Eventual(EventualRequest::Scan(scan))), Err(error.into()));
     }
 }

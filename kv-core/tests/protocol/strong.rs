@@ -534,3 +534,17 @@ fn a_repeated_request_is_carried_out_once() {
         "the repeated request added no entry"
     );
 }
+
+#[test]
+fn a_follower_that_gets_no_entries_leaves_its_reads_to_the_leader() {
+    let net = &mut Net::cluster(3);
+    written(net, 0, put("k", "old"));
+    net.run(1_000);
+    let (leader, follower) = (leader(net), (leader(net) + 1) % 3);
+    net.hold(move |it| match &it.message {
+        Message::Raft(all) => it.to == id(follower) && all.iter().any(|it| 0 < it.payload_bytes()),
+        _ => false,
+    });
+    written(net, leader, put("k", "new"));
+    assert_eq!(value(net, follower, get("k")).as_deref(), Some("new"));
+}

@@ -60,8 +60,6 @@ pub(crate) struct Connections {
     table: Mutex<Table>,
     /// Wakes a connection that waits for a place.
     vacancy: Notify,
-    /// The answers that are sent in parts.
-    answers: Mutex<Vec<Sending>>,
     /// The time of the last check, in milliseconds from 1 on. Deadlines need no better clock.
     now: AtomicU64,
     /// Whether connections with HTTP/2 are closed.
@@ -95,6 +93,8 @@ struct Activity {
     used_at: AtomicU64,
     /// When the first byte of the next request arrived, or 0.
     head_at: AtomicU64,
+    /// The answers that are sent in parts.
+    answers: Mutex<Vec<Sending>>,
     has_read: Arc<AtomicBool>,
     closed: AtomicBool,
     task: AtomicWaker,
@@ -136,8 +136,8 @@ pub(crate) struct ConnectionUsage {
 impl Connections {
     /// An empty set of connections.
     pub(crate) fn new(limits: Arc<Limits>) -> Arc<Self> {
-        let (table, vacancy, answers, refuses_http_2) = Default::default();
-        Arc::new(Self { limits, table, vacancy, answers, now: AtomicU64::new(1), refuses_http_2 })
+        let (table, vacancy, refuses_http_2) = Default::default();
+        Arc::new(Self { limits, table, vacancy, now: AtomicU64::new(1), refuses_http_2 })
     }
 
     /// Sets whether to close all connections with HTTP/2. Clients of gRPC share their calls among all servers that they
@@ -157,9 +157,9 @@ impl Connections {
             self.now.store(1 + start.elapsed().as_millis() as u64, Relaxed);
             self.close_overdue();
             while self.close_surplus(&mut lock(&self.table), |_, it| self.is_unused(it)) {}
-            let mut answers = std::mem::take(&mut *lock(&self.answers));
-            answers.retain_mut(Sending::keep_deadlines);
-            lock(&self.answers).append(&mut answers);
+            // Ending an answer may drop its connection, which needs the lock of the table.
+            let all: Vec<_> = lock(&self.table).all().map(|(_, it)| Arc::clone(it)).collect();
+            all.iter().for_each(|activity| activity.keep_answer_deadlines());
         }
     }
 
@@ -289,9 +289,9 @@ impl Connections {
 }
 
 impl Table {
-    fn all(&self) -> impl Iterator<Item = (&Client, &Activity)> {
+    fn all(&self) -> impl Iterator<Item = (&Client, &Arc<Activity>)> {
         let addresses = self.new.by_address.iter().chain(&self.served.by_address);
-        addresses.flat_map(|(address, all)| all.values().map(move |it| (address, &**it)))
+        addresses.flat_map(|(address, all)| all.values().map(move |it| (address, it)))
     }
 }
 
@@ -328,6 +328,12 @@ impl ConnectionSet {
 impl Activity {
     fn is_idle(&self) -> bool {
         self.requests.load(Relaxed) == 0
+    }
+
+    fn keep_answer_deadlines(&self) {
+        let mut answers = std::mem::take(&mut *lock(&self.answers));
+        answers.retain_mut(Sending::keep_deadlines);
+        lock(&self.answers).append(&mut answers);
     }
 
     /// Returns whether the connection was still open.

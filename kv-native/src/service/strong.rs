@@ -12,6 +12,7 @@ mod session;
 mod watch;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{
@@ -142,15 +143,15 @@ impl Strong<'_> {
         }
     }
 
-    async fn request(
+    fn request(
         self,
         request: StrongRequest,
         timeout: Option<Micros>,
-    ) -> Result<StrongReply, Error> {
-        match self.0.handle.request(Request::Strong { request, timeout }).await? {
+    ) -> impl Future<Output = Result<StrongReply, Error>> {
+        self.0.handle.request(Request::Strong { request, timeout }).map(|reply| match reply? {
             Reply::Strong(reply) => Ok(reply),
             other => Err(Error::unexpected(&other)),
-        }
+        })
     }
 
     /// All shards, in order.

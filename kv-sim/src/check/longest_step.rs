@@ -15,7 +15,7 @@ pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
             .any(|it| it.action.damages_table() && it.action.node() == Some(node))
     };
     (0..).zip(run.world.machines()).find_map(|(node, machine)| {
-        let Step { reads, at } = machine.steps.too_long()?;
+        let Step { reads, at } = Some(machine.longest_step).filter(|it| it.is_too_long())?;
         if machine.storage.cache_bytes < AMPLE_CACHE_BYTES || is_damaged(node) {
             return None;
         }

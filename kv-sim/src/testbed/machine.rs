@@ -25,7 +25,7 @@ use crate::testbed::config::{RandomSource, SimConfig};
 use crate::testbed::journal::{BYTES_MAX, Recorder, RecordingDisk};
 use crate::testbed::queue::Ticket;
 use crate::testbed::scheduled::Scheduled;
-use crate::testbed::steps::{Step, Steps};
+use crate::testbed::steps::Step;
 
 /// Whether journals can be recorded. This is a constant, so builds without the feature contain no code for
 /// it.
@@ -58,7 +58,7 @@ pub(crate) struct Machine {
     pub(crate) disk_delay: Micros,
     /// Whether its node prefetches blocks, from the next start on.
     pub(crate) has_slow_reads: bool,
-    pub(crate) steps: Steps,
+    pub(crate) longest_step: Step,
     pub(crate) clocks: Clocks,
     /// Whether the node's process is paused.
     pub(super) paused: bool,
@@ -109,7 +109,7 @@ impl Machine {
             outdated: None,
             disk_delay: config.sync,
             has_slow_reads: false,
-            steps: Steps::default(),
+            longest_step: Step::default(),
             clocks: Clocks::default(),
             paused: false,
             waiting: Vec::new(),
@@ -183,7 +183,8 @@ impl Machine {
         let before = self.disk.reads();
         node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
         if self.disk.has_slow_reads() {
-            self.steps.add(Step { reads: self.disk.reads() - before, at: now.mono });
+            let step = Step { reads: self.disk.reads() - before, at: now.mono };
+            self.longest_step = self.longest_step.max(step);
         }
     }
 
@@ -191,7 +192,6 @@ impl Machine {
     pub(crate) fn poll(&mut self) -> Option<Output> {
         let State::Running(node) = &mut self.state else { return None };
         let output = node.poll();
-        output.iter().for_each(|output| self.steps.note(output));
         if let Some(recorder) = latest(&mut self.journals) {
             match &output {
                 Some(output) => recorder.output(output),

@@ -141,7 +141,7 @@ impl Replica {
             return None;
         }
         let end = self.claims.state().serving.end;
-        let range = (stored::key_at(partition, &[]), stored::key_at(end, &[]));
+        let range = [partition, end].map(|it| stored::key_at(it, &[]).into_vec()).into();
         let cursor =
             Some(env.pins.pin(env.now.mono, [range].into(), self.claims.state_at(), env.store));
         Some((Reply::Causal(CausalReply::Pinned { cursor, end }), self.claims.state_at()))

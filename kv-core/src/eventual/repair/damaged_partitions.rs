@@ -27,7 +27,7 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
-use crate::storage::Direction;
+use crate::storage::{Direction, Key};
 
 /// How long the other owners may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(5_000);
@@ -226,7 +226,7 @@ fn write_page(
     env: &mut Env<'_>,
     replica: &mut Replica,
     partition: PartitionId,
-    (start, end): &(Vec<u8>, Vec<u8>),
+    (start, end): &(Key, Key),
     objects: &BTreeMap<Bytes, Object>,
     is_first: bool,
     seen: Option<Clock>,
@@ -260,7 +260,7 @@ fn changed_keys<'a>(
 /// Reads the objects in a range, either all of them or only those that are not damaged.
 fn read(
     env: &Env<'_>,
-    (start, end): &(Vec<u8>, Vec<u8>),
+    (start, end): &(Key, Key),
     on_damage: OnDamage,
 ) -> Result<BTreeMap<Bytes, Object>, ReadFault> {
     let mut objects = BTreeMap::new();

@@ -5,15 +5,20 @@
 //! ```text
 //! serial number u64 | key length u32 | value length + 1, or 0 for a removal, u32 | key | value
 //! ```
+//!
+//! A shared value stays where it is. In its place, the version has its number as a u32, and `u32::MAX` as its length.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use super::Version;
 
 #[derive(Clone, Default)]
 pub(super) struct Arena {
     chunks: Vec<Arc<Vec<u8>>>,
+    shared: Vec<Bytes>,
     bytes: u64,
 }
 
@@ -29,6 +34,8 @@ const CHUNK: usize = 64 * 1_024;
 
 const HEAD: usize = 16;
 
+const SHARED: u32 = u32::MAX;
+
 impl Arena {
     /// The total bytes of keys and values.
     pub(super) fn bytes(&self) -> u64 {
@@ -36,8 +43,20 @@ impl Arena {
     }
 
     pub(super) fn add(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>) -> Place {
-        let size = HEAD + key.len() + value.map_or(0, <[u8]>::len);
-        self.bytes += (size - HEAD) as u64;
+        let bytes = value.unwrap_or_default();
+        self.bytes += (key.len() + bytes.len()) as u64;
+        self.append(key, serial, value.map_or(0, |value| value.len() as u32 + 1), bytes)
+    }
+
+    pub(super) fn add_shared(&mut self, key: &[u8], serial: u64, value: Bytes) -> Place {
+        let number = self.shared.len() as u32;
+        self.bytes += (key.len() + value.len()) as u64;
+        self.shared.push(value);
+        self.append(key, serial, SHARED, &number.to_le_bytes())
+    }
+
+    fn append(&mut self, key: &[u8], serial: u64, value_length: u32, value: &[u8]) -> Place {
+        let size = HEAD + key.len() + value.len();
         if self.chunks.last().is_none_or(|chunk| CHUNK < chunk.len() + size) {
             self.chunks.push(Arc::new(Vec::with_capacity(size.max(CHUNK))));
         }
@@ -48,11 +67,10 @@ impl Arena {
         let mut head = [0; HEAD];
         head[..8].copy_from_slice(&serial.to_le_bytes());
         head[8..12].copy_from_slice(&(key.len() as u32).to_le_bytes());
-        let value_length = value.map_or(0, |value| value.len() as u32 + 1);
         head[12..].copy_from_slice(&value_length.to_le_bytes());
         chunk.extend_from_slice(&head);
         chunk.extend_from_slice(key);
-        chunk.extend_from_slice(value.unwrap_or_default());
+        chunk.extend_from_slice(value);
         place
     }
 
@@ -61,9 +79,17 @@ impl Arena {
         let (key, serial) = key(bytes);
         let value = match number(bytes, 12) {
             0 => None,
+            SHARED => self.shared(place).map(|value| &value[..]),
             length => Some(&bytes[HEAD + key.len()..][..length as usize - 1]),
         };
         Version { key, serial, value }
+    }
+
+    /// The value of a version, if it is shared.
+    pub(super) fn shared(&self, place: Place) -> Option<&Bytes> {
+        let bytes = self.from(place);
+        let at = HEAD + number(bytes, 8) as usize;
+        (number(bytes, 12) == SHARED).then(|| &self.shared[number(bytes, at) as usize])
     }
 
     /// The key and the serial number of a version.

@@ -48,7 +48,7 @@ pub(super) struct Counts {
 /// The newest version that a reader sees, with its serial number. `None` if the key is absent.
 type Seen<'a> = Option<(u64, Value<'a>)>;
 
-/// A value, either borrowed from a memtable or shared with a block.
+/// A value, either borrowed from a memtable, or shared with one or with a block.
 enum Value<'a> {
     Borrowed(&'a [u8]),
     Shared(Bytes),
@@ -299,9 +299,10 @@ fn look_up<'a>(
     let memtables = frozen.iter().rev().map(|frozen| frozen.memtable.as_ref());
     for memtable in core::iter::once(active).chain(memtables) {
         let removed = memtable.ranges().covering(key, upto);
-        if let Some(version) = memtable.get(key, upto) {
-            let value = version.value.filter(|_| removed < version.serial);
-            return Ok(value.map(|value| (version.serial, Value::Borrowed(value))));
+        if let Some((version, shared)) = memtable.find(key, upto) {
+            let value =
+                shared.cloned().map(Value::Shared).or_else(|| version.value.map(Value::Borrowed));
+            return Ok(value.filter(|_| removed < version.serial).map(|it| (version.serial, it)));
         }
         if removed > 0 {
             // All other versions are older than the removal.

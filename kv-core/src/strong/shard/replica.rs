@@ -204,16 +204,18 @@ impl ShardReplica {
         &mut self,
         env: &mut Env<'_>,
         bytes: &[u8],
-        last: Option<Index>,
     ) -> Result<(), NotApplied> {
-        self.transfer.install_chunk(&self.state, bytes, last, env.store, env.disk)
+        self.transfer.install_chunk(&self.state, bytes, env.store, env.disk)
     }
 
     /// Loads the state that a snapshot has installed.
-    pub(super) fn load_installed(&mut self, env: &Env<'_>, last: Index) -> Result<(), ReadFault> {
-        self.state = State::open(self.state.shard(), self.state.stream(), env.store, env.disk)?;
+    pub(super) fn load_installed(
+        &mut self,
+        env: &mut Env<'_>,
+        last: Index,
+    ) -> Result<(), NotApplied> {
+        self.state = self.transfer.open_installed(env, &self.state, last)?;
         self.clock = Clock::new(self.state.clock(), env.now.mono);
-        self.state.skip_to(last);
         self.awaits_snapshot = false;
         self.feed = Feed::starting_after(self.state.revision());
         Ok(())

@@ -221,7 +221,7 @@ impl Transfer {
         self.installation != Installation::NotBegun
     }
 
-    /// How many chunks of a received snapshot are installed. 0 again after the last one.
+    /// How many chunks of a received snapshot are installed. 0 again once its state is open.
     pub(crate) fn installed(&self) -> u32 {
         if let Installation::Chunks(count) = self.installation { count } else { 0 }
     }
@@ -230,13 +230,11 @@ impl Transfer {
         self.installation = Installation::Cleared;
     }
 
-    /// Installs the next chunk of a received snapshot. The last chunk comes with `last`, the last entry
-    /// that the snapshot covers. After a crash, the installation starts again from the first chunk.
+    /// Installs the next chunk of a received snapshot. After a crash, the installation starts again from the first chunk.
     pub(super) fn install_chunk(
         &mut self,
         state: &State,
         bytes: &[u8],
-        last: Option<Index>,
         store: &mut Store,
         disk: &mut dyn Disk,
     ) -> Result<(), NotApplied> {
@@ -251,17 +249,36 @@ impl Transfer {
             store_key.extend_from_slice(key);
             batch.put(store_key, value);
         }
-        let upto = last.unwrap_or_else(|| state.applied());
         // The chunk is kept until then, so the installation can wait for free space.
         store
             .ensure_space(0, disk)
-            .and_then(|()| store.apply_unlogged(&batch, state.stream(), upto.0))
+            .and_then(|()| store.apply_unlogged(&batch, state.stream(), state.applied().0))
             .map_err(NotApplied::Refused)?;
-        self.installation = match last {
-            Some(_) => Installation::NotBegun,
-            None => Installation::Chunks(self.installed() + 1),
-        };
+        self.installation = Installation::Chunks(self.installed() + 1);
         Ok(())
+    }
+
+    /// Opens the state that all chunks have installed in place of the `cleared` one. It covers the entries up to `last`.
+    /// If it is damaged, the installation starts again.
+    pub(super) fn open_installed(
+        &mut self,
+        env: &mut Env<'_>,
+        cleared: &State,
+        last: Index,
+    ) -> Result<State, NotApplied> {
+        let (shard, stream) = (cleared.shard(), cleared.stream());
+        let opened = env.store.attempt(&mut self.step_waits, &*env.disk, |store, disk| {
+            State::open(shard, stream, store, disk)
+        });
+        let Poll::Ready(opened) = opened else {
+            self.next_step_at = env.now.mono + RETRY_WHILE_READING;
+            return Err(NotApplied::Waiting);
+        };
+        let mut state = opened.inspect_err(|_| self.installation = Installation::NotBegun)?;
+        env.store.apply_unlogged(&Batch::default(), stream, last.0).map_err(NotApplied::Refused)?;
+        self.installation = Installation::NotBegun;
+        state.skip_to(last);
+        Ok(state)
     }
 
     /// Delays the next step after a failure, so that the node does not retry in a busy loop.

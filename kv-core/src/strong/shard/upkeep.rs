@@ -134,22 +134,29 @@ impl Shards {
         self.ticking.remove(&shard);
     }
 
-    /// Installs the next chunk of a snapshot. The final one comes with the `last` entry that the snapshot covers.
+    /// Installs the next chunk of a snapshot.
     pub(crate) fn install_chunk(
         &mut self,
         env: &mut Env<'_>,
         shard: ShardId,
         bytes: &[u8],
-        last: Option<Index>,
     ) -> Result<(), NotApplied> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
-        replica.install_chunk(env, bytes, last)?;
-        let Some(last) = last else {
-            self.transferring.insert(shard);
-            return Ok(());
-        };
-        self.transferring.remove(&shard);
+        replica.install_chunk(env, bytes)?;
+        self.transferring.insert(shard);
+        Ok(())
+    }
+
+    /// Continues with the state of a snapshot whose chunks are all installed. It covers the entries up to `last`.
+    pub(crate) fn load_installed(
+        &mut self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+        last: Index,
+    ) -> Result<(), NotApplied> {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return Ok(()) };
         replica.load_installed(env, last)?;
+        self.transferring.remove(&shard);
         // The received chunks can be removed once the state is in tables.
         env.store.flush();
         Ok(())

@@ -10,12 +10,12 @@ use bytes::Bytes;
 
 use crate::model::request::strong::REVISION_BYTES_MAX;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Unreadable};
+use crate::storage::{Key, Store, Unreadable};
 
 /// Encoded records by their keys in the store. `None` if a key is absent.
 #[derive(Clone, Debug, Default)]
 pub(in crate::strong) struct KnownRecords {
-    records: BTreeMap<Vec<u8>, Option<Bytes>>,
+    records: BTreeMap<Key, Option<Bytes>>,
     bytes: u64,
 }
 
@@ -31,7 +31,7 @@ impl KnownRecords {
     /// Like [`Store::expect_lookups`]. If the entry must wait, keeps the first records, as far as they are at hand.
     pub(in crate::strong) fn expect(
         &mut self,
-        keys: impl Iterator<Item = Vec<u8>>,
+        keys: impl Iterator<Item = Key>,
         store: &mut Store,
         disk: &dyn Disk,
     ) -> Result<(), Unreadable> {

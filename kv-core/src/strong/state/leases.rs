@@ -145,8 +145,8 @@ impl View<'_> {
         after: Option<LeaseId>,
     ) -> Result<Vec<LeaseId>, ReadFault> {
         let prefix = store_key::kind(self.shard, store_key::LEASES);
-        let start =
-            [store_key::lease(self.shard, after.unwrap_or_default()), Vec::from([0])].concat();
+        let mut start = store_key::lease(self.shard, after.unwrap_or_default());
+        start.push(0);
         let (mut scan, mut ids) = (self.store.scan_prefix(&prefix, &start), Vec::new());
         while ids.len() < PAGE_MAX as usize
             && let Some(item) = scan.next(self.disk)?

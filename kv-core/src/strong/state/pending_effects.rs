@@ -12,26 +12,32 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, LeaseId, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
-use crate::storage::Batch;
-
+use crate::storage::{Batch, Key};
 use crate::strong::store_key::{self, End, Expiring, Stored};
 use crate::timers::earliest;
 
 /// About what the event of a change adds to a batch, besides the key.
 const BOOKKEEPING_BYTES: usize = 96;
 
+/// Records of at least this many bytes are shared with the memtable. An old one may keep its whole block in memory, so
+/// this must not be less than the size of a block.
+const SHARED_BYTES: usize = 4 << 10;
+
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) shard: ShardId,
     pub(super) batch: Batch,
+    /// The large records, which are not in the batch.
+    pub(super) shared: Vec<(Key, Bytes)>,
     /// Its revision does not count the changes since [`Self::end_revision`].
     pub(super) info: Info,
     keeps_history: bool,
     /// The number of those changes.
     position: u32,
     pub(super) changes: Vec<KeyChange>,
-    /// The encoded record of each changed key; `None` if it was deleted.
-    pub(super) written: BTreeMap<Bytes, Option<Vec<u8>>>,
+    /// The encoded record of each changed key; `None` if it was deleted. Stays empty unless it `is_read_again`.
+    pub(super) written: BTreeMap<Bytes, Option<Bytes>>,
+    pub(super) is_read_again: bool,
     /// The leases that were changed; `None` if one has ended.
     pub(super) leases: BTreeMap<LeaseId, Option<StoredLease>>,
     pub(super) ended_sessions: Vec<Index>,
@@ -55,11 +61,13 @@ impl Draft {
         Self {
             shard,
             batch: Batch::default(),
+            shared: Vec::new(),
             info,
             keeps_history,
             position: 0,
             changes: Vec::new(),
             written: BTreeMap::new(),
+            is_read_again: true,
             leases: BTreeMap::new(),
             ended_sessions,
             session: None,
@@ -76,11 +84,11 @@ impl Draft {
         &mut self,
         view: &mut View<'_>,
         key: &Bytes,
-        old: Option<&[u8]>,
+        old: Option<&Bytes>,
         new: Option<(Bytes, End)>,
     ) -> Result<(), Failure> {
         let (revision, data) = (self.info.revision.next(), store_key::data(self.shard, key));
-        let before = old.map(Stored::decode).transpose()?;
+        let before = old.map(|it| Stored::decode(it)).transpose()?;
         let (created, version) =
             before.as_ref().map_or((revision, 1), |it| (it.created, it.version + 1));
         let new = new.map(|(value, end)| (as_applied(value), end));
@@ -92,9 +100,11 @@ impl Draft {
             value,
         });
         let encoded = stored.as_ref().map(Stored::encode);
-        let size = |encoded: Option<&[u8]>| encoded.map_or(0, |it| (data.len() + it.len()) as u64);
-        let (size_before, size_after) = (size(old), size(encoded.as_deref()));
-        self.batch.reserve((size_before + size_after) as usize + key.len() + BOOKKEEPING_BYTES);
+        let lengths = [old, encoded.as_ref()].map(|record| record.map(Bytes::len));
+        let [size_before, size_after] =
+            lengths.map(|it| it.map_or(0, |it| (data.len() + it) as u64));
+        let copied = lengths.into_iter().flatten().filter(|length| *length < SHARED_BYTES);
+        self.batch.reserve(copied.sum::<usize>() + 3 * data.len() + BOOKKEEPING_BYTES);
         match before.map(|it| it.end) {
             Some(End::At(at)) => {
                 self.batch.remove(store_key::expiring(self.shard, at, Expiring::Key(key)))
@@ -108,16 +118,23 @@ impl Draft {
             Some(End::Never) | None => {}
         }
         match &encoded {
-            Some(encoded) => self.batch.put(&data, encoded),
+            Some(encoded) => self.put(data, encoded),
             None => self.batch.remove(&data),
         }
         self.remember(key, old, new.is_none());
         self.freed += size_before.saturating_sub(size_after);
         let record = stored.map(|it| it.record(self.info.clock, false));
-        let record = record.zip(new).map(|(record, (value, _))| Record { value, ..record });
+        let value = new.zip(encoded.as_ref()).map(|((value, _), encoded)| match value.len() {
+            ..SHARED_BYTES => value,
+            // A record ends with its value. Watches thus need no second copy of it.
+            length => encoded.slice(encoded.len() - length..),
+        });
+        let record = record.zip(value).map(|(record, value)| Record { value, ..record });
         self.changes.push(KeyChange { revision, key: key.clone(), record, previous: None });
-        let earlier = self.written.insert(key.clone(), encoded);
-        assert!(earlier.is_none(), "an entry changes each key at most once");
+        if self.is_read_again {
+            let earlier = self.written.insert(key.clone(), encoded);
+            assert!(earlier.is_none(), "an entry changes each key at most once");
+        }
         Ok(())
     }
 
@@ -152,17 +169,24 @@ impl Draft {
         }
     }
 
+    fn put(&mut self, key: Key, record: &Bytes) {
+        match record.len() {
+            ..SHARED_BYTES => self.batch.put(key, record),
+            _ => self.shared.push((key, record.clone())),
+        }
+    }
+
     /// Adds a change to the history.
-    fn remember(&mut self, key: &Bytes, old: Option<&[u8]>, is_delete: bool) {
+    fn remember(&mut self, key: &Bytes, old: Option<&Bytes>, is_delete: bool) {
         let (revision, old) = (self.info.revision.next(), old.filter(|_| self.keeps_history));
         if let Some(old) = old {
-            self.batch.put(store_key::old(self.shard, key, revision), old);
+            self.put(store_key::old(self.shard, key, revision), old);
         }
         let event = Event {
             key: key.clone(),
             is_delete,
             at: self.info.clock,
-            old_bytes: old.map_or(0, <[u8]>::len) as u64,
+            old_bytes: old.map_or(0, Bytes::len) as u64,
         };
         self.batch.put_record(store_key::history(self.shard, revision, self.position), &event);
         self.info.history.add(revision, &event);

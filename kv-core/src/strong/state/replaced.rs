@@ -6,7 +6,7 @@ use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
 use crate::model::id::{Revision, ShardId};
 use crate::storage::disk::Disk;
-use crate::storage::{Direction, Scan, Step, Store};
+use crate::storage::{Direction, Key, Scan, Step, Store};
 use crate::strong::store_key;
 
 /// After this many values of one key, a new scan is faster than further steps.
@@ -18,7 +18,7 @@ pub(super) struct Replaced<'a> {
     disk: &'a dyn Disk,
     at: Revision,
     /// The scan, with the end of its range.
-    scan: Option<(Scan<'a>, Vec<u8>)>,
+    scan: Option<(Scan<'a>, Key)>,
     ahead: Option<Old>,
 }
 

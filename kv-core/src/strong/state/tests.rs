@@ -317,3 +317,23 @@ fn on_a_full_disk_a_delete_keeps_no_old_value() {
     assert_eq!(machine.kinds(), *b"hhi");
     assert_eq!(machine.list(Revision(2)), Err(Conflict::Compacted { oldest: Revision(3) }.into()));
 }
+
+#[test]
+fn a_large_value_is_in_memory_once_for_the_store_the_history_and_the_watches() {
+    let mut machine = Machine::new();
+    let put = |machine: &mut Machine, value: Vec<u8>| {
+        let (key, value) = (Bytes::from("k"), Some(value.into()));
+        let step = Step::Put { key, value, lifetime: Lifetime::Unlimited, previous: Detail::Count };
+        let (transaction, reply_limit) = (Transaction([step].into()), ReplyLimit::ANY);
+        let change = Change::Transact { transaction, scope: Scope::ALL, reply_limit, id: None };
+        machine.apply(change).changes.pop().unwrap()
+    };
+    let end_of = |machine: &mut Machine, key: &[u8]| {
+        machine.store.get(key, &machine.disk).unwrap().unwrap().0.as_ptr_range().end
+    };
+    let watched = put(&mut machine, [7; 5_000].into()).record.unwrap().value;
+    assert_eq!(watched, [7; 5_000][..]);
+    assert_eq!(end_of(&mut machine, &store_key::data(SHARD, b"k")), watched.as_ptr_range().end);
+    let old = store_key::old(SHARD, b"k", put(&mut machine, [8].into()).revision);
+    assert_eq!(end_of(&mut machine, &old), watched.as_ptr_range().end);
+}

@@ -55,6 +55,8 @@ impl Draft {
         crate::collections::sort(&mut leases);
         leases.dedup();
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
+        let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);
+        self.is_read_again = earlier_steps.iter().any(Step::writes);
         let mut run = Run { draft: self, view, effects: Vec::new(), cost: Cost::default() };
         run.steps(&transaction.0)?;
         let effects = run.effects;
@@ -176,7 +178,7 @@ impl Run<'_, '_> {
             Lifetime::Unchanged => kept()?.end,
         };
         let mut listing = Listing::default();
-        self.change(key, old.as_deref(), Some((value, end)), (&mut listing, previous))?;
+        self.change(key, old.as_ref(), Some((value, end)), (&mut listing, previous))?;
         Ok(listing)
     }
 
@@ -184,7 +186,7 @@ impl Run<'_, '_> {
         let (mut found, mut bytes) = (Vec::new(), 0);
         self.each(keys, None, &mut |key, encoded, cost| {
             bytes += encoded.len() as u64;
-            found.push((Bytes::copy_from_slice(key), Vec::from(encoded)));
+            found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(encoded)));
             Cost { replaced_bytes: cost.replaced_bytes + bytes, ..*cost }.check()
         })?;
         let mut listing = Listing::default();
@@ -198,7 +200,7 @@ impl Run<'_, '_> {
     fn change(
         &mut self,
         key: &Bytes,
-        old: Option<&[u8]>,
+        old: Option<&Bytes>,
         new: Option<(Bytes, End)>,
         (listing, detail): (&mut Listing, Detail),
     ) -> Result<(), Failure> {

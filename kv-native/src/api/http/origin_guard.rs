@@ -183,13 +183,14 @@ fn is_origin_of(origin: &HeaderValue, host: &HeaderValue) -> bool {
 
 /// Refuses a request for a host that is not this node. This stops DNS rebinding.
 fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Failure> {
-    let hosts: Vec<&HeaderValue> = request.headers().get_all(HOST).iter().collect();
-    if hosts.len() > 1 {
+    let mut hosts = request.headers().get_all(HOST).iter();
+    let first = hosts.next();
+    if hosts.next().is_some() {
         let message = "the request has more than one Host header; nothing was changed";
         return Err(Failure::new(Code::InvalidHeader, message));
     }
-    let header = hosts.first().and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    if header.is_none() && !hosts.is_empty() {
+    let header = first.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    if header.is_none() && first.is_some() {
         let message =
             "the Host header of the request is not of the form HOST:PORT; nothing was changed";
         return Err(Failure::new(Code::InvalidHeader, message));

@@ -79,7 +79,7 @@ pub(super) fn send(mut response: Response, reservation: Reservation, open: Arc<O
     let answer = Arc::new(Mutex::new(answer));
     let sending =
         Sending { answer: Arc::downgrade(&answer), open: Arc::downgrade(&open), ended_at: None };
-    lock(&all.answers).push(sending);
+    lock(&open.connection().activity.answers).push(sending);
     response.map(|_| Body::new(AnswerBody { answer, open }))
 }
 

@@ -24,24 +24,28 @@ type Answer = Result<Reply, RequestError>;
 
 impl Handle {
     /// Sends a request as often as its [`Attempts`] say.
-    pub(crate) async fn request_with(&self, request: Request, patience: Patience) -> Answer {
+    ///
+    /// An `async fn` would keep room for the request a second time. So would each one that passes it on to this.
+    pub(crate) fn request_with(
+        &self,
+        request: Request,
+        patience: Patience,
+    ) -> impl Future<Output = Answer> {
         let (usual, start) = (micros(self.default_time_limit()), now());
         let mut attempts = Attempts::new(request, patience, usual, start);
-        let result = self.attempt(&mut attempts, patience).await;
-        if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate() {
-            let operation = match kind {
-                Kind::Read => Operation::Read,
-                Kind::Write | Kind::Renewal | Kind::Transaction => Operation::Write,
-                Kind::Scan => Operation::Scan,
-            };
-            self.meter().request(
-                keyspace,
-                operation,
-                duration(now() - start),
-                result.as_ref().err(),
-            );
+        async move {
+            let result = self.attempt(&mut attempts, patience).await;
+            if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate() {
+                let operation = match kind {
+                    Kind::Read => Operation::Read,
+                    Kind::Write | Kind::Renewal | Kind::Transaction => Operation::Write,
+                    Kind::Scan => Operation::Scan,
+                };
+                let (took, error) = (duration(now() - start), result.as_ref().err());
+                self.meter().request(keyspace, operation, took, error);
+            }
+            result
         }
-        result
     }
 
     async fn attempt(&self, attempts: &mut Attempts, patience: Patience) -> Answer {

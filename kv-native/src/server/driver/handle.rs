@@ -196,9 +196,12 @@ impl Handle {
 
     /// Sends a request that is answered once. Dropping the future cancels it. A request that could not be
     /// carried out and changed nothing is retried until its time limit, because links come back.
-    pub(crate) async fn request(&self, request: Request) -> Result<Reply, RequestError> {
+    pub(crate) fn request(
+        &self,
+        request: Request,
+    ) -> impl Future<Output = Result<Reply, RequestError>> {
         self.log_change(&request);
-        self.request_with(request, Patience::Timeout).await
+        self.request_with(request, Patience::Timeout)
     }
 
     /// Waits until this node is in a cluster, but no longer than a request may take.

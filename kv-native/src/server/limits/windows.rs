@@ -1,5 +1,7 @@
 //! The [`Admission`] of a node, which tasks share and wait for.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
 use kv_core::admission::{Admission, Client, Gate, Place, Ticket};
@@ -11,7 +13,11 @@ use super::waiting::{Waiting, now};
 use crate::server::mutex::lock;
 
 #[derive(Default)]
-pub(crate) struct Windows(Mutex<Admission<Sender<Admitted>>>);
+pub(crate) struct Windows {
+    admission: Mutex<Admission<Sender<Admitted>>>,
+    /// Whether there has ever been a guess. Until then, a request takes the lock only to enter and to leave.
+    has_guessed: AtomicBool,
+}
 
 /// A place in a window. Dropping this gives it up.
 pub(crate) struct Admitted {
@@ -22,7 +28,7 @@ pub(crate) struct Admitted {
 
 impl Windows {
     pub(crate) fn guess(&self, gate: Gate) -> Option<ReplyLimit> {
-        lock(&self.0).guess(gate)
+        self.has_guessed.load(Relaxed).then(|| lock(&self.admission).guess(gate)).flatten()
     }
 
     /// Waits for a place; `None` if the request is refused.
@@ -32,10 +38,11 @@ impl Windows {
         ticket: Ticket,
     ) -> Option<Admitted> {
         let mut waiting = Waiting::new(|| {
-            let admitted = lock(&self.0).withdraw(ticket.gate, client, now(), Sender::is_closed);
+            let admitted =
+                lock(&self.admission).withdraw(ticket.gate, client, now(), Sender::is_closed);
             self.wake(admitted);
         });
-        let turn = lock(&self.0).enter(client, ticket, now(), || waiting.begin());
+        let turn = lock(&self.admission).enter(client, ticket, now(), || waiting.begin());
         waiting.end(turn.map(|place| self.guard(place)), ticket.wait).await
     }
 
@@ -53,7 +60,7 @@ impl Windows {
 
 impl Admitted {
     pub(crate) fn longest_pause(&self) -> Micros {
-        lock(&self.windows.0).longest_pause(&self.place)
+        lock(&self.windows.admission).longest_pause(&self.place)
     }
 
     pub(crate) fn succeed(&mut self, reply_bytes: u64) {
@@ -63,7 +70,12 @@ impl Admitted {
 
 impl Drop for Admitted {
     fn drop(&mut self) {
-        let admitted = lock(&self.windows.0).leave(&self.place, self.reply_bytes, now());
+        let mut admission = lock(&self.windows.admission);
+        let admitted = admission.leave(&self.place, self.reply_bytes, now());
+        if admission.guess(self.place.gate()).is_some() {
+            self.windows.has_guessed.store(true, Relaxed);
+        }
+        drop(admission);
         self.windows.wake(admitted);
     }
 }

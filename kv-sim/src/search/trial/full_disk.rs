@@ -4,6 +4,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::error::RequestError;
@@ -51,17 +52,10 @@ impl Trial {
         }
         let first = self.history.end();
         for round in 0..ROUNDS {
-            for node in 0..self.world.nodes() {
-                let key = Bytes::from_static(b"room");
-                let mut value = format!("{round} on {node}").into_bytes();
-                value.resize(VALUE_BYTES, b'.');
-                for verb in [Verb::Put(value.into()), Verb::Get] {
-                    let operation = ClientOperation::strong(key.clone(), verb);
-                    self.act(Action::Client { client: None, node, operation });
-                }
-            }
+            (0..self.world.nodes()).for_each(|node| self.write_and_read(round, node));
             self.pass_at_most(ANSWER_LIMIT, Self::has_all_answers);
         }
+        let repeated = self.repeat_busy_writes(first);
         // A member that is leaving has handed over its shards, so it is not a replica any more.
         let layout = self.world.view(full).and_then(|view| view.layout);
         let nodes = layout.map_or(0, |layout| layout.staying().count());
@@ -71,7 +65,7 @@ impl Trial {
             self.world.layout().is_none_or(|layout| layout.staying().any(|it| it == id))
         };
         let failed =
-            self.history.records().filter(|record| first <= record.number && stays(record.node)).find_map(|record| {
+            self.history.records().filter(|record| first <= record.number && stays(record.node) && !repeated.contains(&record.number)).find_map(|record| {
                 let reason = failure(record, nodes)?;
                 let (node, what) = (u32::from(record.node) + 1, &record.operation);
                 let full = u32::from(full) + 1;
@@ -82,6 +76,34 @@ impl Trial {
         if let Some(problem) = failed {
             self.report_violation(Guarantee::AnswersInTime, problem);
         }
+    }
+
+    fn write_and_read(&mut self, round: u16, node: u16) {
+        let mut value = format!("{round} on {node}").into_bytes();
+        value.resize(VALUE_BYTES, b'.');
+        for verb in [Verb::Put(value.into()), Verb::Get] {
+            let operation = ClientOperation::strong(Bytes::from_static(b"room"), verb);
+            self.act(Action::Client { client: None, node, operation });
+        }
+    }
+
+    /// Each of these values fills a memtable. If reads are slow, a round may bring more of them than the disks flush
+    /// while a request waits. Such a write must then succeed alone. Returns the numbers of those that were refused.
+    fn repeat_busy_writes(&mut self, first: u64) -> Vec<u64> {
+        let has_slow_reads = self.world.machines().iter().any(|machine| machine.has_slow_reads);
+        let is_busy = |record: &&OperationRecord| {
+            has_slow_reads
+                && first <= record.number
+                && *record.operation.verb() != Verb::Get
+                && matches!(record.outcome, Some((_, Err(RequestError::Busy))))
+        };
+        let (numbers, nodes): (Vec<_>, Vec<_>) =
+            self.history.records().filter(is_busy).map(|it| (it.number, it.node)).unzip();
+        for (round, node) in (ROUNDS..).zip(nodes) {
+            self.write_and_read(round, node);
+            self.pass_at_most(ANSWER_LIMIT, Self::has_all_answers);
+        }
+        numbers
     }
 }
 

@@ -188,7 +188,7 @@ impl Transaction {
     /// Whether any of its branches writes or deletes.
     #[must_use]
     pub fn writes(&self) -> bool {
-        self.0.iter().any(|step| matches!(step, Step::Put { .. } | Step::Delete { .. }))
+        self.0.iter().any(Step::writes)
     }
 
     /// The leases that it attaches keys to.
@@ -246,11 +246,19 @@ impl Transaction {
         if STEPS_MAX < steps {
             return Err(Invalid::TransactionLength { steps: steps as u64, max: STEPS_MAX as u64 });
         }
-        Writes::of(&self.0, DEPTH_MAX).map(drop)
+        match &self.0[..] {
+            [only] if only.writes() => Ok(()),
+            steps => Writes::of(steps, DEPTH_MAX).map(drop),
+        }
     }
 }
 
 impl Step {
+    /// Whether it is a put or a delete.
+    pub(crate) fn writes(&self) -> bool {
+        matches!(self, Self::Put { .. } | Self::Delete { .. })
+    }
+
     /// Splits the steps after this one into its two branches and the rest. Only a condition has branches. `None` if
     /// too few steps follow.
     #[must_use]
