@@ -155,8 +155,10 @@ pub enum ProposeError {
 pub enum ReadError {
     /// No leader is known, or the leader that was asked stepped down.
     NoLeader,
-    /// The leader did not answer in time, or this replica did not apply enough entries in time.
+    /// The leader did not answer in time.
     Unanswered,
+    /// This replica did not apply enough entries in time.
+    Lagging,
     /// Too many reads are waiting.
     Busy,
 }

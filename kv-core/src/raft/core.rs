@@ -268,7 +268,7 @@ impl Core {
     /// entries.
     pub(super) fn give_up_waiting_reads(&mut self, now: Mono) {
         while let Some((_, id, _)) = self.reads.pop_front_if(|(_, _, until)| *until <= now) {
-            self.out.reads.push_back((id, Err(ReadError::Unanswered)));
+            self.out.reads.push_back((id, Err(ReadError::Lagging)));
         }
     }
 

@@ -280,7 +280,6 @@ impl Operations {
         while let Some(id) = self.open.pop_expired(now) {
             self.expire(env, shards, id);
         }
-        self.pass_on_overdue_reads(env, shards);
         self.probe_sources(env, shards);
     }
 

@@ -37,22 +37,19 @@ use super::command::{Change, Command};
 use super::full_disk::is_out_of_space;
 use super::state::{NotApplied, State};
 use crate::model::error::ReadFault;
-use crate::model::id::{Index, NodeId, ShardId};
+use crate::model::id::{Index, ShardId};
 use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::Entry;
 use crate::model::settings::Settings;
-use crate::model::time::{Micros, Mono};
+use crate::model::time::Mono;
 use crate::raft::{Group, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::timers::{Timer, earliest};
+use crate::timers::earliest;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;
-
-/// How often reads that wait for an entry are reviewed. A follower may lag for long, or need a snapshot.
-const READS_REVIEW: Micros = Micros::from_millis(200);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shards {
@@ -67,7 +64,6 @@ pub(super) struct Shards {
     last_round: u64,
     /// When the next tick is due.
     tick_at: Option<Mono>,
-    reads_review: Timer,
     /// The time of the last input.
     now: Mono,
     /// Whether something that has gathered can proceed when this turn ends.
@@ -190,7 +186,7 @@ impl Shards {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
-        earliest(earliest(self.next_step(), self.tick_at), self.reads_review.deadline())
+        earliest(self.next_step(), self.tick_at)
     }
 
     pub(super) fn awaits_turn_end(&self) -> bool {
@@ -257,30 +253,10 @@ impl Shards {
     ) -> Option<Vec<CorrelationId>> {
         let replica = self.replicas.get_mut(&shard)?;
         let reads = replica.reads.end_round(round, needed, replica.state().applied())?;
-        if replica.reads.awaits_entry() && self.reads_review.deadline().is_none() {
-            self.reads_review.set(self.now + READS_REVIEW);
-        }
         if replica.reads.has_queued() {
             self.gather(shard);
         }
         Some(reads)
-    }
-
-    /// Removes the reads for which a follower lags too far behind. Returns each with the leader of its shard.
-    pub(super) fn take_overdue_reads(&mut self, me: NodeId) -> Vec<(CorrelationId, NodeId)> {
-        let mut overdue = Vec::new();
-        if !self.reads_review.take_due(self.now) {
-            return overdue;
-        }
-        for replica in self.replicas.values_mut() {
-            if let Some(leader) = replica.leader().filter(|leader| *leader != me) {
-                overdue.extend(replica.reads.take_overdue().into_iter().map(|it| (it, leader)));
-            }
-            if replica.reads.awaits_entry() {
-                self.reads_review.set(self.now + READS_REVIEW);
-            }
-        }
-        overdue
     }
 
     /// Applies the next committed entry of a shard. After an error nothing has changed, and the same entry must be

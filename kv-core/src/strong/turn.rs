@@ -17,7 +17,7 @@ use super::{Env, Strong};
 use crate::model::id::{Epoch, Index, PrefetchId, ShardId};
 use crate::model::limit::Limit;
 use crate::model::message::raft::EntryId;
-use crate::raft::{ProposeError, ReadId};
+use crate::raft::{ProposeError, ReadError, ReadId};
 
 /// The most entries of a shard that are applied in one go, which takes a few milliseconds.
 const APPLIED_MAX: Limit = Limit { usual: 1_000, lowest: 16 };
@@ -63,7 +63,7 @@ impl Strong {
         self.shards.digest_idle_shards(env);
         while let Some((group, ReadId(round), result)) = env.groups.next_read() {
             if let Some(shard) = ShardId::of_group(group) {
-                self.on_round(env, shard, round, result.ok());
+                self.on_round(env, shard, round, result);
             }
         }
         self.recover_damaged(env);
@@ -114,15 +114,23 @@ impl Strong {
         })
     }
 
-    /// Handles the result of a round: the entry that must be applied first, or `None` if the leader did not
-    /// confirm it.
-    fn on_round(&mut self, env: &mut Env<'_>, shard: ShardId, round: u64, result: Option<Index>) {
+    /// Handles the result of a round: the entry that must be applied first, or why this replica cannot answer.
+    fn on_round(
+        &mut self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+        round: u64,
+        result: Result<Index, ReadError>,
+    ) {
         let leader = self.shards.get(shard).and_then(ShardReplica::leader);
-        for read in self.shards.end_round(shard, round, result).unwrap_or_default() {
+        for read in self.shards.end_round(shard, round, result.ok()).unwrap_or_default() {
             match result {
-                Some(_) => self.operations.read(env, &mut self.shards, read),
-                None => {
-                    self.operations.on_failed_attempt(env, &mut self.shards, read, false, leader)
+                Ok(_) => self.operations.read(env, &mut self.shards, read),
+                Err(error) => {
+                    if error == ReadError::Lagging {
+                        self.operations.end_local_tries(read);
+                    }
+                    self.operations.on_failed_attempt(env, &mut self.shards, read, false, leader);
                 }
             }
         }

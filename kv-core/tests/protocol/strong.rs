@@ -1,9 +1,10 @@
 //! The `strong` keyspace while nodes fail, join and leave.
 
 use bytes::Bytes;
-use kv_core::io::Founding;
+use kv_core::Caller;
+use kv_core::io::{Founding, Input};
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, LeaseId, Revision, ShardId};
+use kv_core::model::id::{Index, LeaseId, RequestId, Revision, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::request::admin::AdminRequest;
@@ -11,7 +12,7 @@ use kv_core::model::request::strong::{
     Action, Condition, Freshness, LeaseAction, Scope, Session, SessionSeq, StrongReply,
     StrongRequest, WriteOperation,
 };
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
 use kv_core::raft::Group;
 
@@ -536,7 +537,7 @@ fn a_repeated_request_is_carried_out_once() {
 }
 
 #[test]
-fn a_follower_that_gets_no_entries_leaves_its_reads_to_the_leader() {
+fn a_follower_that_gets_no_entries_leaves_even_large_reads_to_the_leader() {
     let net = &mut Net::cluster(3);
     written(net, 0, put("k", "old"));
     net.run(1_000);
@@ -546,5 +547,11 @@ fn a_follower_that_gets_no_entries_leaves_its_reads_to_the_leader() {
         _ => false,
     });
     written(net, leader, put("k", "new"));
-    assert_eq!(value(net, follower, get("k")).as_deref(), Some("new"));
+    let (id, caller, reply_limit) = (RequestId(9_999), Caller::Node, ReplyLimit(40_000));
+    net.handle(follower, Input::Request { id, caller, request: Box::new(get("k")), reply_limit });
+    let answer = net.await_answer(follower, id);
+    let Ok(Reply::Strong(StrongReply::Value { record: Some(record), .. })) = answer else {
+        panic!("no value: {answer:?}")
+    };
+    assert_eq!(record.value, "new");
 }

@@ -101,13 +101,10 @@ impl Operations {
         }
     }
 
-    /// Leaves the reads to the leader for which this follower lags too far behind, however large they are.
-    pub(super) fn pass_on_overdue_reads(&mut self, env: &mut Env<'_>, shards: &mut Shards) {
-        for (id, leader) in shards.take_overdue_reads(self.me) {
-            if let Some(operation) = self.open.get_mut(&id) {
-                operation.tries = operation.tries.max(LOCAL_TRIES);
-                self.forward_to_another(env, id, Some(leader));
-            }
+    /// Leaves a read to the leader from now on, however large it is.
+    pub(crate) fn end_local_tries(&mut self, id: CorrelationId) {
+        if let Some(operation) = self.open.get_mut(&id) {
+            operation.tries = operation.tries.max(LOCAL_TRIES);
         }
     }
 

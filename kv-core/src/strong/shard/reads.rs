@@ -21,8 +21,6 @@ pub(crate) struct Reads {
     rounds: BTreeMap<u64, Vec<CorrelationId>>,
     /// The confirmed rounds, each with the entry that must be applied first.
     confirmed: VecDeque<(Index, Vec<CorrelationId>)>,
-    /// The entry that the first of them needed at the last review.
-    awaited: Option<Index>,
     /// The reads that wait for a block, each with the entry that was applied when it could have been answered.
     cold: BTreeMap<PrefetchId, Vec<(Index, CorrelationId)>>,
 }
@@ -66,19 +64,6 @@ impl Reads {
             correlations.extend(round);
         }
         correlations
-    }
-
-    pub(super) fn awaits_entry(&self) -> bool {
-        !self.confirmed.is_empty()
-    }
-
-    /// Removes and returns the confirmed reads if they have waited for the same entry since the last call.
-    pub(super) fn take_overdue(&mut self) -> Vec<CorrelationId> {
-        let needed = self.confirmed.front().map(|(index, _)| *index);
-        if core::mem::replace(&mut self.awaited, needed) != needed {
-            return Vec::new();
-        }
-        self.confirmed.drain(..).flat_map(|(_, round)| round).collect()
     }
 
     /// Puts aside an operation that needs the entries up to `applied`.
@@ -126,20 +111,5 @@ mod tests {
         assert_eq!(reads.end_round(1, Some(Index(5)), Index(4)), Some(Vec::new()));
         assert_eq!(reads.take_answerable(Index(5)), [7]);
         assert_eq!(reads.take_all(), [8]);
-    }
-
-    #[test]
-    fn reads_are_overdue_only_while_they_wait_for_the_same_entry() {
-        let mut reads = Reads::default();
-        for (round, read) in [(1, 7), (2, 8)] {
-            reads.push(read);
-            reads.start_round(round);
-            reads.end_round(round, Some(Index(4 + round)), Index(4));
-        }
-        assert!(reads.take_overdue().is_empty());
-        assert_eq!(reads.take_answerable(Index(5)), [7]);
-        assert!(reads.take_overdue().is_empty());
-        assert_eq!(reads.take_overdue(), [8]);
-        assert!(reads.take_all().is_empty());
     }
 }
