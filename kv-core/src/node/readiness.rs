@@ -30,7 +30,7 @@ pub enum NotReady {
     #[error("this node is stopping; use another node")]
     Stopping,
     #[error(
-        "the disk of this node does not finish its writes; check the disk, and use another node"
+        "the disk of this node does not finish its reads or writes; check the disk, and use another node"
     )]
     DiskStalled,
     #[error(

@@ -166,21 +166,17 @@ impl OpenFile {
         Ok(bytes)
     }
 
-    /// Whether the operating system has these bytes in its cache. Of more than a block, it asks only for the first and
-    /// the last one. True if it cannot tell.
+    /// Whether the operating system has all of these bytes in its cache. True if it cannot tell.
     #[cfg(target_os = "linux")]
     pub(super) fn is_cached(&self, offset: u64, length: u64) -> bool {
         use rustix::io::{Errno, ReadWriteFlags, preadv2};
-        let has = |at: u64, buffer: &mut [u8]| {
-            let wanted = buffer.len();
-            let read =
-                preadv2(&self.file, &mut [io::IoSliceMut::new(buffer)], at, ReadWriteFlags::NOWAIT);
+        let (mut buffer, end) = ([0; 16 << 10], offset.saturating_add(length).min(self.len()));
+        (offset..end).step_by(buffer.len()).all(|at| {
+            let wanted = (end - at).min(buffer.len() as u64) as usize;
+            let buffers = &mut [io::IoSliceMut::new(&mut buffer[..wanted])];
+            let read = preadv2(&self.file, buffers, at, ReadWriteFlags::NOWAIT);
             read.map_or_else(|error| error != Errno::AGAIN, |bytes| bytes == wanted)
-        };
-        match [0; 5 << 10].get_mut(..length as usize) {
-            Some(all) => has(offset, all),
-            None => has(offset, &mut [0]) && has(offset.saturating_add(length - 1), &mut [0]),
-        }
+        })
     }
 
     /// Other systems cannot tell.
