@@ -61,7 +61,6 @@ async fn check_all(
     mut request: Request,
 ) -> Response {
     let (program, peer, is_head) = (&*program, &peer, request.method() == Method::HEAD);
-    let is_post = request.method() == Method::POST;
     let route = move |mut request: Request| {
         request.extensions_mut().insert(ConnectInfo(peer.clone()));
         router.call(request).map(|Ok(response)| response)
@@ -79,10 +78,7 @@ async fn check_all(
             connections::refuse(peer, request.version(), dialect.translate(failure.into()))
         }
     };
-    // No page can use an answer of gRPC.
-    if !(is_post && is_grpc(response.headers())) {
-        origin_guard::protect(response.headers_mut());
-    }
+    origin_guard::protect(response.headers_mut());
     // The router does this for its own answers, but not for refusals.
     if is_head { response.map(|_| Body::empty()) } else { response }
 }
