@@ -214,6 +214,7 @@ impl Causal {
 
     /// Continues the scans that have waited for a read.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
+        self.replica.on_prefetched(env.now.mono, read);
         self.router.on_prefetched(env, &mut self.replica, read);
     }
 

@@ -35,7 +35,7 @@ use alloc::vec::Vec;
 use self::coordinator::Coordinator;
 use self::gathered_stores::{Gathered, store_alone};
 use self::objects::decode;
-use self::partition_handoff::HandOff;
+use self::partition_handoff::{ArrivingClocks, HandOff};
 use self::repair::Repairs;
 use self::replica::Replica;
 use self::replica::answers::Sender;
@@ -114,6 +114,7 @@ pub struct Eventual {
     scans: Scans,
     repairs: Repairs,
     handoff: Option<HandOff>,
+    arriving_clocks: ArrivingClocks,
     gathered: Gathered,
 }
 
@@ -134,6 +135,7 @@ impl Eventual {
             scans: Scans::default(),
             repairs: Repairs::default(),
             handoff: None,
+            arriving_clocks: ArrivingClocks::default(),
             gathered: Gathered::default(),
         }
     }
@@ -169,7 +171,7 @@ impl Eventual {
     }
 
     /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded). If `waits`
-    /// then [awaits](Waits::awaited) a read, nothing was done, and the message must be handled again after that.
+    /// then [awaits](Waits::awaited) a read, the message must be handled again after that.
     pub fn on_message(
         &mut self,
         env: &mut Env<'_>,
@@ -226,7 +228,7 @@ impl Eventual {
                 }
             }
             EventualMessage::HandOffClock { epoch, versions } => {
-                partition_handoff::on_clock(env, replica, from, epoch, versions, waits)
+                self.arriving_clocks.on_clock(env, replica, (from, epoch), versions, waits)
             }
             EventualMessage::HandedOff { correlation } => {
                 if let Some(handoff) = handoff {
@@ -273,9 +275,10 @@ impl Eventual {
         self.gathered.store(env, (&mut self.replica, &mut self.coordinator));
     }
 
-    /// Continues the scans that have waited for a read.
+    /// Continues the scans and the recovery that have waited for a read.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
         self.scans.on_prefetched(env, &mut self.replica, read);
+        self.repairs.recoveries.on_prefetched(env, &mut self.replica, read);
     }
 
     /// Ends the requests that were forwarded over a lost link. Their outcome is unknown.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use crate::client::Connector;
-use crate::load::{self, Data, Operation};
+use crate::load::{self, Data, Load, Operation};
 use crate::rounds;
 use crate::servers::{Cluster, NODES, Protection, System};
 use crate::watchers::median;
@@ -18,6 +18,8 @@ const CLIENTS: usize = 64;
 /// The number of keys in a long list, and of clients that send such lists.
 const LIST: usize = 1_000;
 const LIST_CLIENTS: usize = 4;
+/// The keys of a single client.
+const FEW: Data = Data { keys: 1_000, ..Data::USUAL };
 /// The time limit for the start of the proxy.
 const START_WAIT: Duration = Duration::from_secs(10);
 
@@ -38,12 +40,6 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
     let cluster = rounds::start(System::Kv, Protection::None, options).await?.cluster;
     let replicated = text(in_front_of(cluster, plan, options).await?);
     let nodes = Cluster::start_standalone(&options.kv, &options.folder)?;
-    for address in &nodes.addresses {
-        // Clients without the proxy must find every key on every node.
-        let node = Connector::Pairs(vec![address.clone(); NODES], 1);
-        wait_for(&node).await?;
-        load::fill(&node, Data::USUAL).await?;
-    }
     let standalone = text(in_front_of(nodes, plan, options).await?);
     let floor = if options.floor { floor(plan, options).await? } else { String::new() };
     Ok(format!(
@@ -62,7 +58,6 @@ async fn floor(plan: &Plan, options: &Options) -> Result<String> {
 
 async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Result<Results> {
     let (address, process) = nodes.start_proxy(&options.kv)?;
-    let direct = Connector::Pairs(nodes.addresses.clone(), 1);
     let [single, lists] =
         [1, LIST].map(|keys| Connector::Pairs(vec![address.clone(); NODES], keys));
     wait_for(&single).await?;
@@ -76,7 +71,8 @@ async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Resu
                 load::run(connector, &[process], operation, clients, plan.time, seed).await
             };
             let busy = measure(&single, CLIENTS).await?;
-            let added = measure(&single, 1).await?.p50 - measure(&direct, 1).await?.p50;
+            let alone = Load { operation, data: FEW, clients: 1, time: plan.time, seed };
+            let added = added_latency(&single, &nodes, alone).await?;
             let keys = measure(&lists, LIST_CLIENTS).await?.per_second * LIST as f64;
             nodes.check()?;
             let measured = [busy.server_processor, added, keys / busy.per_second];
@@ -92,7 +88,21 @@ async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Resu
     Ok(results)
 }
 
-/// Waits until a proxy or a node serves requests.
+/// How much longer the median request takes through the proxy, in milliseconds.
+async fn added_latency(proxy: &Connector, nodes: &Cluster, alone: Load) -> Result<f64> {
+    // A direct client must find every key on every node, but a write through the proxy leaves it on one standalone node.
+    for address in &nodes.addresses {
+        load::fill(&Connector::Pairs(vec![address.clone(); NODES], 1), alone.data).await?;
+    }
+    let processes = nodes.processes();
+    let direct = Connector::Pairs(nodes.addresses.clone(), 1);
+    let direct = load::measure(&direct, &processes, alone).await?;
+    let through = load::measure(proxy, &processes, alone).await?;
+    anyhow::ensure!(direct.failed + through.failed == 0.0, "requests of a single client failed");
+    Ok(through.p50 - direct.p50)
+}
+
+/// Waits until a proxy serves requests.
 async fn wait_for(server: &Connector) -> Result<()> {
     let started = Instant::now();
     loop {

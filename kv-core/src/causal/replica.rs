@@ -15,7 +15,7 @@ use super::state::Claims;
 use super::timers::Timers;
 use super::tombstones::Tombstones;
 use super::{Env, stored};
-use crate::model::id::{Generation, NodeId};
+use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
 
@@ -83,6 +83,12 @@ impl Replica {
         self.broadcast.end_turn(env, &self.claims);
         self.trim_backlogs(env);
         self.salvage(env);
+    }
+
+    pub(super) fn on_prefetched(&mut self, now: Mono, read: PrefetchId) {
+        if self.claims.salvage_awaits(read) {
+            self.timers.end_turn(now);
+        }
     }
 
     /// Looks after the stored data, and repeats what has not succeeded yet.

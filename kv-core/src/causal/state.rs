@@ -24,7 +24,7 @@ use crate::model::message::causal::Update;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::Progress;
 use crate::model::time::Stamp;
-use crate::storage::{Batch, StoreError};
+use crate::storage::{Batch, StoreError, Waits};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
@@ -46,6 +46,7 @@ pub(super) struct Claims {
     state_at: LogPosition,
     /// The log position from which on the progress of this replica may be reported.
     progress_at: LogPosition,
+    salvage_waits: Waits,
 }
 
 /// How a node takes part in the current generation.

@@ -12,7 +12,8 @@
 //!
 //! What a member no longer owns is [removed later](super::repair::hinted_handoff). Left out: sending only differences.
 
-use alloc::borrow::Cow;
+mod arriving_clocks;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,11 +21,10 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
+pub(super) use self::arriving_clocks::ArrivingClocks;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key};
 use super::replica::Replica;
-use super::replica::changes::Changes;
-use super::replica::merkle::Summary;
 use super::throttle::Throttle;
 use crate::format::keys::OBJECTS;
 use crate::injected_bugs::{Bug, is_injected};
@@ -312,69 +312,6 @@ fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId>
 /// How far the log must be durable before a new owner confirms the objects that it has stored.
 pub(super) fn confirmed_after(stored_at: LogPosition) -> LogPosition {
     if is_injected(Bug::HandOffUnsynced) { LogPosition::START } else { stored_at }
-}
-
-/// Handles the clock of a member that has handed over all of its objects.
-pub(super) fn on_clock(
-    env: &mut Env<'_>,
-    replica: &mut Replica,
-    from: NodeId,
-    epoch: Epoch,
-    versions: Versions,
-    waits: &mut Waits,
-) {
-    let (correlation, partition) = (versions.correlation, versions.partition);
-    if !is_copying_since(env.layout, epoch) || partition.0 >= env.layout.ring.partitions() {
-        return;
-    }
-    // This node still has the objects, because the copying begins anew if a member loses its disk.
-    if adopt_clock(env, replica, versions, waits).is_some() {
-        env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
-    }
-}
-
-/// Adopts a clock, and removes the values that it shows to be deleted. `None` if the disk prevents this.
-fn adopt_clock(
-    env: &mut Env<'_>,
-    replica: &mut Replica,
-    versions: Versions,
-    waits: &mut Waits,
-) -> Option<()> {
-    let Versions { partition, seen: their_seen, objects, covers, .. } = versions;
-    let Covered { start, end, .. } = covers?;
-    let theirs: BTreeMap<Bytes, Object> = objects.into_iter().collect();
-    let mut seen = replica.seen(partition);
-    seen.merge(&their_seen);
-    let mut next = Some(start.clone());
-    let first = start;
-    while let Some(start) = next {
-        let covered = Covered { end: end.clone(), ..Covered::all_from(start) };
-        // A message that waits begins again with its first page, so it might never reach a later one.
-        let waits = if covered.start == first { &mut *waits } else { &mut { Waits::NEVER } };
-        let limit = env.settings.limit(BATCH_OBJECTS);
-        let Poll::Ready(page) = replica.read_range(env, (partition, &covered), limit, waits) else {
-            return None;
-        };
-        let mine;
-        (mine, next) = page?;
-        let mut changes = Changes::default();
-        for (key, object) in &mine {
-            // A value that a later write has replaced stays until that write arrives.
-            let is_listed = |dot| {
-                theirs.get(key).is_some_and(|theirs| {
-                    theirs.knows(dot)
-                        && theirs.siblings().any(|(held, _)| held == dot || !object.knows(held))
-                })
-            };
-            if let Cow::Owned(rest) =
-                object.without(|dot| their_seen.covers(dot) && !is_listed(dot))
-            {
-                changes.put(partition, key, Summary::of(key, Some(object)), &rest);
-            }
-        }
-        replica.write_with_clock(env, changes, partition, None, Some(seen.clone())).ok()?;
-    }
-    Some(())
 }
 
 /// Whether the copying that began in this epoch is in progress.

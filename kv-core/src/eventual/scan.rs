@@ -71,7 +71,7 @@ struct Scan {
     range: ScanRange,
     /// The members that were reachable when the round began, except those that cannot read their part.
     available: BTreeSet<NodeId>,
-    /// A member that could not read its part of this range. A round that begins again does not forget it.
+    /// A member that could not read its part of this range. It counts as damaged until it can.
     damaged: Option<NodeId>,
     answers: BTreeMap<NodeId, ScanPart>,
     /// In a complete scan, what the members hold of this range without owning it.
@@ -132,6 +132,12 @@ impl Scan {
         let mut members = layout.members.iter().filter(|_| self.is_complete());
         let (_, member) = members.find(|(node, _)| is_missing(node))?;
         Some(Unavailable::ReplicaMissing { member: member.name.as_str().into() })
+    }
+
+    fn note_answer(&mut self, node: NodeId, part: ScanPart) {
+        // What a member does not own says nothing about the partitions that it does.
+        self.damaged.take_if(|damaged| *damaged == node && !self.range.unowned);
+        self.answers.insert(node, part);
     }
 
     fn note_damaged(&mut self, node: NodeId) {
@@ -339,7 +345,7 @@ impl Scans {
                     return end_too_large(env, &scan, cause);
                 }
                 scan.after = scan.after.max(at);
-                scan.answers.insert(replica.id(), part);
+                scan.note_answer(replica.id(), part);
             }
             Poll::Ready(Err(damage)) => {
                 env.out.event((&damage).into());
@@ -378,7 +384,7 @@ impl Scans {
     ) {
         let Some(scan) = self.open.get_mut(&correlation) else { return };
         match part {
-            Ok(part) => _ = scan.answers.insert(from, part),
+            Ok(part) => scan.note_answer(from, part),
             Err(Refusal::Unreadable) => scan.note_damaged(from),
             Err(Refusal::ReplyTooLarge(bytes)) => {
                 end_too_large(env, scan, Unavailable::ReplyTooLarge { bytes });

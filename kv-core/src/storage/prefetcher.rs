@@ -51,9 +51,6 @@ pub struct Waits {
 }
 
 impl Waits {
-    /// For work that cannot be put aside.
-    pub const NEVER: Self = Self { count: WAITS_MAX, bytes: 0, since: 0, awaited: None };
-
     /// The read after which the work should be tried again. `None` unless it was put aside.
     #[must_use]
     pub fn awaited(self) -> Option<PrefetchId> {

@@ -138,8 +138,7 @@ fn a_damaged_node_recovers_without_any_read() {
 }
 
 /// n3 has begun a recovery, in which the messages of `sender` are held back.
-fn recovering(sender: usize) -> Net {
-    let mut net = filled();
+fn recovering_in(mut net: Net, sender: usize) -> Net {
     damage_tables(&mut net, 2);
     let is_scan = |it: &Message| matches!(it, Message::Eventual(EventualMessage::Scanning(_)));
     net.hold(move |it| it.from == id(sender) && is_scan(&it.message));
@@ -149,7 +148,7 @@ fn recovering(sender: usize) -> Net {
 
 #[test]
 fn a_recovery_does_not_wait_for_owners_that_refuse_its_epoch() {
-    let mut net = recovering(2);
+    let mut net = recovering_in(filled(), 2);
     net.request(0, set(&[(Setting::Replicas, 4)]));
     net.run(100);
     assert!(!net.view(2).status().events.contains_key("recovered"));
@@ -159,13 +158,35 @@ fn a_recovery_does_not_wait_for_owners_that_refuse_its_epoch() {
 
 #[test]
 fn a_recovery_continues_as_soon_as_a_broken_link_is_back() {
-    let mut net = recovering(0);
+    let mut net = recovering_in(filled(), 0);
     // The page from n1 is lost with the link.
     net.unlink(0, 2);
     net.lose_held();
     assert!(!net.view(2).status().events.contains_key("recovered"));
     net.link(0, 2);
     net.run(100);
+    assert!(net.view(2).status().events.contains_key("recovered"));
+}
+
+#[test]
+fn a_recovery_reads_intact_pages_in_the_background() {
+    let mut net = filled();
+    net.boot(2).storage.cache_bytes = 1 << 20;
+    net.restart(2);
+    net.run(3_000);
+    let mut net = recovering_in(net, 0);
+    let disk = net.disk(2);
+    for (file, length) in tables(disk) {
+        disk.flip(file, length / 2, 3).unwrap();
+    }
+    disk.set_slow_reads(true);
+    let before = disk.reads();
+    net.release();
+    net.run(0);
+    assert_eq!(net.disk(2).reads(), before);
+    while net.end_prefetches(2) > 0 {
+        net.run(0);
+    }
     assert!(net.view(2).status().events.contains_key("recovered"));
 }
 

@@ -2,6 +2,8 @@
 //! can still read, and takes no further part in the generation. In the next one, it copies its partitions like a new
 //! replica.
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::{Claims, Role};
@@ -11,9 +13,11 @@ use crate::format::causal::State;
 use crate::model::causality::{PARTITIONS, partition_of};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
+use crate::model::id::{NodeId, PrefetchId};
 use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
-use crate::storage::{Batch, Unreadable, Waits};
+use crate::model::ring::layout::Layout;
+use crate::storage::{Batch, Waits};
 
 impl Claims {
     /// Reads from the store. Only what fails twice counts as damage.
@@ -76,21 +80,17 @@ impl Claims {
     /// After damage, replaces the next page by what can be read of it. Returns whether it did.
     pub(crate) fn salvage(&mut self, env: &mut Env<'_>) -> bool {
         let Some(start) = &self.state.salvage else { return false };
-        let Ok((updates, next)) =
-            stored::page(&Source::blocking(env), start, PARTITIONS, true, &|_| true)
-        else {
-            return false;
-        };
+        let (me, layout, settings, waits) = (self.me, env.layout, env.settings, self.salvage_waits);
+        let intact = env.store.attempt(&mut self.salvage_waits, &*env.disk, |store, disk| {
+            worth_saving(&Source { settings, store, disk, waits }, (me, layout), start, false)
+        });
+        let Poll::Ready(intact) = intact else { return false };
+        let readable = |_| worth_saving(&Source::blocking(env), (me, layout), start, true);
+        let Ok((updates, next)) = intact.or_else(readable) else { return false };
         let [first, end] = [start, &next].map(|at| stored::key_at(at.partition, &at.key));
         let mut batch = Batch::default();
         batch.remove_range(&first, &end);
-        for update in &updates {
-            match self.is_worth_saving(env, update) {
-                Ok(true) => stored::put(update, &mut batch),
-                Ok(false) => {}
-                Err(_) => return false,
-            }
-        }
+        updates.iter().for_each(|update| stored::put(update, &mut batch));
         let salvage = Some(next).filter(|next| next.partition < PARTITIONS);
         let is_done = self.commit(env, batch, State { salvage, ..self.state.clone() }).is_ok();
         if is_done {
@@ -99,23 +99,36 @@ impl Claims {
         is_done
     }
 
-    /// Whether a readable write stays after damage. It does not if other replicas may have deleted it and removed the
-    /// tombstone. Fails if that cannot be decided for lack of resources.
-    fn is_worth_saving(&self, env: &Env<'_>, update: &Update) -> Result<bool, Unreadable> {
-        let sharding = &env.layout.causal;
-        let (partition, generation) =
-            (partition_of(&update.key), update.version.dot.actor.generation);
-        if generation < sharding.settled && !sharding.settled_span(self.me).contains(partition) {
-            return Ok(false);
-        }
-        if sharding.replicas(partition).all(|node| node == self.me) {
-            return Ok(true);
-        }
-        // A lookup fails if a newer write of the key may be in a damaged block.
-        let look_up = || env.store.peek(&stored::version_key(&update.key), &*env.disk);
-        match look_up().or_else(|_| look_up()) {
-            Err(fault) if fault.is_transient() => Err(fault),
-            found => Ok(matches!(found, Ok(Some(_)))),
-        }
+    /// Whether the next page to salvage waits for this read.
+    pub(crate) fn salvage_awaits(&self, read: PrefetchId) -> bool {
+        self.salvage_waits.awaited() == Some(read)
     }
+}
+
+/// Reads a page, and returns the writes that stay after damage, with the place to continue. A write does not stay if
+/// other replicas may have deleted it and removed the tombstone.
+fn worth_saving(
+    source: &Source<'_>,
+    (me, layout): (NodeId, &Layout),
+    start: &Cursor,
+    skips_damage: bool,
+) -> Result<(Vec<Arc<Update>>, Cursor), ReadFault> {
+    let sharding = &layout.causal;
+    let (updates, next) = stored::page(source, start, PARTITIONS, skips_damage, &|update| {
+        sharding.settled <= update.version.dot.actor.generation
+            || sharding.settled_span(me).contains(partition_of(&update.key))
+    })?;
+    let mut saved = Vec::new();
+    for update in updates {
+        let is_only_copy = sharding.replicas(partition_of(&update.key)).all(|node| node == me);
+        // A lookup fails if a newer write of the key may be in a damaged block.
+        let look_up = || source.store.peek(&stored::version_key(&update.key), source.disk);
+        let stays = is_only_copy
+            || match look_up().or_else(|_| look_up()) {
+                Err(fault) if fault.is_transient() || !skips_damage => return Err(fault.into()),
+                found => matches!(found, Ok(Some(_))),
+            };
+        saved.extend(stays.then_some(update));
+    }
+    Ok((saved, next))
 }

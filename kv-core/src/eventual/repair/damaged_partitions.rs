@@ -9,6 +9,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::task::Poll;
 
 use bytes::Bytes;
 
@@ -19,7 +20,7 @@ use crate::eventual::replica::changes::{Changes, Loss};
 use crate::eventual::{Env, UNAWAITED};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId, PartitionId};
+use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
@@ -27,7 +28,8 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
-use crate::storage::{Direction, Key};
+use crate::storage::disk::Disk;
+use crate::storage::{Direction, Key, Store, Waits};
 
 /// How long the other owners may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(5_000);
@@ -51,6 +53,8 @@ struct Recovery {
     correlation: CorrelationId,
     awaited: BTreeSet<NodeId>,
     parts: Vec<ScanPart>,
+    /// For this node's own part of the page, which it reads once the others have answered.
+    waits: Waits,
     /// When to give up.
     expires: Mono,
     /// What this node had seen of the partition. It still says which writes were replaced in the pages that are
@@ -92,15 +96,18 @@ impl Recoveries {
         }
     }
 
-    /// Asks for the current page again if it awaits one of these owners, whose answer may never come.
+    /// Asks for the current page again if it awaits one of these owners, whose answer may never come, or if it awaits
+    /// the disk with answers that may be outdated.
     pub(super) fn repeat(
         &mut self,
         env: &mut Env<'_>,
         replica: &mut Replica,
         among: impl Fn(&NodeId) -> bool,
     ) {
-        if let Some(recovery) = self.current.take_if(|it| it.awaited.iter().any(among)) {
-            self.request_page(env, replica, Recovery { parts: Vec::new(), ..recovery });
+        let is_affected = |it: &mut Recovery| it.awaited.is_empty() || it.awaited.iter().any(among);
+        if let Some(recovery) = self.current.take_if(is_affected) {
+            let (parts, waits) = Default::default();
+            self.request_page(env, replica, Recovery { parts, waits, ..recovery });
         }
     }
 
@@ -160,23 +167,38 @@ impl Recoveries {
         }
     }
 
+    /// Continues a page that has waited for a read.
+    pub(crate) fn on_prefetched(
+        &mut self,
+        env: &mut Env<'_>,
+        replica: &mut Replica,
+        read: PrefetchId,
+    ) {
+        if let Some(recovery) = self.current.take_if(|it| it.waits.awaited() == Some(read)) {
+            self.replace_page(env, replica, recovery);
+        }
+    }
+
     /// Replaces a page by what all owners hold together, and continues with the next one.
     fn replace_page(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut recovery: Recovery) {
         let partition = recovery.partition;
-        let parts = core::mem::take(&mut recovery.parts);
-        let next = parts.iter().filter_map(|part| part.next.clone()).min();
+        let next = recovery.parts.iter().filter_map(|part| part.next.clone()).min();
         let next = next.map(|position| position.key);
+        let range = range_of(partition, &recovery.start, next.as_deref());
+        let whole = env.store.attempt(&mut recovery.waits, &*env.disk, |store, disk| {
+            read(store, disk, &range, OnDamage::Fail)
+        });
+        let Poll::Ready(whole) = whole else { return self.current = Some(recovery) };
+        let parts = core::mem::take(&mut recovery.parts);
         let is_first = recovery.theirs.is_none();
         let theirs = recovery.theirs.get_or_insert_default();
         for (_, seen) in parts.iter().filter(|_| is_first).flat_map(|part| &part.seen) {
             theirs.merge(seen);
         }
-        let range = range_of(partition, &recovery.start, next.as_deref());
-        let whole = read(env, &range, OnDamage::Fail).inspect_err(|it| env.out.event(it.into()));
-        let is_damaged = whole.is_err();
+        let is_damaged = whole.as_ref().inspect_err(|it| env.out.event((*it).into())).is_err();
         let mine = match whole {
             Ok(objects) => (objects, recovery.mine.clone()),
-            Err(_) => match read(env, &range, OnDamage::Skip) {
+            Err(_) => match read(env.store, &*env.disk, &range, OnDamage::Skip) {
                 Ok(objects) => (objects, Clock::default()),
                 // The node lacks the resources to read its disk. It tries again later.
                 Err(_) => return,
@@ -259,13 +281,14 @@ fn changed_keys<'a>(
 
 /// Reads the objects in a range, either all of them or only those that are not damaged.
 fn read(
-    env: &Env<'_>,
+    store: &Store,
+    disk: &dyn Disk,
     (start, end): &(Key, Key),
     on_damage: OnDamage,
 ) -> Result<BTreeMap<Bytes, Object>, ReadFault> {
     let mut objects = BTreeMap::new();
-    let mut scan = Objects::new(env.store.scan(start, Some(end), Direction::Forward), on_damage);
-    while let Some(stored) = scan.next(&*env.disk)? {
+    let mut scan = Objects::new(store.scan(start, Some(end), Direction::Forward), on_damage);
+    while let Some(stored) = scan.next(disk)? {
         if let Some(object) = stored.decode()? {
             objects.insert(Bytes::copy_from_slice(stored.key), object);
         }
