@@ -97,6 +97,8 @@ async fn added_latency(proxy: &Connector, nodes: &Cluster, alone: Load) -> Resul
     let processes = nodes.processes();
     let direct = Connector::Pairs(nodes.addresses.clone(), 1);
     let direct = load::measure(&direct, &processes, alone).await?;
+    // Removing the other copies would slow down the first write of each key.
+    load::fill(proxy, alone.data).await?;
     let through = load::measure(proxy, &processes, alone).await?;
     anyhow::ensure!(direct.failed + through.failed == 0.0, "requests of a single client failed");
     Ok(through.p50 - direct.p50)
