@@ -94,6 +94,41 @@ async def cluster(*addresses):
         await frequent_progress_requests(first)
 
 
+async def large_range(address):
+    """The 70 values of 1 MiB arrive as they were when the read began, or the call fails."""
+    async with client(address) as store:
+        found = await store.get_prefix(b"0")
+        expect([(it.key, it.value == it.key[-1:] * 2**20) for it in found], [(b"%03d" % it, True) for it in range(70)])
+
+        # This client reads nothing while the revision is compacted, so most of the answer has not been made yet.
+        request = rpc.RangeRequest(key=b"0", range_end=b"1")
+        host, port = address.split(":")
+        reader, writer = await asyncio.open_connection(host, port)
+        body = b"\0" + request.ByteSize().to_bytes(4, "big") + request.SerializeToString()
+        head = "POST /etcdserverpb.KV/Range HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/grpc\r\n"
+        writer.write(f"{head}Connection: close\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body)
+        await reader.readuntil(b"\r\n\r\n")
+        await store.compact((await store.put(b"069", b"new")).header.revision)
+        _, sent = (await reader.read()).split(b"\r\n", 1)
+        announced = int.from_bytes(sent[1:5], "big")
+        expect((announced > 70 * 2**20, len(sent) < announced), (True, True))
+
+
+async def many_streams(address):
+    """With 256 MiB, a connection has 192 streams, of which 168 may last."""
+    async with client(address) as store:
+        lease = await store.lease(600)
+        calls = []
+        for _ in range(168):
+            calls.append(rpc.LeaseStub(store.channel).LeaseKeepAlive())
+            await calls[-1].write(rpc.LeaseKeepAliveRequest(ID=lease.id))
+            expect((await calls[-1].read()).TTL > 0, True)
+        for stream in [rpc.LeaseStub(store.channel).LeaseKeepAlive, rpc.WatchStub(store.channel).Watch] * 20:
+            expect(await stream().details(), "etcdserver: too many requests")
+        await asyncio.gather(*(store.put(b"burst/%d" % number, b"v") for number in range(1_000)))
+        expect(len(list(await store.get_prefix(b"burst/"))), 1_000)
+
+
 async def certificates(address, folder):
     """The user `reader` is known by its certificate, and by nothing else."""
 
@@ -110,5 +145,5 @@ async def certificates(address, folder):
     expect(await answers(), ["etcdserver: user name is empty"] * 3)
 
 
-scenario = {"cluster": cluster, "certificates": certificates}[sys.argv[1]]
+scenario = {it.__name__: it for it in [cluster, large_range, many_streams, certificates]}[sys.argv[1]]
 asyncio.run(asyncio.wait_for(scenario(*sys.argv[2:]), 2 * TIMEOUT))

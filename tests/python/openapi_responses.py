@@ -190,7 +190,7 @@ def use_rest():
         assert call("get_metrics", headers={"Accept": kind}).headers["content-type"].startswith(kind)
     call("trust_replica", 400)
     call("remove_member", 404)
-    call("remove_member", None, name=http.get(f"{THIRD}/health").json()["node"])
+    call("remove_member", None, name=http.get(f"{THIRD}/health?serializable=true").json()["node"])
 
 
 def use_auth():

@@ -78,7 +78,7 @@ impl NodeProcess {
     /// Waits until the node is a member of a cluster, or until the proxy knows where keys are.
     #[track_caller]
     pub fn wait_healthy(&self) -> &Self {
-        self.fetch("/health");
+        self.fetch(probe::MEMBERSHIP);
         self
     }
 

@@ -1,6 +1,8 @@
 //! The API of etcd. `cargo xtask compat` also compares it with etcd itself, and runs programs that were written for that.
 
 mod errors;
+#[cfg(target_os = "linux")]
+mod sizes;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -96,6 +98,7 @@ fn an_idle_watch_reports_its_progress_and_ends_without_a_leader_if_it_asked_for_
     let revision = put(Etcd::at(&cluster.nodes[0]), "other", "v");
     assert!(responses.any(|it| number(&it["result"]["header"]["revision"]) == revision));
     assert_eq!(cluster.nodes[0].get("/health").json()["health"], "true");
+    assert_eq!(cluster.nodes[0].fetch("/readyz").text(), "ok\n");
 
     cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
     let stale = json!({ "key": "other", "serializable": true });
@@ -104,7 +107,8 @@ fn an_idle_watch_reports_its_progress_and_ends_without_a_leader_if_it_asked_for_
         "v"
     );
     assert_eq!(responses.last().unwrap()["error"]["message"], "etcdserver: no leader");
-    assert_eq!(cluster.nodes[0].get("/health").json()["health"], "false");
+    let probes = ["/health", "/readyz", "/health?serializable=true&exclude=NOSPACE", "/livez"];
+    assert_eq!(probes.map(|path| cluster.nodes[0].get(path).status), [503, 503, 200, 200]);
 }
 
 #[test]
@@ -162,7 +166,7 @@ fn a_member_without_a_replica_is_healthy_only_while_there_is_a_leader() {
         cluster.nodes.iter_mut().partition(|it| has_replica(it));
     assert_eq!(others[0].get("/health").json()["health"], "true");
     replicas.into_iter().for_each(NodeProcess::kill);
-    assert_eq!(others[0].get("/health").json()["health"], "false");
+    others[0].get("/health").says(503, "no answer from a leader");
 }
 
 #[test]

@@ -66,7 +66,7 @@ fn the_first_request_succeeds_after_a_start_and_a_restart() {
     nodes[1].kill();
     nodes[2].kill();
     eventually("the last node notices that it is alone", || nodes[0].get("/ready").is(503));
-    nodes[0].get("/health").expect(200);
+    nodes[0].get("/health?serializable=true").expect(200);
 }
 
 #[test]

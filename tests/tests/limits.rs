@@ -8,7 +8,7 @@ mod http2;
 #[cfg(target_os = "linux")]
 mod large;
 #[cfg(target_os = "linux")]
-mod memory;
+pub(crate) mod memory;
 #[cfg(target_os = "linux")]
 mod outsiders;
 
@@ -128,7 +128,7 @@ fn nodes_can_join_while_clients_use_up_all_connections() {
     let silent: Vec<TcpStream> = (0..100).map(|_| connect(&first)).collect();
     let busy: Vec<TcpStream> = (0..100).map(|_| unfinished(&first, "k", 10)).collect();
     eventually("the node refuses requests", || first.get("/items/k").is(503));
-    first.get("/health").expect(200);
+    first.get("/health?serializable=true").expect(200);
 
     let second = NodeProcess::new(folder, "n2", &["--join", &first.address]);
     cluster.nodes = vec![first, second];

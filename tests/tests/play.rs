@@ -208,7 +208,7 @@ fn a_build_without_the_page_says_so_and_serves_no_leftover_page() {
     let play = Play::spawn_in(folder, &mut command(&["play"])).running();
     assert_contains(&play.output(), "missing from this build");
     assert_ne!(play.page("/").text(), "outdated");
-    call("GET", &play.node(0, "/health"), &[], None).expect(200);
+    call("GET", &play.node(0, "/health?serializable=true"), &[], None).expect(200);
 }
 
 #[test]

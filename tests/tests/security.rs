@@ -197,7 +197,7 @@ fn tls_works_and_a_new_certificate_is_loaded() {
         client.args(["/health", "/ws/peer"]).run().result()
     });
     assert_eq!(output, "200\n403\n", "a valid certificate does not allow a link");
-    node.get("/health").expect(200);
+    node.get("/health?serializable=true").expect(200);
     let mut status = command(&["status", "--addr", &url]);
     status.run().says(7, "--ca-file");
     status.arg("--ca-file").arg(given.join("node.pem")).run().prints(0, "1 members");

@@ -172,7 +172,7 @@ impl Client {
 }
 
 fn check_health(node: &Node) -> Result<(), Exit> {
-    node.call(&Request::get("/health").wait(HEALTH_WAIT)).map(drop)
+    node.call(&Request::get(super::probe::MEMBERSHIP).wait(HEALTH_WAIT)).map(drop)
 }
 
 /// One failure for two nodes. Missed changes matter more than a node that is down.

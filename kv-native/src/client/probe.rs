@@ -12,6 +12,9 @@ use crate::api::http::names::{LAYOUT, METADATA_LEADER};
 /// How long a node may take to answer.
 const WAIT: Duration = Duration::from_secs(3);
 
+/// The path that succeeds on any member, even if its cluster has no leader.
+pub const MEMBERSHIP: &str = "/health?serializable=true";
+
 /// A node that belongs to a cluster.
 pub(crate) struct Running {
     pub(crate) name: String,
@@ -31,7 +34,7 @@ pub(crate) fn members_at<'a>(addresses: impl Iterator<Item = &'a str>) -> Vec<Ru
 
 /// The member that answers at this address, if any does.
 pub(crate) fn member_at(address: &str) -> Option<Running> {
-    let answer = get(address, "/health").ok()?;
+    let answer = get(address, MEMBERSHIP).ok()?;
     let health: Value = serde_json::from_str(answer.body()).ok()?;
     let has_leader = answer.headers().contains_key(METADATA_LEADER);
     let layout = answer.headers().get(LAYOUT).and_then(|layout| {

@@ -15,6 +15,7 @@ mod gathering;
 mod request;
 mod serve;
 mod socket;
+mod streams;
 
 pub(crate) use admission::{admit, refuse};
 pub(crate) use answer::Farewell;
@@ -64,6 +65,8 @@ pub(crate) struct Connections {
     now: AtomicU64,
     /// Whether connections with HTTP/2 are closed.
     refuses_http_2: AtomicBool,
+    /// The number of requests that are [`streams::Unstarted`].
+    unstarted: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +90,8 @@ struct ConnectionSet {
 struct Activity {
     /// The number of open requests; HTTP/2 allows several at once. A link counts as one.
     requests: AtomicU64,
+    /// How many of them are [`streams::Lasting`].
+    lasting: AtomicU64,
     /// The number of refusals that have not left yet.
     refusals: AtomicU64,
     /// When the last request ended.
@@ -136,8 +141,8 @@ pub(crate) struct ConnectionUsage {
 impl Connections {
     /// An empty set of connections.
     pub(crate) fn new(limits: Arc<Limits>) -> Arc<Self> {
-        let (table, vacancy, refuses_http_2) = Default::default();
-        Arc::new(Self { limits, table, vacancy, now: AtomicU64::new(1), refuses_http_2 })
+        let (table, vacancy, refuses_http_2, unstarted) = Default::default();
+        Arc::new(Self { limits, table, vacancy, now: AtomicU64::new(1), refuses_http_2, unstarted })
     }
 
     /// Sets whether to close all connections with HTTP/2. Clients of gRPC share their calls among all servers that they

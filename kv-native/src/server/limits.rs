@@ -62,8 +62,10 @@ pub(crate) struct Claim {
 /// Each class has slots of its own, so that none can lock out another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Class {
-    /// Reads, writes and watches.
+    /// Reads and writes.
     Data,
+    /// Watches, and other calls that may stay open for any time. They share the slots of [`Self::Data`].
+    Lasting,
     /// Probes, metrics, the status, and changes of the cluster.
     Control,
     /// Whatever else a caller asks who lacks a required token, such as a login.
@@ -88,11 +90,23 @@ impl Limits {
 
     /// Takes a slot for a request; `None` if its client has no more.
     pub(crate) fn slot(&self, claim: &Claim) -> Option<Permit> {
-        let slot = self.slots[claim.class as usize].try_take(&claim.client, 1, 0);
+        let [data, control, outsider] = &self.slots;
+        let slots = match claim.class {
+            Class::Data | Class::Lasting => data,
+            Class::Control => control,
+            Class::Outsider => outsider,
+        };
+        let slot = slots.try_take(&claim.client, 1, 0);
         if slot.is_none() {
             self.refusals.count(Cause::Requests, &claim.client);
         }
         slot
+    }
+
+    /// The most open calls on a connection with HTTP/2. A client queues further ones, so a burst on one connection never
+    /// runs out of slots. RFC 9113 recommends no fewer than 100.
+    pub(crate) fn streams(&self) -> u64 {
+        (self.connections / 4).max(100)
     }
 
     /// The bytes that are reserved for bodies and answers.

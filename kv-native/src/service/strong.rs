@@ -4,6 +4,7 @@
 //! applies.
 
 mod leases;
+mod parts;
 mod range;
 mod read_at_revision;
 mod revisions;
@@ -24,7 +25,8 @@ use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 
 use super::{Error, Service};
-pub(crate) use range::Counts;
+pub(crate) use parts::Parts;
+pub(crate) use range::{Begun, Counts, Later};
 pub(crate) use scan::Scan;
 
 /// The most shards that one call asks at once.
@@ -134,6 +136,16 @@ impl Strong<'_> {
             Ok(StrongReply::Leader(leader)) => Some(leader),
             _ => None,
         }
+    }
+
+    /// Fails unless this node knows a leader of the first shard. Any caller may ask.
+    pub(crate) async fn check_leader(self) -> Result<(), Error> {
+        let (shard, node) = (ShardId(0), self.0.as_node());
+        let has_leader = match self.0.status().first_shard {
+            Some((_, leader)) => leader.is_some(),
+            None => node.strong().leader(&node.view().await?, shard).await.is_some(),
+        };
+        if has_leader { Ok(()) } else { Err(Unavailable::NoMajority { shard }.into()) }
     }
 
     async fn change_history(self, request: StrongRequest) -> Result<Revision, Error> {

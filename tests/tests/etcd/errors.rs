@@ -95,20 +95,6 @@ fn strange_requests_get_a_short_answer() {
 }
 
 #[test]
-fn a_range_that_exceeds_the_memory_budget_is_refused_and_can_be_read_in_pages() {
-    let cluster = cluster(1, &["--memory", "256MiB"]);
-    let (node, etcd) = (&cluster.nodes[0], Etcd::at(&cluster.nodes[0]));
-    for number in 0..40 {
-        let path = format!("/v1/strong/keys/{number}");
-        node.store(&path, &vec![0; 2 << 20]);
-    }
-    let error = etcd.call("kv/range", json!({ "key": "0", "range_end": "a" })).unwrap_err();
-    assert!(error.starts_with("8 ") && error.contains("memory budget"), "{error}");
-    let page = etcd.call("kv/range", json!({ "key": "0", "range_end": "a", "limit": 1 })).unwrap();
-    assert_eq!(page["count"], "40");
-}
-
-#[test]
 fn what_kv_does_differently_names_its_own_command() {
     let cluster = cluster(1, &[]);
     for (path, command) in [

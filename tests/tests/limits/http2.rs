@@ -8,21 +8,22 @@ use kv_tests::{NodeProcess, call, wait_for};
 use super::attacker::{self, DATA, HEADERS, RESET, frame, header_block, preface, skip_frame};
 use super::memory::BUDGET;
 use super::outsiders::secured;
-use super::{metric, read_head, read_until_closed, refusals};
+use super::{LARGE, metric, read_head, read_until_closed, refusals};
 
 /// The flags of a frame.
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
+const WINDOW_UPDATE: u8 = 8;
+
+fn get(host: &str, path: &str) -> Vec<u8> {
+    header_block(&[(":method", "GET"), (":scheme", "http"), (":authority", host), (":path", path)])
+}
+
 /// Sends reads on one connection, and lets the node send `window` bytes of each answer. Returns when all have begun,
 /// with the number of answers that wait for the client.
 fn unread(node: &NodeProcess, host: &str, path: &str, count: u32, window: u8) -> (TcpStream, u32) {
-    let headers = header_block(&[
-        (":method", "GET"),
-        (":scheme", "http"),
-        (":authority", host),
-        (":path", path),
-    ]);
+    let headers = get(host, path);
     let request = |number| frame(HEADERS, END_HEADERS | END_STREAM, 2 * number + 1, &headers);
     let mut stream = attacker::connect(node);
     stream.write_all(&[preface(window), (0..count).flat_map(request).collect()].concat()).unwrap();
@@ -104,4 +105,24 @@ fn a_stream_in_both_directions_keeps_the_room_of_its_body_and_takes_only_small_m
     stream.write_all(b"\0\0\x01\0\0").unwrap();
     wait_for("the stream has ended", 0, || metric(&node, "kv_body_bytes"));
     assert_eq!(refusals(&node, "slow_upload"), 0);
+}
+
+#[test]
+fn a_connection_that_leaves_many_refusals_unread_is_closed() {
+    let node = NodeProcess::single(&[BUDGET]);
+    node.put_large("/v1/eventual/keys/large", &vec![b'7'; LARGE]).expect(200);
+    let mut streams = (1..).step_by(2);
+    let mut request = |host| {
+        let (stream, headers) = (streams.next().unwrap(), get(host, "/v1/eventual/keys/large"));
+        frame(HEADERS, END_HEADERS | END_STREAM, stream, &headers)
+    };
+    // The windows have room for this value, but the socket has not.
+    let more = |stream| frame(WINDOW_UPDATE, 0, stream, &(2 * LARGE as u32).to_be_bytes());
+    let mut stream = attacker::connect(&node);
+    stream.write_all(&[preface(0), request("localhost"), more(0), more(1)].concat()).unwrap();
+    wait_for("the connection is closed", 1, || {
+        let _ = stream.write_all(&Vec::from_iter((0..10).flat_map(|_| request("unknown.example"))));
+        refusals(&node, "slow_download")
+    });
+    read_until_closed(stream);
 }

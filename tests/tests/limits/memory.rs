@@ -13,7 +13,7 @@ use super::attacker::{self, Attack};
 use super::{LARGE, MIB, metric, refusals};
 use crate::test_or_soak;
 
-pub(super) const BUDGET: &str = "--memory=256MiB";
+pub(crate) const BUDGET: &str = "--memory=256MiB";
 
 /// So many large bodies or answers would not fit the budget.
 const CLIENTS: usize = 100;
@@ -243,7 +243,7 @@ fn check<T>(
 }
 
 /// The most resident memory that a process has had.
-pub(super) fn peak_mib(process: &NodeProcess) -> u64 {
+pub(crate) fn peak_mib(process: &NodeProcess) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", process.id())).unwrap();
     let kib =
         status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));

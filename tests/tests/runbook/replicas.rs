@@ -30,7 +30,7 @@ fn a_shard_whose_replicas_all_differ_goes_on_with_the_chosen_one() {
     cluster.nodes.iter().zip(*b"abc").for_each(|(node, value)| falsify(node, value));
     cluster.start_all();
     for node in &cluster.nodes {
-        eventually("the node runs", || node.get("/health").is(200));
+        eventually("the node runs", || node.get("/health?serializable=true").is(200));
         wait_for_text("kv_raft_replica_stopped{group=\"1\"} 1", || node.fetch("/metrics").text());
         node.get(PATH).says(503, "kv status says what to do");
     }

@@ -17,7 +17,7 @@ kv() {
   esac
 }
 wait_for() {
-  for _ in $(seq 600); do curl -sf --noproxy '*' -o answer "http://$1/health" && return; sleep 0.05; done
+  for _ in $(seq 600); do curl -sf --noproxy '*' -o answer "http://$1/health?serializable=true" && return; sleep 0.05; done
   cat ./*log; exit
 }
 ask() {
@@ -138,7 +138,7 @@ fn neither_plain_http_nor_a_proxy_leads_around_client_certificates() {
           ask ann http $port /fetch -H "Authorization: Bearer $(cat ann.token)"
         done
         ask password http 7101 /v3/auth/authenticate -d '{"name":"ann","password":"correct horse"}'
-        ask probe http 7101 /health
+        ask probe http 7101 '/health?serializable=true'
         warnings"#,
     );
     let each = ["anybody 401", "forger 401", "ann 200"];

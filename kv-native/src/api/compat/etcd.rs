@@ -12,6 +12,8 @@ mod error;
 mod keys;
 mod leases;
 mod locks;
+mod probes;
+mod range;
 mod transport;
 mod watch;
 
@@ -47,7 +49,10 @@ const ALSO_BELOW_KV: [&str; 3] = ["lease/revoke", "lease/timetolive", "lease/lea
 
 /// The routes of all calls.
 pub(crate) fn routes() -> Router<Arc<App>> {
-    let mut router = Router::new().route("/version", get(cluster::version));
+    let mut router = Router::new()
+        .route("/version", get(cluster::version))
+        .route("/livez", get(probes::live))
+        .route("/readyz", get(probes::ready));
     for (method, path, Handlers { grpc, json }) in calls() {
         router = router.route(&format!("/{method}"), grpc);
         for prefix in JSON_PREFIXES {
@@ -63,7 +68,7 @@ pub(crate) fn routes() -> Router<Arc<App>> {
 /// Each call with its gRPC method, and its path below the [`JSON_PREFIXES`].
 fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
     vec![
-        ("etcdserverpb.KV/Range", "kv/range", frequent(keys::range)),
+        ("etcdserverpb.KV/Range", "kv/range", range::handlers()),
         ("etcdserverpb.KV/Put", "kv/put", frequent(keys::put)),
         ("etcdserverpb.KV/DeleteRange", "kv/deleterange", frequent(keys::delete)),
         ("etcdserverpb.KV/Txn", "kv/txn", frequent(keys::txn)),

@@ -34,7 +34,7 @@ use crate::service::Service;
 
 /// The paths that everybody may use: health, documentation, the console's files and how to get a token. Links and
 /// password resets need the cluster secret instead.
-const OPEN: [&str; 16] = [
+const OPEN: [&str; 18] = [
     "/console",
     "/console/",
     "/version",
@@ -43,7 +43,9 @@ const OPEN: [&str; 16] = [
     "/v3beta/auth/authenticate",
     "/health",
     "/healthcheck",
+    "/livez",
     "/ready",
+    "/readyz",
     "/docs",
     "/openapi.json",
     "/v1/auth/login",
@@ -54,7 +56,8 @@ const OPEN: [&str; 16] = [
 ];
 
 /// The paths that tell load balancers whether to use this node.
-const PROBES: [&str; 4] = ["/health", "/healthcheck", "/ready", "/grpc.health.v1.Health/Check"];
+const PROBES: [&str; 6] =
+    ["/health", "/healthcheck", "/livez", "/ready", "/readyz", "/grpc.health.v1.Health/Check"];
 
 /// The paths by which operators watch and change the cluster. They must work however busy clients keep it.
 const CONTROL: [&str; 13] = [
@@ -71,6 +74,30 @@ const CONTROL: [&str; 13] = [
     "/v1/auth/enabled",
     "/v1/auth/users/",
     "/v1/auth/roles/",
+];
+
+/// The calls that may stay open for any time.
+const LASTING: [&str; 20] = [
+    "/v1/eventual/watch",
+    "/v1/strong/watch",
+    "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    "/v3lockpb.Lock/Lock",
+    "/v3electionpb.Election/Campaign",
+    "/v3electionpb.Election/Observe",
+    "/v3/watch",
+    "/v3/lease/keepalive",
+    "/v3/lock/lock",
+    "/v3/election/campaign",
+    "/v3/election/observe",
+    "/v3beta/watch",
+    "/v3beta/lease/keepalive",
+    "/v3beta/lock/lock",
+    "/v3beta/election/campaign",
+    "/v3beta/election/observe",
+    "/grpc.health.v1.Health/Watch",
+    "/grpc.reflection.v1.",
+    "/grpc.reflection.v1alpha.",
 ];
 
 impl FromRequestParts<Arc<Self>> for App {
@@ -102,8 +129,11 @@ struct TooEarly;
 /// Identifies the user, and notes the result in the request.
 pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
     let path = request.uri().path();
-    let class =
-        if is_in(&PROBES, path) || is_in(&CONTROL, path) { Class::Control } else { Class::Data };
+    let class = match path {
+        _ if is_in(&PROBES, path) || is_in(&CONTROL, path) => Class::Control,
+        _ if is_in(&LASTING, path) => Class::Lasting,
+        _ => Class::Data,
+    };
     let claim = Claim { client: Client::at(peer.address.ip()), class, is_known: path != LINK };
     let outsider = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
     let is_early = !app.service.users().are_current() || cannot_check(app, peer, request.headers());

@@ -1,10 +1,17 @@
 //! What the dialects that use gRPC share.
 
-use axum::body::Body;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::Response;
-use futures_util::TryFutureExt;
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryFutureExt};
+use http_body::Frame;
 use kv_core::model::error::Code as KvCode;
 use tonic::codec::Codec;
 use tonic::server::Grpc;
@@ -36,6 +43,36 @@ pub(crate) async fn unary<C: Codec, F: Future<Output = Result<C::Encode, Status>
         call(it.into_inner()).map_ok(tonic::Response::new)
     });
     Grpc::new(codec).max_decoding_message_size(limit).unary(call, request).await.map(Body::new)
+}
+
+/// The body of a response whose messages are already framed. Its trailers report the first error, or else success.
+pub(crate) fn body(data: BoxStream<'static, Result<Bytes, Status>>) -> Body {
+    Body::new(WithTrailers(Some(data)))
+}
+
+/// `None` after the trailers.
+struct WithTrailers(Option<BoxStream<'static, Result<Bytes, Status>>>);
+
+impl HttpBody for WithTrailers {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let Some(data) = &mut self.0 else { return Poll::Ready(None) };
+        let status = match ready!(data.poll_next_unpin(context)) {
+            Some(Ok(bytes)) => return Poll::Ready(Some(Ok(Frame::data(bytes)))),
+            Some(Err(status)) => status,
+            None => Status::ok(""),
+        };
+        self.0 = None;
+        let mut trailers = HeaderMap::new();
+        // Without a status, the client reports an error, too.
+        let _ = status.add_header(&mut trailers);
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
+    }
 }
 
 /// The HTTP status for a gRPC code, as gRPC gateways translate it.

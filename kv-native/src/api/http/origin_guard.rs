@@ -141,8 +141,8 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
             "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or with --insecure, if you trust everyone on the network)",
         ),
         Channel::Client(_) => Ok(()),
-        // It takes no credentials, and `kv recover` must see who is running.
-        Channel::Plain if path == "/health" => Ok(()),
+        // They take no credentials, and `kv recover` must see who is running.
+        Channel::Plain if matches!(path, "/health" | "/livez" | "/readyz") => Ok(()),
         Channel::Plain if peer.reach <= plain_from => Ok(()),
         Channel::Plain if plain_from == Reach::Loopback => refused(
             "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private",

@@ -1,9 +1,10 @@
 //! The state of a node: `/v1/status`, `/v1/ring`, `/v1/shards`, `/health` and `/ready`.
 
 use axum::Json;
+use axum::http::Uri;
 use axum::response::IntoResponse;
 use kv_core::model::error::Code;
-use kv_core::model::id::{GroupId, ShardId};
+use kv_core::model::id::GroupId;
 
 use super::bodies::cluster::Healthy;
 use crate::api::http::names::{LAYOUT, METADATA_LEADER};
@@ -36,21 +37,22 @@ pub(super) async fn ring(call: Call) -> Answer<Ring> {
     Ok(Json(Ring::of(&call.service.view().await?)))
 }
 
-/// Checks that this node is a member of a cluster.
+/// Checks that this node is a member of a cluster, and knows a leader of the first `strong` shard.
 #[utoipa::path(
     get, path = "/health", operation_id = "get_health", tag = "node",
+    params(("serializable" = Option<bool>, Query, description = "With `true`, only check that it is a member.")),
     responses(
         (
-            status = 200, body = Healthy, description = "It is a member; `/ready` says whether requests can succeed",
+            status = 200, body = Healthy, description = "It is healthy; `/ready` also checks that it has caught up",
             headers(
                 ("KV-Layout" = String, description = "The cluster and the epoch that the node knows, as `ID:EPOCH`"),
                 ("KV-Metadata-Leader" = Option<String>, description = "The leader of the metadata group, if the node knows one"),
             ),
         ),
-        (status = 503, description = "It is not a member, or it is stopping"),
+        (status = 503, description = "It is not a member, knows no leader, or is stopping"),
     ),
 )]
-pub(super) async fn health(app: App) -> Result<impl IntoResponse, Failure> {
+pub(super) async fn health(app: App, uri: Uri) -> Result<impl IntoResponse, Failure> {
     // Load balancers have no token.
     let view = app.service.as_node().view().await?;
     if !app.service.status().is_member() {
@@ -60,15 +62,16 @@ pub(super) async fn health(app: App) -> Result<impl IntoResponse, Failure> {
         };
         return Err(Failure::new(Code::NotMember, message));
     }
-    let has_leader = match app.service.status().first_shard {
-        Some((_, leader)) => leader.is_some(),
-        None => app.service.as_node().strong().leader(&view, ShardId(0)).await.is_some(),
-    };
+    // Other options of etcd, such as `exclude`, are ignored.
+    let mut options = uri.query().unwrap_or_default().split('&');
+    if !options.any(|it| matches!(it, "serializable=true" | "serializable=1")) {
+        app.service.strong().check_leader().await?;
+    }
     let leader = view.groups.iter().find(|it| it.group == GroupId(0)).and_then(|it| it.leader);
     let header =
         leader.map(|leader| [(METADATA_LEADER, app.service.status().name_of(leader.node))]);
     let layout = view.layout.map(|it| [(LAYOUT, format!("{}:{}", it.cluster, it.epoch.0))]);
-    let health = Some(has_leader.to_string());
+    let health = Some("true".into());
     Ok((header, layout, Json(Healthy { status: "ok".into(), node: view.name, health })))
 }
 

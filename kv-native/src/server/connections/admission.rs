@@ -9,8 +9,9 @@ use axum::http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::{HeaderValue, StatusCode, Version};
 use axum::response::Response;
 
-use super::answer::{self, Open, UnsentRefusal};
+use super::answer::{self, Open};
 use super::request::RequestBody;
+use super::streams::{Lasting, UnsentRefusal};
 use super::{Connection, Peer};
 use crate::server::limits::{Claim, Class, Reservation};
 use crate::server::link::LINK;
@@ -34,7 +35,10 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     let is_http_1 = version < Version::HTTP_2;
     // Other nodes must get in whatever clients do. Until their hello, their connections can be closed to make room.
     let is_link = is_http_1 && request.uri().path() == LINK;
-    let slot = if is_link { None } else { all.limits.slot(&claim) };
+    let is_lasting = claim.class == Class::Lasting && !is_http_1;
+    let lasting = is_lasting.then(|| Lasting::on(&peer.connection)).flatten();
+    let wants_slot = !is_link && is_lasting == lasting.is_some();
+    let slot = wants_slot.then(|| all.limits.slot(&claim)).flatten();
     let is_admitted = is_link || slot.is_some();
     let active = peer.connection.begin(claim.is_known && is_admitted);
     let reservation = Reservation::new(&all.limits, &claim);
@@ -54,9 +58,13 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     let Some(slot) = slot else { return refuse(peer, version, response) };
     // A stream in both directions still needs the room of its body.
     let reservation = if reservation.is_receiving() { reservation.part(0) } else { reservation };
+    let open = || Arc::new(Open::Admitted { active, _slot: slot, _lasting: lasting });
     if let Some(bytes) = response.body().size_hint().exact() {
-        if bytes == 0 || bytes <= SMALL_BYTES && is_http_1 {
+        if bytes <= SMALL_BYTES && is_http_1 {
             return response;
+        }
+        if bytes == 0 {
+            return answer::send_head(response, open());
         }
         // Answers with values have their room already. The outcome of a write is never withheld.
         if only_reads
@@ -69,23 +77,27 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
         }
         reservation.resize(bytes);
     }
-    answer::send(response, reservation, Arc::new(Open::Admitted { active, _slot: slot }))
+    answer::send(response, reservation, open())
 }
 
 /// Sends a short answer that no slot pays for. With HTTP/2, a client can leave many of them unread. So all but a few
 /// lose their body, and then need no permission from the client to leave.
 pub(crate) fn refuse(peer: &Peer, version: Version, mut response: Response) -> Response {
-    if version < Version::HTTP_2 || response.body().is_end_stream() {
+    if version < Version::HTTP_2 {
         return response;
     }
-    let Some(refusal) = UnsentRefusal::on(&peer.connection) else {
-        for name in [CONTENT_TYPE, CONTENT_LENGTH] {
-            response.headers_mut().remove(name);
-        }
-        return response.map(|_| Body::empty());
-    };
-    let reservation = Reservation::own(&peer.connection.all.limits);
-    answer::send(response, reservation, Arc::new(Open::Refused(refusal)))
+    let (refusal, may_have_body) = UnsentRefusal::on(&peer.connection);
+    let open = Arc::new(Open::Refused(refusal));
+    if response.body().is_end_stream() {
+        return answer::send_head(response, open);
+    }
+    if may_have_body {
+        return answer::send(response, Reservation::own(&peer.connection.all.limits), open);
+    }
+    for name in [CONTENT_TYPE, CONTENT_LENGTH] {
+        response.headers_mut().remove(name);
+    }
+    answer::send_head(response.map(|_| Body::empty()), open)
 }
 
 /// Tells a client to close its connection if there is no room to keep it. If it were closed later, that could cross the

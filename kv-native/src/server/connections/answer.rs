@@ -4,24 +4,23 @@
 //! whatever produces it, while the library still waits for the client. Only closing the connection ends that wait.
 
 use std::pin::Pin;
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
 
 use axum::body::{Body, HttpBody};
+use axum::http::HeaderValue;
+use axum::http::header::CONTENT_LENGTH;
 use axum::response::Response;
 use bytes::{Buf, Bytes};
 use http_body::{Frame, SizeHint};
 
+use super::streams::{Lasting, UnsentRefusal};
 use super::{ActiveRequest, Connection, READ_WAIT};
 use crate::server::limits::{Cause, Permit, Reservation};
 use crate::server::mutex::lock;
 
 /// How many bytes the HTTP library gets at a time.
 const SLICE_BYTES: usize = 32 << 10;
-
-/// How many refusals may wait for their client on one connection.
-const UNSENT_REFUSALS_MAX: u64 = 4;
 
 /// An extension of an answer that is a stream: the last thing to send if the client has not read for too long. Without
 /// it, or in the middle of a frame, the answer breaks off.
@@ -30,12 +29,9 @@ pub(crate) struct Farewell(pub(crate) fn() -> Bytes);
 
 /// What a request keeps until its answer has left.
 pub(super) enum Open {
-    Admitted { active: ActiveRequest, _slot: Permit },
+    Admitted { active: ActiveRequest, _slot: Permit, _lasting: Option<Lasting> },
     Refused(UnsentRefusal),
 }
-
-/// An answer without a slot. Its connection counts as idle, so it may be closed to make room.
-pub(super) struct UnsentRefusal(Arc<Connection>);
 
 /// Keeps the deadlines of an answer.
 #[derive(Debug)]
@@ -77,37 +73,35 @@ pub(super) fn send(mut response: Response, reservation: Reservation, open: Arc<O
     let answer =
         Answer { body, rest: Bytes::new(), reservation, unread_since: Some(all.now()), farewell };
     let answer = Arc::new(Mutex::new(answer));
-    let sending =
-        Sending { answer: Arc::downgrade(&answer), open: Arc::downgrade(&open), ended_at: None };
-    lock(&open.connection().activity.answers).push(sending);
+    Sending::begin(Arc::downgrade(&answer), &open);
     response.map(|_| Body::new(AnswerBody { answer, open }))
+}
+
+/// The same for a response of HTTP/2 without a body. The library drops its header `Content-Length` when that has left.
+pub(super) fn send_head(mut response: Response, open: Arc<Open>) -> Response {
+    Sending::begin(Weak::new(), &open);
+    let length = response.headers().get(CONTENT_LENGTH).map_or(&b"0"[..], HeaderValue::as_bytes);
+    let length = Bytes::from_owner(Slice { bytes: Bytes::copy_from_slice(length), _open: open });
+    let length = HeaderValue::from_maybe_shared(length).expect("it was a valid value before");
+    response.headers_mut().insert(CONTENT_LENGTH, length);
+    response
 }
 
 impl Open {
     fn connection(&self) -> &Connection {
         match self {
             Self::Admitted { active, .. } => &active.0,
-            Self::Refused(refusal) => &refusal.0,
+            Self::Refused(refusal) => refusal.connection(),
         }
     }
 }
 
-impl UnsentRefusal {
-    /// `None` if the connection has too many.
-    pub(super) fn on(connection: &Arc<Connection>) -> Option<Self> {
-        let before = connection.activity.refusals.fetch_add(1, Relaxed);
-        let refusal = Self(Arc::clone(connection));
-        (before < UNSENT_REFUSALS_MAX).then_some(refusal)
-    }
-}
-
-impl Drop for UnsentRefusal {
-    fn drop(&mut self) {
-        self.0.activity.refusals.fetch_sub(1, Relaxed);
-    }
-}
-
 impl Sending {
+    fn begin(answer: Weak<Mutex<Answer>>, open: &Arc<Open>) {
+        let sending = Self { answer, open: Arc::downgrade(open), ended_at: None };
+        lock(&open.connection().activity.answers).push(sending);
+    }
+
     /// Ends an answer that is not read, and later closes its connection. Returns whether the answer is still open.
     pub(super) fn keep_deadlines(&mut self) -> bool {
         let Some(open) = self.open.upgrade() else { return false };

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -25,14 +24,12 @@ use tracing::warn;
 use super::Connections;
 use super::gathering::Gathering;
 use super::socket::{Peer, Socket};
+use super::streams::Unstarted;
 use crate::server::limits::Cause;
 use crate::server::secure::Security;
 
 /// The most bytes of a request's line and headers. The longest causal context fits.
 const HEAD_BYTES: u32 = 40 << 10;
-
-/// The most open requests on a connection with HTTP/2. RFC 9113 recommends no fewer.
-const STREAMS: u32 = 100;
 
 /// The pause before the next attempt when no file descriptor is free.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -109,13 +106,18 @@ async fn accept(
 async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: Receiver<bool>) {
     let connection = Arc::clone(&peer.connection);
     let service = service_fn(move |request: Request<_>| {
-        handler(peer.clone(), request.map(Body::new)).map(Ok::<_, Infallible>)
+        let unstarted = Unstarted::on(&peer.connection);
+        let response = handler(peer.clone(), request.map(Body::new));
+        async move {
+            drop(unstarted);
+            Ok::<_, Infallible>(response.await)
+        }
     });
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().max_buf_size(HEAD_BYTES as usize);
     builder
         .http2()
-        .max_concurrent_streams(STREAMS)
+        .max_concurrent_streams(u32::try_from(connection.all.limits.streams()).unwrap_or(u32::MAX))
         .max_header_list_size(HEAD_BYTES)
         .max_send_buf_size(HEAD_BYTES as usize);
     let socket = TokioIo::new(Gathering::new(socket));

@@ -12,8 +12,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Sleep, sleep};
 
 use super::gathering::Multiplexed;
+use super::streams::{UnsentRefusal, Unstarted};
 use super::{Connection, Connections};
-use crate::server::limits::Client;
+use crate::server::limits::{Cause, Client};
 use crate::server::link::{ReadMarker, tune};
 use crate::server::secure::{Reach, Security, Wire};
 
@@ -89,6 +90,10 @@ impl Socket {
             self.stalled = None;
             return written;
         }
+        let Connection { activity, all, address, .. } = &*self.connection;
+        if UnsentRefusal::are_many(&self.connection) && activity.close() {
+            all.limits.refusals.count(Cause::SlowDownload, address);
+        }
         if self.is_closed(context) {
             return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
         }
@@ -114,6 +119,10 @@ impl AsyncRead for Socket {
         if self.is_closed(context) {
             // As if the peer had closed the connection.
             return Poll::Ready(Ok(()));
+        }
+        if self.is_http_2() && Unstarted::are_many(&self.connection.all) {
+            context.waker().wake_by_ref();
+            return Poll::Pending;
         }
         let before = buffer.filled().len();
         ready!(ready!(self.wire.poll_open(context))?.poll_read(context, buffer))?;

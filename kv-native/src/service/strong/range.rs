@@ -1,4 +1,4 @@
-//! Reads a range of one shard at one revision, in parts that each take only a short step of the node.
+//! Collects the [parts](Parts) of a range. One that is too large for that is measured first, and then read again.
 
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -7,12 +7,10 @@ use bytes::Bytes;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{Revision, ShardId};
-use kv_core::model::request::strong::{
-    Detail, Freshness, Listing, Range, StrongReply, StrongRequest,
-};
+use kv_core::model::request::strong::{Detail, Freshness, Listing, Range, Record};
 use kv_core::model::time::Micros;
 
-use super::Strong;
+use super::{Parts, Strong};
 use crate::server::limits::with_copies;
 use crate::server::mutex::lock;
 use crate::service::Error;
@@ -29,6 +27,30 @@ pub(crate) struct Counts(Mutex<VecDeque<(Rest, u64)>>);
 
 type Rest = (ShardId, Revision, KeyRange);
 
+/// The memory budget divided by this is about how many bytes of records [`Strong::begin_range`] keeps.
+const KEPT_SHARE: u64 = 128;
+
+/// The size of a record in an answer, in bytes.
+pub(crate) type Measure = fn((Bytes, Record)) -> u64;
+
+/// The beginning of a range.
+pub(crate) struct Begun {
+    /// The first records. Its other fields describe the whole range.
+    pub(crate) listing: Listing,
+    /// The revision of the shard when the read began.
+    pub(crate) current: Revision,
+    /// The other records, if there are any.
+    pub(crate) later: Option<Box<Later>>,
+}
+
+/// Records that have been measured, but not kept.
+pub(crate) struct Later {
+    pub(crate) parts: Parts,
+    pub(crate) bytes: u64,
+    records: u64,
+    last_key: Bytes,
+}
+
 impl Strong<'_> {
     /// Returns the records of a range, and the current revision of the shard when the read began.
     pub(crate) async fn range(
@@ -38,51 +60,47 @@ impl Strong<'_> {
         freshness: Freshness,
         timeout: Option<Micros>,
     ) -> Result<(Listing, Revision), Error> {
+        let begun = self.begin_range(shard, range, (freshness, timeout), None).await?;
+        Ok((begun.listing, begun.current))
+    }
+
+    /// Like [`Self::range`]. With a `measure`, a range in the order of its keys may have any size.
+    pub(crate) async fn begin_range(
+        self,
+        shard: ShardId,
+        range: &Range,
+        (freshness, timeout): (Freshness, Option<Micros>),
+        measure: Option<Measure>,
+    ) -> Result<Begun, Error> {
         let (counts, reservation) = (&self.0.shared.counts, self.0.reservation());
         let known =
             range.revision.and_then(|revision| counts.get(&(shard, revision, range.keys.clone())));
-        let mut rest = Range { counts: range.counts && known.is_none(), ..range.clone() };
+        let first = Range { counts: range.counts && known.is_none(), ..range.clone() };
+        let mut parts = Parts::new(shard, first, freshness, timeout);
         let (mut all, mut current, reserved) = (Listing::default(), None, reservation.bytes());
-        let mut revision_read;
-        loop {
-            let request = StrongRequest::Range { shard, range: rest.clone().into(), freshness };
-            let reply = self.request(request, timeout).await.map_err(|error| match error {
-                Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes })) => {
-                    let bytes = u32::try_from(all.bytes() + u64::from(bytes)).unwrap_or(u32::MAX);
-                    Unavailable::ReplyTooLarge { bytes }.into()
-                }
-                error => error,
-            })?;
-            let StrongReply::Part { listing, next, revision } = reply else {
-                return Err(Error::unexpected(&reply));
-            };
+        let mut later: Option<Box<Later>> = None;
+        let kept_max = reservation.limits().budget.bytes() / KEPT_SHARE;
+        while let Some((mut listing, revision)) =
+            parts.next(self).await.map_err(|error| with_earlier(error, &all))?
+        {
             current.get_or_insert(revision);
-            revision_read = *rest.revision.get_or_insert(revision);
             let expected = all.records.len() + listing.records.len();
+            if let Some((later, measure)) = later.as_mut().zip(measure) {
+                later.add(std::mem::take(&mut listing.records), measure);
+            }
             all.append(range, listing);
             if all.records.len() < expected {
                 reservation.resize(reserved + with_copies(all.bytes()));
             }
-            let Some(next) = next.filter(|_| !all.is_complete(&rest)) else { break };
-            rest.keys = rest.keys.after(&next);
-            if range.is_in_key_order() {
-                rest.limit =
-                    range.limit.map(|limit| limit.saturating_sub(all.records.len() as u64));
-                rest.detail = if all.more { Detail::Count } else { range.detail };
+            if later.is_none() && measure.is_some() {
+                later = parts.fork().filter(|_| kept_max < all.bytes()).map(Later::new);
             }
         }
-        let all = Listing { count: known.unwrap_or(all.count), ..all.finished(range) };
-        let is_page = all.more
-            && range.counts
-            && range.is_in_key_order()
-            && [range.written, range.created] == [Range::ALWAYS; 2];
-        if let Some((last, _)) = all.records.last().filter(|_| is_page) {
-            counts.add(
-                (shard, revision_read, range.keys.after(last)),
-                all.count - all.records.len() as u64,
-            );
-        }
-        Ok((all, current.unwrap_or(revision_read)))
+        let listing = Listing { count: known.unwrap_or(all.count), ..all.finished(range) };
+        let (current, later) = (current.unwrap_or_default(), later.filter(|it| it.records > 0));
+        let begun = Begun { listing, current, later };
+        counts.add_rest(shard, range, &begun);
+        Ok(begun)
     }
 
     /// The revision of a shard. Any caller may know it.
@@ -97,7 +115,44 @@ impl Strong<'_> {
     }
 }
 
+impl Later {
+    fn new(parts: Parts) -> Box<Self> {
+        Box::new(Self { parts, bytes: 0, records: 0, last_key: Bytes::new() })
+    }
+
+    fn add(&mut self, records: Vec<(Bytes, Record)>, measure: Measure) {
+        if let Some((key, _)) = records.last() {
+            self.last_key = key.clone();
+        }
+        self.records += records.len() as u64;
+        self.bytes += records.into_iter().map(measure).sum::<u64>();
+    }
+}
+
+/// Adds the size of the earlier parts to the error for one that does not fit.
+fn with_earlier(error: Error, earlier: &Listing) -> Error {
+    match error {
+        Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { bytes })) => {
+            let bytes = u32::try_from(earlier.bytes() + u64::from(bytes)).unwrap_or(u32::MAX);
+            Unavailable::ReplyTooLarge { bytes }.into()
+        }
+        error => error,
+    }
+}
+
 impl Counts {
+    /// Notes how many keys follow a range, if it is a page.
+    fn add_rest(&self, shard: ShardId, range: &Range, Begun { listing, current, later }: &Begun) {
+        let is_page = listing.more
+            && range.counts
+            && range.is_in_key_order()
+            && [range.written, range.created] == [Range::ALWAYS; 2];
+        let Some((last, _)) = listing.records.last().filter(|_| is_page) else { return };
+        let (last, more) = later.as_ref().map_or((last, 0), |it| (&it.last_key, it.records));
+        let rest = (shard, range.revision.unwrap_or(*current), range.keys.after(last));
+        self.add(rest, listing.count - listing.records.len() as u64 - more);
+    }
+
     fn get(&self, rest: &Rest) -> Option<u64> {
         lock(&self.0).iter().find(|(other, _)| other == rest).map(|(_, count)| *count)
     }

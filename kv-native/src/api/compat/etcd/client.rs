@@ -5,7 +5,7 @@ use bytes::Bytes;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
-use kv_core::model::request::strong::{Freshness, Listing, Range, Record};
+use kv_core::model::request::strong::{Freshness, Record};
 use kv_core::model::time::Micros;
 use tonic::Status;
 
@@ -61,22 +61,6 @@ impl Client {
                 "this cluster has {shards} shards, but the revisions of etcd need a single one; found a cluster with --shards 1, or use /v1/strong"
             ))),
         }
-    }
-
-    /// Reads a range, and returns it with the current revision.
-    pub(super) async fn read(
-        &self,
-        range: &Range,
-        is_serializable: bool,
-    ) -> Result<(Listing, Revision), Status> {
-        let strong = self.strong()?;
-        let read = |freshness, timeout| strong.range(SHARD, range, freshness, timeout);
-        if is_serializable {
-            self.at_best(read).await
-        } else {
-            read(Freshness::Linearizable, None).await
-        }
-        .map_err(failure)
     }
 
     /// The current revision, or the latest one that this node knows if no leader answers.

@@ -20,12 +20,10 @@ use super::proto::{
     MoveLeaderRequest, StatusResponse,
 };
 use crate::service::Error;
+use crate::service::strong::Parts;
 
 /// The release of etcd whose answers kv was compared with. Clients decide by it what they may use.
 const VERSION: &str = "3.5.16";
-
-/// How many records are hashed at a time.
-const HASHED_AT_ONCE: u64 = 64;
 
 pub(super) async fn version() -> impl IntoResponse {
     (
@@ -99,24 +97,10 @@ pub(super) async fn hash(client: Client, request: HashKvRequest) -> Result<HashK
     client.service.check_administrator().map_err(failure)?;
     let current = client.revision().await?;
     let at = Some(revision(request.revision).unwrap_or(current));
-    let mut range = Range {
-        revision: at,
-        limit: Some(HASHED_AT_ONCE),
-        counts: false,
-        ..Range::of(KeyRange::ALL)
-    };
-    let mut hasher = crc32fast::Hasher::new();
-    loop {
-        let step = client.for_step();
-        let (listing, _) = step.read(&range, true).await?;
-        let last = listing.records.last().filter(|_| listing.more).map(|(key, _)| key.clone());
-        listing
-            .records
-            .into_iter()
-            .for_each(|it| hasher.update(&key_value(it).encode_length_delimited_to_vec()));
-        let Some(last) = last else { break };
-        range.keys = range.keys.after(&last);
-    }
+    let all = Range { revision: at, counts: false, ..Range::of(KeyRange::ALL) };
+    let hash =
+        |freshness, timeout| checksum(&client, Parts::new(SHARD, all.clone(), freshness, timeout));
+    let hash = client.at_best(hash).await.map_err(failure)?;
     let first = Range {
         revision: Some(Revision(0)),
         detail: Detail::Count,
@@ -129,7 +113,20 @@ pub(super) async fn hash(client: Client, request: HashKvRequest) -> Result<HashK
         }
         other => other.map(|_| -1).map_err(failure)?,
     };
-    Ok(HashKvResponse { header: client.header(current), hash: hasher.finalize(), compact_revision })
+    Ok(HashKvResponse { header: client.header(current), hash, compact_revision })
+}
+
+async fn checksum(client: &Client, mut parts: Parts) -> Result<u32, Error> {
+    let mut hasher = crc32fast::Hasher::new();
+    loop {
+        let step = client.for_step();
+        let Some((listing, _)) = parts.next(step.service.strong()).await? else {
+            return Ok(hasher.finalize());
+        };
+        for record in listing.records {
+            hasher.update(&key_value(record).encode_length_delimited_to_vec());
+        }
+    }
 }
 
 /// Frees the space of deleted data now. The node serves its clients meanwhile, and would also do so by itself.

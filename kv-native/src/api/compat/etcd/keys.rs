@@ -1,4 +1,4 @@
-//! The service KV: ranges, puts, deletes, transactions and compaction.
+//! The service KV, apart from [ranges](super::range): puts, deletes, transactions and compaction.
 
 use std::vec::IntoIter;
 
@@ -30,12 +30,6 @@ const OPERATIONS_MAX: usize = 128;
 const STEP_BYTES: u64 = 1_024;
 
 type Header = Option<ResponseHeader>;
-
-pub(super) async fn range(client: Client, request: RangeRequest) -> Result<RangeResponse, Status> {
-    let is_serializable = request.serializable;
-    let (listing, current) = client.read(&range_of(request)?, is_serializable).await?;
-    Ok(listed(client.header(current), listing))
-}
 
 pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutResponse, Status> {
     let (header, replaced) = change(&client, put_of(request)?).await?;
@@ -137,7 +131,7 @@ fn compare_of(compare: proto::Compare) -> Result<Compare, Status> {
     Ok(Compare { keys: given_keys(compare.key, compare.range_end)?, relation, operand })
 }
 
-fn range_of(request: RangeRequest) -> Result<Range, Status> {
+pub(super) fn range_of(request: RangeRequest) -> Result<Range, Status> {
     let keys = given_keys(request.key, request.range_end)?;
     let order = match SortTarget::try_from(request.sort_target).map_err(|_| error::INVALID_SORT)? {
         SortTarget::Key => Order::Key,
@@ -249,7 +243,7 @@ fn is_change(effect: &Effect) -> bool {
     matches!(effect, Effect::Put(_) | Effect::Delete(Listing { count: 1.., .. }))
 }
 
-fn listed(header: Header, Listing { records, count, more }: Listing) -> RangeResponse {
+pub(super) fn listed(header: Header, Listing { records, count, more }: Listing) -> RangeResponse {
     RangeResponse {
         header,
         kvs: records.into_iter().map(key_value).collect(),

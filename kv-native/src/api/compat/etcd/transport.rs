@@ -81,7 +81,11 @@ fn encoded_unary(call: Unary, input: &'static str, output: &'static str) -> Hand
     Handlers { grpc: post(grpc), json: post(json) }
 }
 
-async fn grpc_unary<In: Payload, Out: Payload, F: Future<Output = Result<Out, Status>>>(
+pub(super) async fn grpc_unary<
+    In: Payload,
+    Out: Payload,
+    F: Future<Output = Result<Out, Status>>,
+>(
     app: App,
     request: Request,
     call: impl Fn(Client, In) -> F,
@@ -134,7 +138,7 @@ pub(super) fn unsupported(advice: &'static str) -> Handlers {
 }
 
 /// Ends a stream at its first error, or when the node stops, so that its client goes to another.
-fn until_stop<T: Proto>(client: &Client, responses: Messages<T>) -> Messages<T> {
+pub(super) fn until_stop<T: Proto>(client: &Client, responses: Messages<T>) -> Messages<T> {
     let next = |state: Option<(crate::service::Service, Messages<T>)>| async {
         let (service, mut responses) = state?;
         let response = tokio::select! {
@@ -148,7 +152,7 @@ fn until_stop<T: Proto>(client: &Client, responses: Messages<T>) -> Messages<T> 
 }
 
 /// Reads a body of several messages.
-async fn read_json(
+pub(super) async fn read_json(
     name: &str,
     app: App,
     request: Request,
@@ -160,7 +164,7 @@ async fn read_json(
     Ok((client, decoding::json(name, &bytes)?))
 }
 
-fn to_json(name: &str, Encoded(bytes): Encoded) -> String {
+pub(super) fn to_json(name: &str, Encoded(bytes): Encoded) -> String {
     let (dynamic, mut text) = (DynamicMessage::decode(descriptor(name), bytes), Vec::new());
     let dynamic = dynamic.expect("a message fits its own definition");
     let options = SerializeOptions::new().use_proto_field_name(true);
@@ -176,6 +180,6 @@ pub(super) fn descriptor(name: &str) -> MessageDescriptor {
         .expect("each message was generated from its descriptor")
 }
 
-fn json_response(body: Body) -> Response {
+pub(super) fn json_response(body: Body) -> Response {
     ([(CONTENT_TYPE, "application/json")], body).into_response()
 }

@@ -10,8 +10,7 @@ pub(crate) struct Healthy {
     pub(crate) node: String,
     /// `ok` from `/health`, and `ready` from `/ready`.
     pub(crate) status: String,
-    /// For clients of etcd, and only from `/health`: `true` if the node knows the leader of the first strong shard, or
-    /// else `false`.
+    /// For clients of etcd, and only from `/health`: always `true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(crate) health: Option<String>,

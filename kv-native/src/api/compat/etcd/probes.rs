@@ -1,0 +1,29 @@
+//! The probes of etcd's deployments. They need no token.
+
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+
+use crate::api::http::{App, Failure};
+
+/// Whether the node still works. Restarting it would not bring back a majority, so that does not matter here.
+pub(super) async fn live(app: App) -> Response {
+    text(app.service.as_node().view().await.map(drop).map_err(Failure::from))
+}
+
+/// Whether the node is ready, and knows a leader.
+pub(super) async fn ready(app: App) -> Response {
+    let check = async {
+        if let Some((code, message)) = app.service.cluster().not_ready_reason().await? {
+            return Err(Failure::new(code, message));
+        }
+        Ok(app.service.strong().check_leader().await?)
+    };
+    text(check.await)
+}
+
+fn text(result: Result<(), Failure>) -> Response {
+    match result {
+        Ok(()) => "ok\n".into_response(),
+        Err(it) => (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", it.message())).into_response(),
+    }
+}

@@ -1,0 +1,87 @@
+//! The streams of HTTP/2, of which one connection may have thousands.
+//!
+//! A client queues the calls beyond the [limit](crate::server::limits::Limits::streams) without any error. So calls that
+//! may never end are refused before they reach it. Streams that have no slot yet, or have been refused one, take memory
+//! that nobody has reserved. So there may be only few of them.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::{Connection, Connections};
+use crate::server::limits::Cause;
+
+/// How many refusals may wait for their client with a body, on one connection.
+const REFUSALS_WITH_BODY: u64 = 4;
+
+/// How many may wait at all while the client does not read.
+const REFUSALS_MAX: u64 = 100;
+
+/// A request that the HTTP library has taken in, and whose task has not run yet.
+pub(super) struct Unstarted(Arc<Connections>);
+
+/// A call that may stay open for any time.
+pub(super) struct Lasting(Arc<Connection>);
+
+/// An answer without a slot. Its connection counts as idle, so it may be closed to make room.
+pub(super) struct UnsentRefusal(Arc<Connection>);
+
+impl Unstarted {
+    pub(super) fn on(connection: &Connection) -> Self {
+        connection.all.unstarted.fetch_add(1, Relaxed);
+        Self(Arc::clone(&connection.all))
+    }
+
+    /// Whether no connection should take in more streams before other tasks have had their turn.
+    pub(super) fn are_many(all: &Connections) -> bool {
+        all.limits.streams() < all.unstarted.load(Relaxed)
+    }
+}
+
+impl Lasting {
+    /// `None` if it would take one of the streams that are kept for short calls.
+    pub(super) fn on(connection: &Arc<Connection>) -> Option<Self> {
+        let (before, limits) =
+            (connection.activity.lasting.fetch_add(1, Relaxed), &connection.all.limits);
+        let lasting = Self(Arc::clone(connection));
+        if before < limits.streams() - limits.streams() / 8 {
+            return Some(lasting);
+        }
+        limits.refusals.count(Cause::Requests, &connection.address);
+        None
+    }
+}
+
+impl UnsentRefusal {
+    /// Also returns whether it may have a body.
+    pub(super) fn on(connection: &Arc<Connection>) -> (Self, bool) {
+        let before = connection.activity.refusals.fetch_add(1, Relaxed);
+        (Self(Arc::clone(connection)), before < REFUSALS_WITH_BODY)
+    }
+
+    /// Whether a connection has more than it may leave unread.
+    pub(super) fn are_many(connection: &Connection) -> bool {
+        REFUSALS_MAX < connection.activity.refusals.load(Relaxed)
+    }
+
+    pub(super) fn connection(&self) -> &Connection {
+        &self.0
+    }
+}
+
+impl Drop for Unstarted {
+    fn drop(&mut self) {
+        self.0.unstarted.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for Lasting {
+    fn drop(&mut self) {
+        self.0.activity.lasting.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Drop for UnsentRefusal {
+    fn drop(&mut self) {
+        self.0.activity.refusals.fetch_sub(1, Relaxed);
+    }
+}
