@@ -1,7 +1,6 @@
 //! The state of a node: `/v1/status`, `/v1/ring`, `/v1/shards`, `/health` and `/ready`.
 
 use axum::Json;
-use axum::http::Uri;
 use axum::response::IntoResponse;
 use kv_core::model::error::Code;
 use kv_core::model::id::GroupId;
@@ -40,7 +39,10 @@ pub(super) async fn ring(call: Call) -> Answer<Ring> {
 /// Checks that this node is a member of a cluster, and knows a leader of the first `strong` shard.
 #[utoipa::path(
     get, path = "/health", operation_id = "get_health", tag = "node",
-    params(("serializable" = Option<bool>, Query, description = "With `true`, only check that it is a member.")),
+    params(
+        ("serializable" = Option<bool>, Query, description = "With `true`, only check that it is a member."),
+        ("exclude" = Option<String>, Query, description = "An alarm of etcd to ignore. No alarm makes this check fail."),
+    ),
     responses(
         (
             status = 200, body = Healthy, description = "It is healthy; `/ready` also checks that it has caught up",
@@ -52,7 +54,7 @@ pub(super) async fn ring(call: Call) -> Answer<Ring> {
         (status = 503, description = "It is not a member, knows no leader, or is stopping"),
     ),
 )]
-pub(super) async fn health(app: App, uri: Uri) -> Result<impl IntoResponse, Failure> {
+pub(super) async fn health(app: App, call: Call) -> Result<impl IntoResponse, Failure> {
     // Load balancers have no token.
     let view = app.service.as_node().view().await?;
     if !app.service.status().is_member() {
@@ -62,9 +64,7 @@ pub(super) async fn health(app: App, uri: Uri) -> Result<impl IntoResponse, Fail
         };
         return Err(Failure::new(Code::NotMember, message));
     }
-    // Other options of etcd, such as `exclude`, are ignored.
-    let mut options = uri.query().unwrap_or_default().split('&');
-    if !options.any(|it| matches!(it, "serializable=true" | "serializable=1")) {
+    if call.query.flag("serializable")? != Some(true) {
         app.service.strong().check_leader().await?;
     }
     let leader = view.groups.iter().find(|it| it.group == GroupId(0)).and_then(|it| it.leader);
