@@ -39,7 +39,7 @@ export class Machine {
     const line = ['node', '--name', name, '--listen', '127.0.0.1:0', '--with-parent', ...options];
     const { child, found: address } = await this.#start(line, /listening on (\S+);/, { ...env, FAULTS: faults });
     const url = `http://${address}`;
-    await expect.poll(async () => (await fetch(`${url}/health`)).status).toBe(200);
+    await expect.poll(async () => (await fetch(`${url}/health?serializable=true`)).status).toBe(200);
     const kv = (words, input = '') => this.kv(words, { KV_ADDR: address }, input);
     return { name, address, url, child, faults, kv };
   }

@@ -188,7 +188,10 @@ impl Recoveries {
         let whole = env.store.attempt(&mut recovery.waits, &*env.disk, |store, disk| {
             read(store, disk, &range, OnDamage::Fail)
         });
-        let Poll::Ready(whole) = whole else { return self.current = Some(recovery) };
+        let Poll::Ready(whole) = whole else {
+            // Each read gets as much time as the other owners had.
+            return self.current = Some(Recovery { expires: env.now.mono + TIMEOUT, ..recovery });
+        };
         let parts = core::mem::take(&mut recovery.parts);
         let is_first = recovery.theirs.is_none();
         let theirs = recovery.theirs.get_or_insert_default();

@@ -6,10 +6,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::time::{Sleep, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::gathering::Multiplexed;
 use super::streams::{UnsentRefusal, Unstarted};
@@ -17,6 +18,9 @@ use super::{Connection, Connections};
 use crate::server::limits::{Cause, Client};
 use crate::server::link::{ReadMarker, tune};
 use crate::server::secure::{Reach, Security, Wire};
+
+/// For how long a client may read nothing while many refusals wait for it.
+const WAIT_WITH_REFUSALS: Duration = Duration::from_millis(500);
 
 /// The other end of a connection.
 #[derive(Clone, Debug)]
@@ -90,17 +94,23 @@ impl Socket {
             self.stalled = None;
             return written;
         }
-        let Connection { activity, all, address, .. } = &*self.connection;
-        if UnsentRefusal::are_many(&self.connection) && activity.close() {
-            all.limits.refusals.count(Cause::SlowDownload, address);
-        }
         if self.is_closed(context) {
             return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
         }
         // Longer than an answer waits, so that a client which reads again learns why it has ended.
         let most = 2 * self.connection.all.limits.idle;
         let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(most)));
-        stalled.as_mut().poll(context).map(|()| Err(ErrorKind::TimedOut.into()))
+        let has_refusals = UnsentRefusal::are_many(&self.connection);
+        let soon = Instant::now() + WAIT_WITH_REFUSALS;
+        if has_refusals && soon < stalled.deadline() {
+            stalled.as_mut().reset(soon);
+        }
+        ready!(stalled.as_mut().poll(context));
+        let Connection { activity, all, address, .. } = &*self.connection;
+        if has_refusals && activity.close() {
+            all.limits.refusals.count(Cause::SlowDownload, address);
+        }
+        Poll::Ready(Err(ErrorKind::TimedOut.into()))
     }
 }
 

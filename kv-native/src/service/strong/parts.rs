@@ -58,6 +58,11 @@ impl Parts {
         Ok(Some((listing, revision)))
     }
 
+    /// A reader that continues at the same place, but reads in another way.
+    pub(crate) fn with(&self, freshness: Freshness, timeout: Option<Micros>) -> Self {
+        Self { shard: self.shard, rest: self.rest.clone(), freshness, timeout }
+    }
+
     /// A second reader of the records that are still to come. `None` unless they follow the earlier ones in the answer.
     pub(super) fn fork(&self) -> Option<Self> {
         let rest = self.rest.as_ref().filter(|rest| rest.is_in_key_order())?;

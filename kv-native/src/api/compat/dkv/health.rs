@@ -1,4 +1,4 @@
-//! The gRPC health service (`grpc.health.v1`). As for `/health`, a node is healthy while it is a member of
+//! The gRPC health service (`grpc.health.v1`). Here, a node is healthy while it is a member of
 //! a cluster. All its services have the same health, and so does the node as a whole, which has the empty
 //! name.
 

@@ -79,9 +79,10 @@ async fn read(
         false => begin(Freshness::Linearizable, None).await,
     };
     let Begun { listing, current, later } = begun.map_err(failure)?;
-    let rest = later.map(|later| Rest {
-        bytes: later.bytes,
-        responses: until_stop(&client, stream::try_unfold((client.clone(), later), next).boxed()),
+    let rest = later.map(|later| {
+        let (bytes, next) = (later.bytes, move |state| next(state, is_serializable));
+        let responses = stream::try_unfold((client.clone(), later), next).boxed();
+        Rest { bytes, responses: until_stop(&client, responses) }
     });
     Ok((listed(client.header(current), listing), rest))
 }
@@ -89,11 +90,21 @@ async fn read(
 /// Reads the next records, and checks that they are those that were measured.
 async fn next(
     (client, mut later): (Client, Box<Later>),
+    is_serializable: bool,
 ) -> Result<Option<(RangeResponse, (Client, Box<Later>))>, Status> {
     let differs = || Status::internal("the range has changed while it was read; read it again");
     while later.bytes > 0 {
         let step = client.for_step();
-        let part = later.parts.next(step.service.strong()).await.map_err(failure)?;
+        let read = |freshness, timeout| {
+            let (mut parts, strong) = (later.parts.with(freshness, timeout), step.service.strong());
+            async move { Ok((parts.next(strong).await?, parts)) }
+        };
+        let read = match is_serializable {
+            true => client.at_best(read).await,
+            false => read(Freshness::Linearizable, None).await,
+        };
+        let part;
+        (part, later.parts) = read.map_err(failure)?;
         let kvs = Vec::from_iter(part.ok_or_else(differs)?.0.records.into_iter().map(key_value));
         if !kvs.is_empty() {
             let response = RangeResponse { kvs, ..RangeResponse::default() };
