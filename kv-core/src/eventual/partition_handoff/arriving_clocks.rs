@@ -4,7 +4,7 @@
 //! later, and then continues with the page at which it has stopped.
 
 use alloc::borrow::Cow;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, VecDeque};
 use core::task::Poll;
 
 use bytes::Bytes;
@@ -21,9 +21,12 @@ use crate::model::message::eventual::anti_entropy::{Covered, Versions};
 use crate::model::version::Object;
 use crate::storage::Waits;
 
-/// For each member, the message that is partly handled, and the key at which it continues.
+/// The most messages whose progress is kept. Any other begins again.
+const MESSAGES_MAX: usize = 256;
+
+/// The messages that are partly handled, each with the key at which it continues. The latest comes last.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ArrivingClocks(BTreeMap<NodeId, ((Epoch, CorrelationId), Bytes)>);
+pub(crate) struct ArrivingClocks(VecDeque<((NodeId, Epoch, CorrelationId), Bytes)>);
 
 impl ArrivingClocks {
     /// Adopts a clock and confirms it, unless the disk prevents that for now.
@@ -42,7 +45,9 @@ impl ArrivingClocks {
         {
             return;
         }
-        if let Some((_, next)) = self.0.remove(&from).filter(|it| it.0 == (epoch, correlation)) {
+        let message = (from, epoch, correlation);
+        let place = self.0.iter().position(|(it, _)| *it == message);
+        if let Some((_, next)) = place.and_then(|place| self.0.remove(place)) {
             covered.start = next;
         }
         let mut rest = Covered { end: covered.end, ..Covered::all_from(covered.start) };
@@ -50,7 +55,8 @@ impl ArrivingClocks {
         if adopt(env, replica, versions, &mut rest, waits).is_some() {
             env.out.send(from, None, env.store.end(), EventualMessage::HandedOff { correlation });
         } else {
-            self.0.insert(from, ((epoch, correlation), rest.start));
+            self.0.drain(..self.0.len().saturating_sub(MESSAGES_MAX - 1));
+            self.0.push_back((message, rest.start));
         }
     }
 }
