@@ -49,6 +49,7 @@ use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::raft::{Entry as LogEntry, Manifest, Payload, RaftBody};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
+use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
@@ -103,6 +104,8 @@ records! {
     148 => strong::Chunk<'_>,
     149 => check::StoppedReplica,
     150 => backup::Page<'_>,
+    151 => strong::Stepwise,
+    152 => strong::Deletions,
 }
 
 /// A key of the store with its value, which is itself a record or empty.
@@ -161,25 +164,48 @@ pub fn version_of(message: &Message) -> ClusterVersion {
     if matches!(message, Message::Eventual(EventualMessage::StoredAll { .. })) {
         return ClusterVersion::SHARED_CONFIRMATIONS;
     }
+    if needs_deletions(message) {
+        return ClusterVersion::LARGE_DELETES;
+    }
     let is_recovery =
         |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));
-    let has_recovery = |entry: &LogEntry| {
-        let Payload::Command(bytes) = &entry.payload else { return false };
-        decode(bytes).is_ok_and(|node::Proposal { command, .. }| is_recovery(&command))
-            || decode(bytes).is_ok_and(|strong::Command { change, .. }| {
-                matches!(change, strong::Change::Resume(_))
-            })
-    };
     let needs_recovery = match message {
         Message::Cluster(ClusterMessage::Survey { .. } | ClusterMessage::Replicas { .. }) => true,
         Message::Cluster(ClusterMessage::Propose { command, .. }) => is_recovery(command),
-        Message::Raft(messages) => messages.iter().any(|message| match &message.body {
-            RaftBody::Append { entries, .. } => entries.iter().any(has_recovery),
-            _ => false,
+        _ => has_command(message, |bytes| {
+            decode(bytes).is_ok_and(|node::Proposal { command, .. }| is_recovery(&command))
+                || decode(bytes).is_ok_and(|strong::Command { change, .. }| {
+                    matches!(change, strong::Change::Resume(_))
+                })
         }),
-        _ => false,
     };
     if needs_recovery { ClusterVersion::RECOVERY } else { ClusterVersion::FIRST }
+}
+
+/// Whether a message appends a command to a log whose encoding passes a test.
+fn has_command(message: &Message, test: impl Fn(&[u8]) -> bool) -> bool {
+    let Message::Raft(messages) = message else { return false };
+    let passes = |entry: &LogEntry| matches!(&entry.payload, Payload::Command(it) if test(it));
+    messages.iter().any(|message| match &message.body {
+        RaftBody::Append { entries, .. } => entries.iter().any(passes),
+        _ => false,
+    })
+}
+
+/// Whether a message belongs to a large delete, or to the watch of one. Only a [`strong::Stepwise`] command begins one.
+fn needs_deletions(message: &Message) -> bool {
+    let is_new = |message: &StrongMessage| match message {
+        StrongMessage::Forward { request, .. } => {
+            matches!(**request, StrongRequest::Deletion { .. } | StrongRequest::ChangesOf { .. })
+        }
+        StrongMessage::Answer { result, .. } => {
+            matches!(result.as_deref(), Ok(StrongReply::Divided(_)))
+        }
+    };
+    match message {
+        Message::Strong(messages) => messages.iter().any(is_new),
+        _ => has_command(message, |bytes| bytes.first() == Some(&strong::Stepwise::TAG)),
+    }
 }
 
 /// Whether a message belongs to a check of folders or replicas, or reports its result.

@@ -273,6 +273,10 @@ pub enum Bug {
     LeaderUnprotected,
     /// A partition belongs to the member whose position is its number modulo the number of members.
     PartitionsByModulo,
+    /// Reads show the keys of a large delete until they are removed.
+    DeletedKeysShown,
+    /// Watches report the revision of a large delete before all of its keys are removed.
+    DeletionReportedEarly,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -433,13 +437,15 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 59] = [
+    pub const PROMISES: [Self; 61] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
         Self::ExpiryUnreported,
         Self::CompareSeesOwnWrites,
         Self::RenewedLeaseExpires,
+        Self::DeletedKeysShown,
+        Self::DeletionReportedEarly,
         Self::OldValuesKept,
         Self::DigestsNotCompared,
         Self::ZonesIgnored,

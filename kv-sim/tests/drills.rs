@@ -147,6 +147,7 @@ fn drill_for(bug: Bug) -> &'static str {
     match bug {
         Bug::ExpiryUnreported => "strong model",
         Bug::CompareSeesOwnWrites | Bug::RenewedLeaseExpires => "transactions",
+        Bug::DeletedKeysShown | Bug::DeletionReportedEarly => "large deletes",
         Bug::OldValuesKept => "history",
         Bug::DigestsNotCompared => "wrong replica",
         Bug::LateAnswerIgnored => "lost zone",

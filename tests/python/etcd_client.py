@@ -114,6 +114,30 @@ async def large_range(address):
         expect((announced > 70 * 2**20, len(sent) < announced), (True, True))
 
 
+async def large_delete(address, count):
+    """Each of two watches on one stream gets all keys below `k`, in fragments with nothing else between them."""
+    async with client(address) as store:
+        stream, count = rpc.WatchStub(store.channel).Watch(), int(count)
+        for _ in range(2):
+            await stream.write(rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", range_end=b"l")))
+            expect((await stream.read()).created, True)
+        deleted = await rpc.KVStub(store.channel).DeleteRange(rpc.DeleteRangeRequest(key=b"k", range_end=b"l"))
+        expect(deleted.deleted, count)
+        watches = set()
+        for _ in range(2):
+            parts = [await stream.read()]
+            while parts[-1].fragment:
+                parts.append(await stream.read())
+            changed = [event.kv for part in parts for event in part.events]
+            expect((len(changed), len({it.key for it in changed})), (count, count))
+            revision = deleted.header.revision
+            expect({it.mod_revision for it in changed}, {revision})
+            expect([part.header.revision for part in parts], [revision - 1] * (len(parts) - 1) + [revision])
+            expect(len({part.watch_id for part in parts}), 1)
+            watches.add(parts[0].watch_id)
+        expect(len(watches), 2)
+
+
 async def many_streams(address):
     """With 256 MiB, a connection has 192 streams, of which 168 may last."""
     async with client(address) as store:
@@ -145,5 +169,5 @@ async def certificates(address, folder):
     expect(await answers(), ["etcdserver: user name is empty"] * 3)
 
 
-scenario = {it.__name__: it for it in [cluster, large_range, many_streams, certificates]}[sys.argv[1]]
+scenario = {it.__name__: it for it in [cluster, large_range, large_delete, many_streams, certificates]}[sys.argv[1]]
 asyncio.run(asyncio.wait_for(scenario(*sys.argv[2:]), 2 * TIMEOUT))

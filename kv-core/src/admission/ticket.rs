@@ -75,6 +75,7 @@ pub(super) fn classify(request: &Request) -> (Option<Gate>, Option<Micros>) {
         },
         Request::Strong { request, timeout } => match request {
             StrongRequest::Watch { .. }
+            | StrongRequest::ChangesOf { .. }
             | StrongRequest::Leader { .. }
             | StrongRequest::MoveLeader { .. } => return (None, *timeout),
             _ if request.is_renewal() => (strong, Kind::Renewal, *timeout),

@@ -7,8 +7,8 @@ use thiserror::Error;
 
 use crate::causal;
 use crate::format::backup::{Description, Page, Part, SavedKey};
-use crate::format::keys::shard::{DATA, EXPIRING, INFO, LEASED, LEASES};
-use crate::format::strong::{End, Info, Stored, StoredLease};
+use crate::format::keys::shard::{DATA, DELETIONS, EXPIRING, INFO, LEASED, LEASES};
+use crate::format::strong::{Deletions, End, Info, Stored, StoredLease};
 use crate::format::{self, Entry};
 use crate::model::causality::{Version, partition_of};
 use crate::model::id::{LeaseId, Revision, ShardId};
@@ -24,6 +24,8 @@ use crate::strong::Strong;
 pub struct Reader {
     description: Option<Description>,
     part: Option<Part>,
+    /// Those of the shard that is being read.
+    deletions: Deletions,
 }
 
 /// Something that a backup contains.
@@ -85,12 +87,12 @@ impl Reader {
                 self.description = Some(description)
             }
             (Page::Begin(part), Some(shards), before) if follows(part, before, shards) => {
-                self.part = Some(part)
+                (self.part, self.deletions) = (Some(part), Deletions::default())
             }
             (Page::Entries(entries), _, Some(Part::Strong(shard))) => {
                 return entries
                     .into_iter()
-                    .filter_map(|entry| strong_item(shard, entry).transpose())
+                    .filter_map(|entry| strong_item(shard, entry, &mut self.deletions).transpose())
                     .collect();
             }
             (Page::Entries(entries), _, Some(Part::Causal(_))) => {
@@ -138,17 +140,25 @@ fn is_key(key: &[u8]) -> bool {
     KEY_BYTES.contains(&key.len())
 }
 
-/// `None` for an entry of an index.
-fn strong_item(
+/// `None` for an entry of an index, and for a key that is deleted but still stored.
+fn strong_item<'a>(
     shard: ShardId,
-    Entry { key, value }: Entry<'_>,
-) -> Result<Option<Item<'_>>, Malformed> {
+    Entry { key, value }: Entry<'a>,
+    deletions: &mut Deletions,
+) -> Result<Option<Item<'a>>, Malformed> {
     let malformed = Malformed("an entry of a strong shard");
     let rest = key.strip_prefix(&Strong::range(shard).0).ok_or(malformed)?;
     Ok(Some(match rest {
+        [DELETIONS] => {
+            *deletions = format::decode(value).map_err(|_| malformed)?;
+            return Ok(None);
+        }
         [DATA, key @ ..] if is_key(key) => {
-            let Stored { end, value, .. } =
-                format::decode_borrowed(value).map_err(|_| malformed)?;
+            let stored = format::decode_borrowed(value).map_err(|_| malformed)?;
+            if deletions.hiding(key, &stored, Revision(u64::MAX)).is_some() {
+                return Ok(None);
+            }
+            let Stored { end, value, .. } = stored;
             let (expires, lease) = match end {
                 End::Never => (None, None),
                 End::At(time) => (Some(time), None),

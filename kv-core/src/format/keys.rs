@@ -53,6 +53,8 @@ pub mod group {
 
 /// The parts of the state of a shard.
 pub mod shard {
+    /// Which keys are being deleted. It comes before these keys, so that the reader of a backup can skip them.
+    pub const DELETIONS: u8 = b'b';
     /// A session. Its name follows.
     pub const SESSIONS: u8 = b'c';
     /// The value under a client's key, which follows.

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::model::auth::KeyRange;
 use crate::model::id::{Index, LeaseId, Revision};
 use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{LeaseAction, Scope, StrongReply, Transaction, WriteOperation};
@@ -19,6 +20,20 @@ pub(crate) struct Command {
     /// Whether the values that it replaces are kept. On a full disk, a delete must not copy them.
     pub(crate) keeps_history: bool,
     pub(crate) change: Change,
+}
+
+/// A command whose deletes may be of any size, and whose leases may, too. It removes only a portion of the keys itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stepwise {
+    pub(crate) portion: Portion,
+    pub(crate) command: Command,
+}
+
+/// A number of records and their size, whichever is reached first. The last record may exceed the size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Portion {
+    pub(crate) keys: u32,
+    pub(crate) bytes: u32,
 }
 
 /// The change that a command makes.
@@ -56,6 +71,8 @@ pub(crate) enum Change {
     /// Begins an era, in which earlier entries may be lost. Skips the revisions and the sessions that these may have had,
     /// with the help of this time, and makes the history unavailable.
     Resume(Wall),
+    /// Removes some of the records that the oldest [`Deletion`] hides.
+    ContinueDeletion(Portion),
 }
 
 /// How much history a shard keeps. It is part of a command, because the settings of replicas may differ for a while.
@@ -130,6 +147,33 @@ pub(crate) struct Event {
     pub(crate) at: LogTime,
     /// The size of the old value that is kept; 0 if none is.
     pub(crate) old_bytes: u64,
+}
+
+/// The large deletes of a shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Deletions {
+    /// Those whose records are not all removed, oldest first.
+    pub(crate) open: Vec<Deletion>,
+    /// The revision and the final count of the latest others, oldest first.
+    pub(crate) finished: Vec<(Revision, u64)>,
+    /// The sum of all counts that there have ever been.
+    pub(crate) removed: u64,
+}
+
+/// Records that a revision has deleted, but that are still stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Deletion {
+    /// It concerns only records that were written before this revision.
+    pub(crate) revision: Revision,
+    pub(crate) at: LogTime,
+    /// Where the remaining records are.
+    pub(crate) keys: KeyRange,
+    /// If it is the end of a lease, it concerns only the records of that.
+    pub(crate) lease: Option<LeaseId>,
+    /// The position of the next event in its revision.
+    pub(crate) position: u32,
+    /// How many records were removed after the entry that made the revision.
+    pub(crate) count: u64,
 }
 
 /// What the store keeps of a lease.

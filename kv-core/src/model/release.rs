@@ -25,6 +25,8 @@ impl ClusterVersion {
     pub const FAIR_SHARES: Self = Self(3);
     /// Confirms several writes of `eventual` in one message.
     pub const SHARED_CONFIRMATIONS: Self = Self(3);
+    /// Deletes ranges and leases of any size.
+    pub const LARGE_DELETES: Self = Self(3);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.

@@ -4,10 +4,29 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::format;
-pub(super) use crate::format::strong::{Change, Command, Retention, WriteId};
+use super::Env;
+use crate::format::strong::Stepwise;
+pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
+use crate::format::{self, Record};
 use crate::model::error::ReadFault;
-use crate::model::request::strong::{Action, LeaseAction, Step, Transaction, WriteOperation};
+use crate::model::limit::Limit;
+use crate::model::release::ClusterVersion;
+use crate::model::request::strong::{
+    Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Step, Transaction,
+    WriteOperation,
+};
+
+/// How many keys a command deletes by itself, and how many changes of a revision a watch gets at once.
+const KEYS_AT_ONCE: Limit = Limit { usual: REVISION_KEYS_MAX as u32, lowest: 2 };
+
+/// The same for the bytes of their records.
+const BYTES_AT_ONCE: Limit = Limit { usual: REVISION_BYTES_MAX as u32, lowest: 256 };
+
+/// How much of a revision is handled at once. `None` while the cluster cannot divide revisions.
+pub(super) fn first_portion(env: &Env<'_>) -> Option<Portion> {
+    let [keys, bytes] = [KEYS_AT_ONCE, BYTES_AT_ONCE].map(|it| env.settings.limit(it) as u32);
+    (ClusterVersion::LARGE_DELETES <= env.layout.version).then_some(Portion { keys, bytes })
+}
 
 /// The writes in an encoded command, for tools that show a log.
 #[must_use]
@@ -50,6 +69,7 @@ pub fn summary_of(command: &[u8]) -> Summary {
         Ok(Change::Lease { .. }) => "lease",
         Ok(Change::OpenSession) => "session",
         Ok(Change::Tick { .. }) => "clock",
+        Ok(Change::ContinueDeletion(_)) => "delete",
         Ok(Change::Compact(_)) => "compact",
         Ok(Change::Advance(_) | Change::Resume(_)) => "revision",
         Err(_) => "unknown",
@@ -61,8 +81,37 @@ impl Command {
         format::encode_exactly(self)
     }
 
+    /// Encodes it with a portion, if there is one and it can make a difference.
+    pub(super) fn encode_with(self, portion: Option<Portion>) -> Bytes {
+        let needs_portion = match &self.change {
+            Change::Transact { transaction, .. } => {
+                transaction.leases().next().is_some()
+                    || transaction.0.iter().any(|step| match step {
+                        Step::Put { lifetime, .. } => *lifetime == Lifetime::Unchanged,
+                        step => matches!(step, Step::Delete { .. }),
+                    })
+            }
+            Change::Lease { action, .. } => *action == LeaseAction::Revoke,
+            change => matches!(change, Change::Tick { .. }),
+        };
+        match portion.filter(|_| needs_portion) {
+            Some(portion) => format::encode_exactly(&Stepwise { portion, command: self }),
+            None => self.encode(),
+        }
+    }
+
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
-        format::decode(bytes).map_err(|_| ReadFault::Undecodable("a command of a shard"))
+        Self::decode_with_portion(bytes).map(|(command, _)| command)
+    }
+
+    pub(super) fn decode_with_portion(bytes: &[u8]) -> Result<(Self, Option<Portion>), ReadFault> {
+        let decoded = match bytes.first() {
+            Some(&Stepwise::TAG) => {
+                format::decode(bytes).map(|Stepwise { portion, command }| (command, Some(portion)))
+            }
+            _ => format::decode(bytes).map(|command| (command, None)),
+        };
+        decoded.map_err(|_| ReadFault::Undecodable("a command of a shard"))
     }
 
     /// The keys to which this command may give a new revision.
@@ -88,7 +137,11 @@ impl Command {
             }
             Ok(Change::Lease { action, .. }) => !matches!(action, LeaseAction::Grant(_)),
             Ok(
-                Change::Tick { .. } | Change::Compact(_) | Change::Advance(_) | Change::Resume(_),
+                Change::Tick { .. }
+                | Change::Compact(_)
+                | Change::Advance(_)
+                | Change::Resume(_)
+                | Change::ContinueDeletion(_),
             ) => true,
             Ok(Change::OpenSession) | Err(_) => false,
         }

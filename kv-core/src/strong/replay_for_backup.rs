@@ -130,7 +130,8 @@ fn replay(
         }
     }
     let commands = group.uncommitted().flat_map(|it| Command::decode(it));
-    let doubtful = commands.filter(|it| !matches!(it.change, Change::Tick { .. })).count() as u64;
+    let is_own = |it: &Change| matches!(it, Change::Tick { .. } | Change::ContinueDeletion(_));
+    let doubtful = commands.filter(|it| !is_own(&it.change)).count() as u64;
     if doubtful > 0 {
         for command in lost_majority::first_commands(Some(&group), now) {
             let id = EntryId { index: state.applied().next(), ..group.log().last() };

@@ -3,7 +3,9 @@
 //! A request passes [`validation`], and becomes an [`operation`]. [`Operations`] owns it until it is answered or
 //! times out. It borrows the [`Shards`] to carry it out here ([`local`], [`reader`]), or asks another node
 //! ([`forward`], [`outgoing`]). Watches wait at replicas that are known to be up to date ([`watch_sources`]).
+//! The answer to a large delete waits for its count ([`deleting`]).
 
+mod deleting;
 mod forward;
 mod local;
 mod operation;
@@ -251,7 +253,10 @@ impl Operations {
 
     pub(super) fn recall(&mut self, now: Mono, id: RequestId) -> Option<(Request, ReplyLimit)> {
         let (id, operation) = self.open.of_client(id)?;
-        if operation.in_doubt || !matches!(operation.phase, Phase::Waiting(_)) {
+        if operation.in_doubt
+            || operation.may_take_effect()
+            || !matches!(operation.phase, Phase::Waiting(_))
+        {
             return None;
         }
         let (request, timeout) = (operation.request.clone(), Some(operation.deadline - now));
@@ -303,6 +308,7 @@ impl Operations {
 
     /// Answers an operation and removes it.
     fn finish(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
+        let Some(result) = self.await_counts(env, id, result) else { return };
         let Some(operation) = self.open.get(&id) else { return };
         let in_doubt = operation.in_doubt && operation.has_effect();
         // An error of the last attempt says nothing about earlier ones that may have taken effect.

@@ -33,7 +33,7 @@ use bytes::Bytes;
 use self::damage::Damage;
 use self::replica::{ShardReplica, Woken};
 use super::Env;
-use super::command::{Change, Command};
+use super::command::{Change, Command, first_portion};
 use super::full_disk::is_out_of_space;
 use super::state::{NotApplied, State};
 use crate::model::error::ReadFault;
@@ -56,7 +56,7 @@ pub(super) struct Shards {
     replicas: BTreeMap<ShardId, ShardReplica>,
     /// The shards for which reads or writes have gathered in this turn.
     gathered: BTreeSet<ShardId>,
-    /// The shards that need ticks, because something expires or history should go.
+    /// The shards that need ticks, because something expires, is being deleted, or history should go.
     ticking: BTreeSet<ShardId>,
     /// The shards whose snapshot is being made or installed, chunk by chunk.
     transferring: BTreeSet<ShardId>,
@@ -112,7 +112,7 @@ impl Shards {
         disk: &dyn Disk,
     ) -> Result<(), ReadFault> {
         let replica = ShardReplica::new(State::open(shard, stream, store, disk)?, self.now);
-        if replica.state().next_expiry().is_some() {
+        if replica.state().needs_ticks() {
             self.ticking.insert(shard);
         }
         self.replicas.insert(shard, replica);
@@ -219,7 +219,8 @@ impl Shards {
             {
                 let Some((change, size)) = change_of(correlation) else { continue };
                 bytes += size;
-                let command = Command { stamp, keeps_history, change }.encode();
+                let command =
+                    Command { stamp, keeps_history, change }.encode_with(first_portion(env));
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

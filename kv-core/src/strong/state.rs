@@ -5,11 +5,13 @@
 //!
 //! A command reads the store through a [`View`], and collects its changes in a [`Draft`]: [`transaction`] for keys,
 //! [`leases`], and, for ticks, [`key_and_lease_expiry`] and [`history`]. A command that is refused leaves its draft unused.
+//! What is too much to delete in one step goes to [`deletions`].
 //!
 //! The state is written to the node's store in batches that are not logged ([`Store::apply_unlogged`]),
 //! because the shard's own log already contains the changes. After a crash the store reports how far it
 //! got, and the later entries are applied again.
 
+mod deletions;
 mod history;
 mod key_and_lease_expiry;
 mod known_records;
@@ -21,11 +23,13 @@ mod replaced;
 mod tests;
 mod transaction;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::task::Poll;
 
 use self::pending_effects::Draft;
 
+pub(super) use self::history::Bounds;
 pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
 use super::command::{Change, Command, Retention, WriteId};
@@ -33,7 +37,8 @@ use super::prefetch::EntryPrefetch;
 use super::sessions::{SessionCheck, Sessions};
 use super::store_key;
 use crate::format;
-use crate::format::strong::{History, Info, Session};
+use crate::format::strong::{Deletions, History, Info, Session};
+use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault, RequestError, Unreadable};
 use crate::model::id::{Index, Revision, ShardId};
 use crate::model::message::raft::{Entry, Payload};
@@ -55,6 +60,7 @@ pub(crate) struct State {
     stream: u64,
     info: Info,
     sessions: Sessions,
+    deletions: Arc<Deletions>,
     /// Nothing expires before this time, and nothing at all if it is `None`. Each tick makes it exact.
     next_expiry: Option<LogTime>,
     /// What the open batch must end with, and by how many bytes its entries have shrunk the state.
@@ -88,6 +94,8 @@ pub(super) struct Applied {
     pub(super) answer: Option<Result<StrongReply, RequestError>>,
     /// The changed keys, in the order of their revisions.
     pub(super) changes: Vec<KeyChange>,
+    /// The revisions that have deleted more keys than these, each with where they are.
+    pub(super) deferred: Vec<(Revision, KeyRange)>,
     /// By how many bytes the current values and the history have shrunk.
     pub(super) freed: u64,
 }
@@ -108,6 +116,7 @@ impl State {
             stream,
             info,
             sessions: Sessions::default(),
+            deletions: Arc::default(),
             next_expiry: None,
             unwritten: None,
         }
@@ -124,6 +133,10 @@ impl State {
         if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::INFO), disk)? {
             state.info = format::decode(&bytes)
                 .map_err(|_| ReadFault::Undecodable("the position of a shard"))?;
+        }
+        if let Some(bytes) = store.peek(&store_key::kind(shard, store_key::DELETIONS), disk)? {
+            let undecodable = |_| ReadFault::Undecodable("the deletions of a shard");
+            state.deletions = Arc::new(format::decode(&bytes).map_err(undecodable)?);
         }
         let prefix = store_key::kind(shard, store_key::SESSIONS);
         let mut scan = store.scan_prefix(&prefix, &prefix);
@@ -179,6 +192,16 @@ impl State {
         self.next_expiry
     }
 
+    /// Whether deleted keys have yet to be removed.
+    pub(super) fn is_deleting(&self) -> bool {
+        !self.deletions.open.is_empty()
+    }
+
+    /// Whether its leader has work to do, now or later, whatever the settings are.
+    pub(super) fn needs_ticks(&self) -> bool {
+        self.next_expiry.is_some() || self.is_deleting()
+    }
+
     /// Whether enough history should go to be worth a tick at this time.
     pub(super) fn has_excess_history(&self, retention: Retention, now: LogTime) -> bool {
         self.info.history.has_excess(self.info.revision, retention, now)
@@ -196,7 +219,8 @@ impl State {
         store: &'a mut Store,
         disk: &'a dyn Disk,
     ) -> View<'a> {
-        View { shard: self.shard, info: self.info, now, store, disk, known: None }
+        let deletions = Arc::clone(&self.deletions);
+        View { shard: self.shard, info: self.info, deletions, now, store, disk, known: None }
     }
 
     /// Applies the next entry. Nothing has changed if it fails. Without `prefetch`, it waits for the disk if it must.
@@ -214,10 +238,14 @@ impl State {
             self.skip_to(index);
             return Ok(Applied::default());
         };
-        let Command { stamp, keeps_history, change } = Command::decode(bytes)?;
+        let (Command { stamp, keeps_history, change }, portion) =
+            Command::decode_with_portion(bytes)?;
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
-        let new_draft =
-            || Draft::new(self.shard, info, keeps_history, self.sessions.expired(info.clock));
+        let new_draft = || {
+            let mut draft = Draft::new(self.shard, info, &self.deletions, keeps_history);
+            (draft.portion, draft.ended_sessions) = (portion, self.sessions.expired(info.clock));
+            draft
+        };
         let work = |store: &mut Store, disk: &dyn Disk, known: &mut KnownRecords| {
             let mut draft = new_draft();
             let mut view = View { known: Some(known), ..self.view(info.clock, store, disk) };
@@ -256,6 +284,9 @@ impl State {
                 draft.remove_history(view, retention, most)?;
                 draft.expire(view, most)?;
                 return Ok(None);
+            }
+            Change::ContinueDeletion(portion) => {
+                return draft.continue_deletion(view, portion).map(|()| None);
             }
             Change::OpenSession => {
                 let Info { applied, clock, session_base, .. } = draft.info;
@@ -328,12 +359,14 @@ impl State {
 
     /// Writes a draft to the store, and then updates the state in memory.
     fn commit(&mut self, mut draft: Draft, store: &mut Store) -> Result<Applied, NotApplied> {
-        draft.complete();
+        draft.complete(&self.deletions);
         store.apply_unlogged_part(&draft.batch, draft.shared).map_err(NotApplied::Refused)?;
         let freed = draft.freed + draft.removed_history;
         self.unwritten =
             Some((draft.info, freed + self.unwritten.map_or(0, |(_, earlier)| earlier)));
-        self.info = draft.info;
+        let new = draft.deletions.open.iter().filter(|it| self.info.revision < it.revision);
+        let deferred = new.map(|it| (it.revision, it.keys.clone())).collect();
+        (self.info, self.deletions) = (draft.info, draft.deletions);
         for id in draft.ended_sessions {
             self.sessions.remove(id);
         }
@@ -342,7 +375,7 @@ impl State {
         }
         self.next_expiry =
             earliest(self.next_expiry.filter(|_| !draft.knows_all_expiries), draft.next_expiry);
-        Ok(Applied { answer: None, changes: draft.changes, freed })
+        Ok(Applied { answer: None, changes: draft.changes, deferred, freed })
     }
 }
 

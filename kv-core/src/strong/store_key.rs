@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::format;
 use crate::format::keys::SHARDS;
 pub(super) use crate::format::keys::shard::{
-    DATA, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, SESSIONS,
+    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, SESSIONS,
 };
 pub(super) use crate::format::strong::{End, Stored};
 use crate::model::auth::KeyRange;
@@ -78,7 +78,7 @@ pub(super) fn kind(shard: ShardId, kind: u8) -> [u8; 6] {
 /// The ranges of store keys that a backup saves: all but the sessions and the history.
 pub(super) fn saved(shard: ShardId) -> Vec<(Vec<u8>, Vec<u8>)> {
     let range = |tag: u8| (kind(shard, tag).into(), kind(shard, tag + 1).into());
-    [DATA, INFO, LEASED, LEASES, EXPIRING].map(range).into()
+    [DELETIONS, DATA, INFO, LEASED, LEASES, EXPIRING].map(range).into()
 }
 
 /// A store key of one kind, built from parts.
@@ -185,6 +185,7 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
     let text = crate::text::exact;
     let what = match *kind {
         DATA => text(rest),
+        DELETIONS => String::from("large deletes"),
         INFO => String::from("last applied entry"),
         SESSIONS => format!("session {}", u64::from_be_bytes(rest.try_into().ok()?)),
         HISTORY => format!("change at revision {}", parse_numbered(store_key)?.0),

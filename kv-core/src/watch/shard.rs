@@ -6,6 +6,8 @@
 //! To confirm that nothing is missed, the watch finds the *head* of the shard with a linearizable read. If it has not
 //! come that far, it asks whether the replica at which it waits has. The open request stays meanwhile, because it has
 //! passed changes of other keys, which may be compacted by now.
+//!
+//! A revision that is too large for one answer is read in parts. The position stays before it until the last one.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -50,6 +52,13 @@ impl Subject {
         Request::Strong { request, timeout: waits.then_some(self.wait) }
     }
 
+    fn part(&self, revision: Revision, from: u32) -> Request {
+        let (Self { shard, previous, .. }, keys) = (self, self.keys.clone());
+        let request =
+            StrongRequest::ChangesOf { shard: *shard, keys, previous: *previous, revision, from };
+        Request::Strong { request, timeout: None }
+    }
+
     fn request(&self, after: Option<Revision>, limit: u32, waits: bool) -> StrongRequest {
         let Self { shard, previous, .. } = *self;
         StrongRequest::Watch { shard, keys: self.keys.clone(), previous, waits, after, limit }
@@ -72,6 +81,16 @@ pub enum News {
     Begun,
     /// The changes up to the new position, oldest first. There may be none.
     Changes(Vec<KeyChange>),
+    /// Some changes of a revision that is reported in several parts. Only the last may be empty.
+    #[allow(missing_docs, reason = "the variant explains its fields")]
+    Part { revision: Revision, changes: Vec<KeyChange>, is_last: bool },
+}
+
+/// How far the revision after the position has been read.
+#[derive(Clone, Copy, Debug, Default)]
+struct Divided {
+    from: u32,
+    has_reported: bool,
 }
 
 /// The watch of one shard. After each call that changes it, take its [steps](Self::steps).
@@ -82,6 +101,7 @@ pub struct ShardWatch {
     after: Option<Revision>,
     /// The latest revision that the shard is known to have.
     head: Revision,
+    divided: Option<Divided>,
     phase: Phase,
     /// Whether the open request for changes waits for one. Only then does its silence mean anything.
     waits: bool,
@@ -122,6 +142,7 @@ impl ShardWatch {
             subject,
             after: Some(after),
             head: after,
+            divided: None,
             phase: Phase::Following,
             waits: true,
             failing_since: None,
@@ -167,7 +188,10 @@ impl ShardWatch {
     /// Adds the requests that are due, in slots with this number.
     pub fn steps<E>(&mut self, number: u64, steps: &mut VecDeque<Step<E>>) {
         if let Some(pause) = self.next_changes.take() {
-            let request = self.subject.changes(self.position(), self.waits);
+            let request = match self.divided {
+                Some(Divided { from, .. }) => self.subject.part(self.position().next(), from),
+                None => self.subject.changes(self.position(), self.waits),
+            };
             steps.push_back(Step::Ask(Slot::Changes(number), Box::new(request), pause));
         }
         let Some(pause) = self.next_check.take() else { return };
@@ -193,6 +217,15 @@ impl ShardWatch {
         let news = match (slot, answer) {
             (Slot::Changes(_), Ok(Reply::Strong(StrongReply::Changes { changes, upto }))) => {
                 self.on_changes(changes, upto)
+            }
+            (Slot::Changes(_), Ok(Reply::Strong(StrongReply::Divided(revision)))) => {
+                self.on_changes(Vec::new(), revision.previous());
+                self.divided = Some(Divided::default());
+                self.ask_again(Micros(0));
+                News::Nothing
+            }
+            (Slot::Changes(_), Ok(Reply::Strong(StrongReply::ChangesOf { changes, next }))) => {
+                self.on_part(changes, next)?
             }
             (Slot::Changes(_), Err(error)) => self.on_failure(now, settings, error)?,
             (_, Err(error)) => self.on_check(Err(error))?,
@@ -221,6 +254,26 @@ impl ShardWatch {
             (self.waits, self.next_check) = (changes.is_empty(), AT_ONCE);
         }
         News::Changes(changes)
+    }
+
+    fn on_part(&mut self, changes: Vec<KeyChange>, next: Option<u32>) -> Result<News, End> {
+        let Divided { from, has_reported } = self.divided.take().ok_or(End::UnexpectedReply)?;
+        let revision = self.position().next();
+        let Some(next) = next else {
+            return Ok(match self.on_changes(changes, revision) {
+                News::Changes(changes) if has_reported => {
+                    News::Part { revision, changes, is_last: true }
+                }
+                whole => whole,
+            });
+        };
+        let has_reported = has_reported || !changes.is_empty();
+        (self.divided, self.failing_since) = (Some(Divided { from: next, has_reported }), None);
+        self.ask_again(if next == from { RETRY } else { Micros(0) });
+        Ok(match changes.is_empty() {
+            true => News::Nothing,
+            false => News::Part { revision, changes, is_last: false },
+        })
     }
 
     fn on_failure(

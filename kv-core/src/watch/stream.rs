@@ -2,6 +2,9 @@
 //!
 //! Unlike other watches, these may begin in the future, and wait for a busy node without a limit. One whose changes are
 //! compacted ends alone. Any other end is that of the whole stream, and the client continues at another node.
+//!
+//! A revision that is too large for one event comes in several. Clients join these only if nothing comes between them, so
+//! the rest of the stream waits meanwhile.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -44,6 +47,8 @@ pub enum StreamEvent {
     Refused(Refusal),
     /// The changes for a watch up to a revision. Without any, this is a sign of life.
     Changed { id: u64, changes: Vec<KeyChange>, upto: Revision },
+    /// Some changes of the revision after `upto`. The next event for this watch continues them.
+    Part { id: u64, changes: Vec<KeyChange>, upto: Revision },
     /// A watch has ended, because only the changes from `oldest` on are kept.
     Compacted { id: u64, oldest: Revision },
     /// All watches have reported everything up to this revision.
@@ -74,6 +79,9 @@ pub struct WatchStream {
     progress_requests: u32,
     /// The watches that the first of these requests waits for.
     awaited: BTreeSet<u64>,
+    /// The watch that is in the middle of a revision, and the answers that wait for its end.
+    unfinished: Option<u64>,
+    postponed: Vec<(Slot, Answer)>,
     steps: VecDeque<Step<StreamEvent>>,
 }
 
@@ -89,7 +97,7 @@ impl WatchStream {
     /// Whether it takes another request of the client. They are answered in order, so all wait for a creation.
     #[must_use]
     pub fn is_ready(&self) -> bool {
-        self.new.is_none() && self.steps.is_empty()
+        self.new.is_none() && self.unfinished.is_none() && self.steps.is_empty()
     }
 
     /// Begins to create a watch. That outlasts an election, because a failure ends the whole stream.
@@ -181,9 +189,15 @@ impl WatchStream {
         let Some(Watch { shard, creation, reported_at }) = self.all.get_mut(&id) else {
             return Ok(());
         };
-        let mut changes = Vec::new();
+        let (mut changes, was_unfinished) = (Vec::new(), self.unfinished == Some(id));
         match news {
             Ok(News::Nothing | News::Begun) => {}
+            Ok(News::Part { revision, changes: all, is_last }) => {
+                (self.delivered, changes) = (self.delivered.max(revision), all);
+                changes.retain(creation.wants);
+                self.unfinished =
+                    (!is_last && (was_unfinished || !changes.is_empty())).then_some(id);
+            }
             Ok(News::Changes(all)) => {
                 self.delivered = all.iter().map(|it| it.revision).fold(self.delivered, Ord::max);
                 changes = all;
@@ -195,13 +209,22 @@ impl WatchStream {
             }
             Err(End::Busy | End::TooMany) => shard.ask_again(RETRY),
             Err(End::Failed(RequestError::Conflict(Conflict::Compacted { oldest }))) => {
+                self.unfinished = None;
                 self.report(StreamEvent::Compacted { id, oldest });
                 self.cancel(id);
                 return Ok(());
             }
             Err(end) => return Err(end),
         }
-        if !changes.is_empty() || reported_at.is_none() && shard.is_confirmed() {
+        if self.unfinished.is_some() {
+            if !changes.is_empty() {
+                let part = StreamEvent::Part { id, changes, upto: shard.position() };
+                self.steps.push_back(Step::Report(part));
+            }
+            shard.steps(id, &mut self.steps);
+            return Ok(());
+        }
+        if was_unfinished || !changes.is_empty() || reported_at.is_none() && shard.is_confirmed() {
             *reported_at = Some(now);
             let event = StreamEvent::Changed { id, changes, upto: shard.position() };
             self.steps.push_back(Step::Report(event));
@@ -227,12 +250,26 @@ impl Follower for WatchStream {
 
     fn on_answer(&mut self, env: &Env<'_>, slot: Slot, answer: Answer) -> Result<(), End> {
         let (Slot::Changes(id) | Slot::Check(id) | Slot::Read(id)) = slot;
+        if self.unfinished.is_some_and(|id| slot != Slot::Changes(id)) {
+            // Changes would take memory that nobody counts, so they are asked for again.
+            let has_changes = answer.as_ref().is_ok_and(|reply| reply.bytes() > 0);
+            self.postponed.push((slot, if has_changes { Err(RequestError::Busy) } else { answer }));
+            return Ok(());
+        }
         if let Some(mut new) = self.new.take_if(|(unused, _)| *unused == id) {
             let news = new.1.shard.on_answer(env.now, env.settings, slot, answer);
             return self.go_on_creating(env.now, new, news);
         }
         let watch = self.all.get_mut(&id).ok_or(End::UnexpectedReply)?;
         let news = watch.shard.on_answer(env.now, env.settings, slot, answer);
-        self.go_on(env.now, id, news)
+        self.go_on(env.now, id, news)?;
+        for (slot, answer) in core::mem::take(&mut self.postponed) {
+            let (Slot::Changes(id) | Slot::Check(id) | Slot::Read(id)) = slot;
+            // An earlier answer may have ended its watch.
+            if self.all.contains_key(&id) || self.new.as_ref().is_some_and(|new| new.0 == id) {
+                self.on_answer(env, slot, answer)?;
+            }
+        }
+        Ok(())
     }
 }

@@ -28,6 +28,8 @@ pub struct Changes {
     pub revision: Revision,
     /// One for each watched key that it has changed.
     pub changes: Vec<KeyChange>,
+    /// Whether the revision is so large that further events of this shard continue it.
+    pub more: bool,
 }
 
 /// The state of one client's watch.
@@ -106,10 +108,17 @@ impl Follower for StrongWatch {
             // It asks for changes once all have begun.
             News::Begun => {}
             News::Nothing => watch.steps(number, &mut self.steps),
+            News::Part { revision, changes, is_last } => {
+                let part =
+                    Changes { shard: ShardId(number as u32), revision, changes, more: !is_last };
+                self.steps.push_back(Step::Report(Event::Changed(part)));
+                watch.steps(number, &mut self.steps);
+            }
             News::Changes(all) => {
                 for changes in all.chunk_by(|one, next| one.revision == next.revision) {
                     let (shard, revision) = (ShardId(number as u32), changes[0].revision);
-                    let changes = Changes { shard, revision, changes: changes.to_vec() };
+                    let changes =
+                        Changes { shard, revision, changes: changes.to_vec(), more: false };
                     self.steps.push_back(Step::Report(Event::Changed(changes)));
                 }
                 watch.set_wait(wait);

@@ -138,14 +138,13 @@ impl Strong<'_> {
         }
     }
 
-    /// Fails unless this node knows a leader of the first shard. Any caller may ask.
+    /// Fails unless this node knows a leader of the first shard, and that shard has not stopped. Any caller may ask.
     pub(crate) async fn check_leader(self) -> Result<(), Error> {
         let (shard, node) = (ShardId(0), self.0.as_node());
-        let has_leader = match self.0.status().first_shard {
-            Some((_, leader)) => leader.is_some(),
-            None => node.strong().leader(&node.view().await?, shard).await.is_some(),
-        };
-        if has_leader { Ok(()) } else { Err(Unavailable::NoMajority { shard }.into()) }
+        if let Some((_, None)) = self.0.status().first_shard {
+            return Err(Unavailable::NoMajority { shard }.into());
+        }
+        node.strong().request(StrongRequest::Leader { shard }, Some(LEADER_WAIT)).await.map(drop)
     }
 
     async fn change_history(self, request: StrongRequest) -> Result<Revision, Error> {

@@ -103,9 +103,11 @@ impl From<&OperationRecord> for Operation {
         let end = record.outcome.as_ref().map(|(at, outcome)| {
             let outcome = match outcome {
                 // A watch does not say what the key holds, so it counts as a read without a result.
-                Ok(Reply::Strong(StrongReply::Unmet { .. } | StrongReply::Changes { .. })) => {
-                    Outcome::Failed
-                }
+                Ok(Reply::Strong(
+                    StrongReply::Unmet { .. }
+                    | StrongReply::Changes { .. }
+                    | StrongReply::Divided(_),
+                )) => Outcome::Failed,
                 Ok(Reply::Causal(CausalReply::Key(reply))) => {
                     Outcome::Done(causal_answer(reply, kind == Kind::Read))
                 }

@@ -51,6 +51,13 @@ fn agrees(replay: &Replay<'_>, number: usize) -> bool {
         (StrongRequest::Watch { after, .. }, StrongReply::Changes { changes, upto }) => {
             watch_agrees(replay, after.unwrap_or(*upto), changes, *upto)
         }
+        (StrongRequest::Watch { after: Some(after), .. }, StrongReply::Divided(revision)) => {
+            after < revision && watch_agrees(replay, *after, &[], revision.previous())
+        }
+        (StrongRequest::ChangesOf { revision, .. }, StrongReply::ChangesOf { changes, .. }) => {
+            let known = replay.changes_at(*revision);
+            known.is_none_or(|known| changes.iter().all(|it| known.contains(&bare(it))))
+        }
         _ if !is_fresh => false,
         (StrongRequest::Write { operations, .. }, _) => {
             batch_agrees(replay, call, operations, reply)

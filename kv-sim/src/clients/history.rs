@@ -190,6 +190,7 @@ impl Exchange {
             | StrongReply::Part { revision, .. }
             | StrongReply::Lease { revision, .. }
             | StrongReply::Changes { upto: revision, .. }
+            | StrongReply::Divided(revision)
             | StrongReply::Revision(revision) => Some(*revision),
             _ => None,
         }

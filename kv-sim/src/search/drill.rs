@@ -58,6 +58,7 @@ pub struct Drill {
 pub const DRILLS: &[Drill] = &[
     drill("answers", "strong model", sequential_model::strong_model),
     drill("answers", "transactions", sequential_model::transactions),
+    drill("answers", "large deletes", sequential_model::large_deletes),
     drill("answers", "scan past tombstones", sequential_model::scan_past_tombstones),
     drill("answers", "watch across restarts", sequential_model::watch_across_restarts),
     drill("watches", "watch that is cut off", watches::cut_off),

@@ -1,10 +1,10 @@
-//! Answers that exceed the memory budget, and connections with many open calls.
+//! Answers that exceed the memory budget, deletes that exceed one step, and connections with many open calls.
 
-use kv_tests::NodeProcess;
 use kv_tests::etcd::{Etcd, run_library};
+use kv_tests::{Events, NodeProcess, eventually};
 use serde_json::json;
 
-use super::cluster;
+use super::{cluster, lease, number};
 use crate::limits::memory::{BUDGET, peak_mib};
 
 /// Stores the keys 000, 001 and so on. Each value is 1 MiB of the last digit of its key.
@@ -12,6 +12,73 @@ fn fill(node: &NodeProcess, keys: u8) {
     for key in 0..keys {
         node.store(&format!("/v1/strong/keys/{key:03}"), &vec![b'0' + key % 10; 1 << 20]);
     }
+}
+
+/// More keys than one step deletes.
+const MANY: u64 = 25_000;
+
+/// Stores the keys k0, k1 and so on, with a lease unless it is 0.
+fn fill_many(node: &NodeProcess, lease: u64) {
+    let lease = (lease > 0).then(|| lease.to_string());
+    for first in (0..MANY).step_by(1_000) {
+        let put =
+            |key| json!({ "put": { "key": format!("k{key}"), "value": "v", "lease": lease } });
+        let steps = json!({ "then": Vec::from_iter((first..first + 1_000).map(put)) });
+        node.post("/v1/strong/transaction?timeout_ms=30000", steps.to_string().as_bytes())
+            .expect(200);
+    }
+}
+
+#[test]
+fn a_large_prefix_is_deleted_in_one_revision_for_the_client_and_its_watches() {
+    let cluster = cluster(3, &[BUDGET]);
+    cluster.configure(&json!({ "request_timeout_ms": 10_000 }));
+    fill_many(&cluster.nodes[0], 0);
+    run_library(&["large_delete", &cluster.nodes[1].address, &MANY.to_string()]);
+    let left =
+        Etcd::at(&cluster.nodes[2]).call("kv/range", json!({ "key": "k", "range_end": "l" }));
+    assert!(left.unwrap()["count"].is_null());
+}
+
+#[test]
+fn a_large_lease_ends_in_one_revision_although_the_node_is_killed_meanwhile() {
+    let mut cluster = cluster(1, &[BUDGET]);
+    let node = &mut cluster.nodes[0];
+    lease(Etcd::at(node), 7);
+    fill_many(node, 7);
+    let revoked = Etcd::at(node).call("lease/revoke", json!({ "ID": 7 })).unwrap();
+    let revision = number(&revoked["header"]["revision"]);
+    node.kill();
+    node.start();
+    let last =
+        eventually("the node reads", || Etcd::at(node).call("kv/range", json!({ "key": "k9999" })));
+    assert!(last["kvs"].is_null());
+
+    let before = (revision - 1).to_string();
+    let mut events = Events::open(node, "/v1/strong/watch", &[("last-event-id", &before)]);
+    let mut deleted = 0;
+    loop {
+        let event = events.next_data();
+        assert_eq!(event.data["revision"], revision);
+        deleted += event.data["changes"].as_array().unwrap().len() as u64;
+        if event.data["more"] != true {
+            assert_eq!((event.id, deleted), (revision.to_string(), MANY));
+            break;
+        }
+        assert_eq!(event.id, before);
+    }
+}
+
+#[test]
+fn a_delete_returns_more_records_than_one_step_may() {
+    let cluster = cluster(1, &[BUDGET]);
+    fill(&cluster.nodes[0], 20);
+    let request = json!({ "key": "0", "range_end": "1", "prev_kv": true });
+    let deleted = Etcd::at(&cluster.nodes[0]).call("kv/deleterange", request).unwrap();
+    let values =
+        deleted["prev_kvs"].as_array().unwrap().iter().map(|it| it["value"].as_str().unwrap());
+    assert_eq!(values.map(|it| &it[(1 << 20) - 1..]).collect::<String>(), "0123456789".repeat(2));
+    assert_eq!(deleted["deleted"], "20");
 }
 
 #[test]

@@ -47,6 +47,13 @@ impl KeyRange {
         self.to.as_ref().is_some_and(|to| *to <= self.from)
     }
 
+    /// Whether any key is in both ranges.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let first = (&self.from).max(&other.from);
+        self.contains(first) && other.contains(first)
+    }
+
     /// The key of a range that contains only one.
     #[must_use]
     pub fn only_key(&self) -> Option<&Bytes> {

@@ -36,8 +36,8 @@ pub enum Conflict {
     #[error("the lease {} exists already; nothing was changed. Choose another id", lease.0)]
     LeaseExists { lease: LeaseId },
     #[error(
-        "a lease can have at most 20,000 keys and 16 MiB; nothing was changed. Spread the keys \
-         over more leases"
+        "before cluster version 3, a lease can have at most 20,000 keys and 16 MiB; nothing was \
+         changed. Spread the keys over more leases, or finish the upgrade"
     )]
     LeaseFull,
     #[error(
@@ -45,8 +45,9 @@ pub enum Conflict {
     )]
     NothingToKeep,
     #[error(
-        "the transaction would examine more than 20,000 keys, or replace or return more than 16 \
-         MiB (8 KiB in a session); nothing was changed. Use smaller ranges"
+        "the request would examine more than 20,000 keys, or replace or return more than 16 MiB \
+         (8 KiB in a session); nothing was changed. Use smaller ranges, or delete without asking \
+         for the deleted records"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]

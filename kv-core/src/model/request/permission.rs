@@ -123,7 +123,7 @@ fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
         }
         StrongRequest::Scan { prefix, .. } => reads(&KeyRange::of_prefix(prefix)),
         StrongRequest::Range { range, .. } => reads(&range.keys),
-        StrongRequest::Watch { keys, .. } => reads(keys),
+        StrongRequest::Watch { keys, .. } | StrongRequest::ChangesOf { keys, .. } => reads(keys),
         StrongRequest::Lease { action: LeaseAction::Inspect { keys: true }, scope, .. } => {
             rights.uses(Keyspace::Strong) && scope.all(reads)
         }
@@ -139,6 +139,7 @@ fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
         StrongRequest::Compact { .. } => writes(&KeyRange::ALL),
         StrongRequest::Advance { .. }
         | StrongRequest::MoveLeader { .. }
+        | StrongRequest::Deletion { .. }
         | StrongRequest::Pin { .. } => rights.administers(),
         StrongRequest::Leader { .. } => rights.views(),
     }

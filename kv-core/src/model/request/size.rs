@@ -96,7 +96,7 @@ impl StrongReply {
             Self::Page { records, .. } | Self::Part { listing: Listing { records, .. }, .. } => {
                 of_records(records)
             }
-            Self::Changes { changes, .. } => {
+            Self::Changes { changes, .. } | Self::ChangesOf { changes, .. } => {
                 let of_value = |record: Option<&Record>| record.map_or(0, |it| len(&it.value));
                 changes
                     .iter()

@@ -76,7 +76,7 @@ pub enum StrongRequest {
         freshness: Freshness,
     },
     /// Waits for changes in a shard. Answered with [`StrongReply::Changes`] as soon as there is a change,
-    /// or when the time is up.
+    /// or when the time is up. The answer is [`StrongReply::Divided`] if the next revision is too large for that.
     Watch {
         /// The shard to watch. Revisions of different shards cannot be compared.
         shard: ShardId,
@@ -154,6 +154,19 @@ pub enum StrongRequest {
     /// Pins the state of a shard for a backup, without its history and its sessions. Answered with
     /// [`StrongReply::Pinned`].
     Pin { shard: ShardId, freshness: Freshness },
+    /// Reads a part of the changes of one revision. Answered with [`StrongReply::ChangesOf`].
+    ChangesOf {
+        shard: ShardId,
+        keys: KeyRange,
+        /// Whether each change comes with the record that it has replaced.
+        previous: bool,
+        revision: Revision,
+        /// The position in the revision at which to begin, at first 0.
+        from: u32,
+    },
+    /// Asks how far the large deletes of a revision have come. Answered with [`StrongReply::Deletion`]. A node does that
+    /// by itself before it answers a transaction.
+    Deletion { shard: ShardId, revision: Revision },
 }
 
 impl StrongRequest {
@@ -179,6 +192,8 @@ impl StrongRequest {
             | Self::Range { .. }
             | Self::Leases { .. }
             | Self::Pin { .. }
+            | Self::ChangesOf { .. }
+            | Self::Deletion { .. }
             | Self::MoveLeader { .. } => false,
         }
     }
@@ -357,4 +372,20 @@ pub enum StrongReply {
     Revision(Revision),
     /// Answers a request to pin the state with the cursor of its first page.
     Pinned(ExportCursor),
+    /// Answers a watch: nothing has changed before this revision, which must be [read in parts](StrongRequest::ChangesOf).
+    Divided(Revision),
+    /// A part of the changes of a revision.
+    ChangesOf {
+        /// There may be none.
+        changes: Vec<KeyChange>,
+        /// Where to continue; `None` at the end. It does not advance while the keys are still being removed.
+        next: Option<u32>,
+    },
+    /// Says how far the large deletes of a revision have come.
+    Deletion {
+        /// How many keys each of them has removed after its first step. `None` until all have ended.
+        counts: Option<Vec<u64>>,
+        /// A number that grows while the shard works on any large delete.
+        progress: u64,
+    },
 }

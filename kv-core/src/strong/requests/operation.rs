@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::deleting::Deleting;
 use super::validation;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
@@ -28,6 +29,7 @@ pub(super) struct Operation {
     pub(super) origin: Origin,
     pub(super) request: StrongRequest,
     pub(super) shard: ShardId,
+    pub(super) timeout: Micros,
     pub(super) deadline: Mono,
     /// The size of the write, with keys and values.
     pub(super) bytes: u64,
@@ -43,6 +45,8 @@ pub(super) struct Operation {
     pub(super) in_doubt: bool,
     /// When it began, if it is a [probe](super::watch_sources).
     pub(super) probes_since: Option<Mono>,
+    /// The answer that it completes, if it continues a transaction.
+    pub(super) deleting: Option<Box<Deleting>>,
     pub(super) waits: Waits,
 }
 
@@ -105,6 +109,7 @@ impl Operation {
             origin,
             request,
             shard,
+            timeout,
             deadline: env.now.mono + timeout,
             bytes,
             reply_limit,
@@ -114,6 +119,7 @@ impl Operation {
             hint: None,
             in_doubt: false,
             probes_since: None,
+            deleting: None,
             waits: Waits::default(),
         })
     }
@@ -172,7 +178,7 @@ impl Operation {
     /// Whether it may have changed something, or may still do so.
     pub(super) fn may_take_effect(&self) -> bool {
         let is_in_progress = matches!(self.phase, Phase::InLog | Phase::Forwarded(..));
-        self.has_effect() && (self.in_doubt || is_in_progress)
+        self.has_effect() && (self.in_doubt || is_in_progress) || self.deleting.is_some()
     }
 
     pub(super) fn is_watch(&self) -> bool {
@@ -252,6 +258,8 @@ pub(super) fn change_of(
         | StrongRequest::Scan { .. }
         | StrongRequest::Range { .. }
         | StrongRequest::Watch { .. }
+        | StrongRequest::ChangesOf { .. }
+        | StrongRequest::Deletion { .. }
         | StrongRequest::Leases { .. }
         | StrongRequest::Leader { .. }
         | StrongRequest::Pin { .. }

@@ -11,15 +11,16 @@ use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, 
 use crate::model::time::Mono;
 use crate::storage::{PASSED_MAX, Waits};
 use crate::strong::Env;
+use crate::strong::command::first_portion;
 use crate::strong::prefetch::{has_missed, keys_of_read};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
-use crate::strong::state::{Failure, View};
+use crate::strong::state::{Bounds, Failure, View};
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
 
-/// The most changes in one answer, whatever a watch asks for. A revision is never divided.
+/// The most changes in one answer, whatever a watch asks for. A whole revision may have more.
 const CHANGES_MAX: usize = 16_384;
 
 /// A replica, with the limits of one answer.
@@ -27,9 +28,7 @@ pub(super) struct Reader<'a> {
     view: View<'a>,
     feed: &'a Feed,
     revision: Revision,
-    bytes_max: u64,
-    scan_budget: usize,
-    changes_max: u32,
+    bounds: Bounds,
 }
 
 impl<'a> Reader<'a> {
@@ -41,13 +40,16 @@ impl<'a> Reader<'a> {
         waits: &mut Waits,
     ) -> Poll<Result<Result<StrongReply, RequestError>, ReadFault>> {
         let state = replica.state();
-        let bytes_max = waits.step_size(env.settings.limit(PAGE_BYTES)) as u64;
-        let scan_budget = waits.step_size(env.settings.limit(PASSED_MAX));
-        let changes_max = waits.step_size(CHANGES_MAX) as u32;
+        let bounds = Bounds {
+            changes: waits.step_size(CHANGES_MAX) as u32,
+            bytes: waits.step_size(env.settings.limit(PAGE_BYTES)) as u64,
+            events: waits.step_size(env.settings.limit(PASSED_MAX)),
+            whole: first_portion(env),
+        };
         env.store.attempt(waits, &*env.disk, |store, disk| {
             let (view, feed) = (state.view(replica.log_time(now), store, disk), &replica.feed);
             let revision = state.revision();
-            let mut reader = Reader { view, feed, revision, bytes_max, scan_budget, changes_max };
+            let mut reader = Reader { view, feed, revision, bounds };
             let result = Failure::split(reader.answer(request));
             if has_missed(&result) {
                 store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
@@ -63,7 +65,8 @@ impl<'a> Reader<'a> {
                 StrongReply::Value { record: self.view.get(key)?, revision }
             }
             StrongRequest::Range { range, .. } => {
-                let (listing, next) = self.view.part(range, self.bytes_max, self.scan_budget)?;
+                let (listing, next) =
+                    self.view.part(range, self.bounds.bytes, self.bounds.events)?;
                 StrongReply::Part { listing, next, revision }
             }
             StrongRequest::Scan { prefix, after, limit, .. } => {
@@ -71,7 +74,8 @@ impl<'a> Reader<'a> {
                 let keys = after.as_ref().map_or_else(|| keys.clone(), |after| keys.after(after));
                 let range =
                     Range { limit: Some((*limit).into()), counts: false, ..Range::of(keys) };
-                let (listing, next) = self.view.part(&range, self.bytes_max, self.scan_budget)?;
+                let (listing, next) =
+                    self.view.part(&range, self.bounds.bytes, self.bounds.events)?;
                 let last =
                     listing.records.last().filter(|_| listing.more).map(|(key, _)| key.clone());
                 StrongReply::Page { records: listing.records, next: last.or(next), revision }
@@ -94,19 +98,17 @@ impl<'a> Reader<'a> {
                 StrongReply::Changes { changes: Vec::new(), upto: *after }
             }
             StrongRequest::Watch { keys, previous, after: Some(after), limit, .. } => {
-                let limit = self.changes_max.min(*limit);
-                let (mut changes, upto) =
-                    match self.feed.since(*after, keys, (limit, self.bytes_max)) {
-                        Some((changes, upto)) => (changes, upto.unwrap_or(revision)),
-                        None => self.view.changes(
-                            keys,
-                            *after,
-                            (limit, self.bytes_max, self.scan_budget),
-                        )?,
-                    };
-                let cut_at = if *previous { self.add_previous(&mut changes)? } else { None };
-                StrongReply::Changes { changes, upto: cut_at.unwrap_or(upto).max(*after) }
+                self.watch(keys, *previous, *after, *limit)?
             }
+            &StrongRequest::ChangesOf { ref keys, previous, revision, from, .. } => {
+                let (mut changes, next) =
+                    self.view.changes_of(keys, (revision, from), previous, self.bounds)?;
+                if previous {
+                    self.add_previous(&mut changes)?;
+                }
+                StrongReply::ChangesOf { changes, next }
+            }
+            StrongRequest::Deletion { revision, .. } => self.view.deletion(*revision),
             StrongRequest::Write { .. }
             | StrongRequest::OpenSession { .. }
             | StrongRequest::Leader { .. }
@@ -117,6 +119,26 @@ impl<'a> Reader<'a> {
         })
     }
 
+    fn watch(
+        &mut self,
+        keys: &KeyRange,
+        previous: bool,
+        after: Revision,
+        limit: u32,
+    ) -> Result<StrongReply, Failure> {
+        let bounds = Bounds { changes: self.bounds.changes.min(limit), ..self.bounds };
+        let (mut changes, upto) = match self.feed.since(after, keys, (bounds.changes, bounds.bytes))
+        {
+            Some((changes, upto)) => (changes, upto.unwrap_or(self.revision)),
+            None => match self.view.changes(keys, after, bounds)? {
+                StrongReply::Changes { changes, upto } => (changes, upto),
+                divided => return Ok(divided),
+            },
+        };
+        let cut_at = if previous { self.add_previous(&mut changes)? } else { None };
+        Ok(StrongReply::Changes { changes, upto: cut_at.unwrap_or(upto).max(after) })
+    }
+
     /// Adds the replaced records to changes. If these fill an answer, drops the later revisions, and returns the last
     /// one that is left.
     fn add_previous(&mut self, changes: &mut Vec<KeyChange>) -> Result<Option<Revision>, Failure> {
@@ -124,7 +146,7 @@ impl<'a> Reader<'a> {
         let mut bytes = 0;
         for number in 0..changes.len() {
             let last = number.checked_sub(1).map(|last| changes[last].revision);
-            if self.bytes_max <= bytes && last < Some(changes[number].revision) {
+            if self.bounds.bytes <= bytes && last < Some(changes[number].revision) {
                 changes.truncate(number);
                 return Ok(last);
             }

@@ -44,6 +44,8 @@ pub(super) fn shard_of(env: &Env<'_>, request: &StrongRequest) -> Result<ShardId
         StrongRequest::Scan { shard, .. }
         | StrongRequest::Range { shard, .. }
         | StrongRequest::Watch { shard, .. }
+        | StrongRequest::ChangesOf { shard, .. }
+        | StrongRequest::Deletion { shard, .. }
         | StrongRequest::OpenSession { shard }
         | StrongRequest::Leases { shard, .. }
         | StrongRequest::Compact { shard, .. }

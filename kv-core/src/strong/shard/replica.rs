@@ -156,13 +156,17 @@ impl ShardReplica {
         self.compaction.note_freed(applied.freed);
         let write = self.proposals.take_at(entry.id);
         let write = write.map(|(write, is_same)| (write, applied.answer.filter(|_| is_same)));
-        let watches = self.watches.take(&applied.changes);
+        let watches = match applied.deferred.is_empty() {
+            true => self.watches.take(&applied.changes),
+            false => self.watches.take_all().collect(),
+        };
         let mut reads = self.reads.take_answerable(self.state.applied());
         if self.state.resumed_at() != resumed_at {
             // Watches may have seen changes that are lost, so none may continue.
             self.feed = Feed::starting_after(self.state.revision());
             reads.extend(self.watches.take_all());
         }
+        self.feed.note_gaps(applied.deferred);
         self.feed.push(applied.changes, feed_bytes);
         Ok(Woken { write, reads, watches, before })
     }

@@ -1,4 +1,6 @@
 //! Ticks: the entries that a leader appends by itself, to delete what has expired and to remove history.
+//!
+//! The steps of large deletes follow the same rhythm, which leaves room for the entries of clients between them.
 
 use super::clock::LAG_MAX;
 use crate::injected_bugs::{Bug, is_injected};
@@ -7,12 +9,18 @@ use crate::model::limit::Limit;
 use crate::model::settings::Setting;
 use crate::model::time::{LogTime, Micros};
 use crate::strong::Env;
-use crate::strong::command::{Change, Command, Retention};
+use crate::strong::command::{Change, Command, Portion, Retention, first_portion};
 use crate::strong::full_disk::is_out_of_space;
 use crate::strong::state::{Applied, State};
 
 /// How many keys one tick deletes, and how many events it removes.
 const WORK_PER_TICK: Limit = Limit { usual: 2_000, lowest: 8 };
+
+/// How many keys one step of a large delete removes.
+const KEYS_PER_STEP: Limit = Limit { usual: 4_000, lowest: 1 };
+
+/// The same for the bytes of their records.
+const BYTES_PER_STEP: Limit = Limit { usual: 4 << 20, lowest: 128 };
 
 /// A tick also makes up for what was written since the last one, but does at most this many times its usual work.
 const CATCH_UP_MAX: u32 = 32;
@@ -35,7 +43,7 @@ impl Ticks {
     /// Notes the work that an entry adds for later ticks. Otherwise, large batches would outpace them.
     pub(super) fn on_applied(&mut self, index: Index, applied: &Applied, state: &State) {
         self.in_log.take_if(|tick| *tick <= index);
-        if self.due_at(state).is_none_or(|at| state.clock() < at) {
+        if self.tick_due_at(state).is_none_or(|at| state.clock() < at) {
             self.changes_while_due = 0;
         } else if applied.answer.is_some() {
             self.changes_while_due =
@@ -64,22 +72,30 @@ impl Ticks {
             return;
         }
         let shard = state.shard();
-        let usual = env.settings.limit(WORK_PER_TICK) as u32;
-        let most = usual.saturating_add(core::mem::take(&mut self.changes_while_due));
-        let change =
-            Change::Tick { retention: retention(env, shard), most: most.min(CATCH_UP_MAX * usual) };
-        let command =
-            Command { stamp, keeps_history: !is_out_of_space(env, shard), change }.encode();
-        // If the group refuses it, the next turn tries again.
-        let proposed = env
-            .groups
-            .touch(shard.group())
-            .and_then(|group| group.propose(env.now.mono, command).ok());
-        self.in_log = proposed.map(|entry| entry.index);
+        let tick = self.tick_due_at(state).filter(|at| *at <= stamp).map(|_| {
+            let usual = env.settings.limit(WORK_PER_TICK) as u32;
+            let most = usual.saturating_add(core::mem::take(&mut self.changes_while_due));
+            Change::Tick { retention: retention(env, shard), most: most.min(CATCH_UP_MAX * usual) }
+        });
+        let [keys, bytes] = [KEYS_PER_STEP, BYTES_PER_STEP].map(|it| env.settings.limit(it) as u32);
+        let step = state.is_deleting().then_some(Change::ContinueDeletion(Portion { keys, bytes }));
+        for change in tick.into_iter().chain(step) {
+            let command = Command { stamp, keeps_history: !is_out_of_space(env, shard), change };
+            let command = command.encode_with(first_portion(env));
+            // If the group refuses it, the next turn tries again.
+            let group = env.groups.touch(shard.group());
+            let proposed = group.and_then(|group| group.propose(env.now.mono, command).ok());
+            self.in_log = proposed.map(|entry| entry.index).or(self.in_log);
+        }
     }
 
-    /// When a tick is due. While something expires, the clock must not fall far behind.
+    /// When a tick or the step of a delete is due.
     fn due_at(&self, state: &State) -> Option<LogTime> {
+        if state.is_deleting() { Some(state.clock()) } else { self.tick_due_at(state) }
+    }
+
+    /// While something expires, the clock must not fall far behind.
+    fn tick_due_at(&self, state: &State) -> Option<LogTime> {
         let clock = state.clock();
         if self.has_excess_history {
             Some(clock)

@@ -171,7 +171,7 @@ impl Shards {
     pub(crate) fn skip_to(&mut self, shard: ShardId, upto: Index) -> Vec<CorrelationId> {
         let Some(replica) = self.replicas.get_mut(&shard) else { return Vec::new() };
         let reads = replica.skip_to(upto);
-        if replica.state().next_expiry().is_some() {
+        if replica.state().needs_ticks() {
             self.ticking.insert(shard);
         }
         reads

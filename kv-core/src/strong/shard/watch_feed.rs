@@ -16,17 +16,24 @@ pub(crate) struct Feed {
     /// Changes up to this revision are no longer kept.
     floor: Revision,
     changes: VecDeque<KeyChange>,
+    /// Where large deletes have changed more keys than it has. Only the history has those changes.
+    gaps: Vec<(Revision, KeyRange)>,
     bytes: u64,
 }
 
 impl Feed {
     /// An empty feed that begins after a revision.
     pub(super) fn starting_after(floor: Revision) -> Self {
-        Self { floor, changes: VecDeque::new(), bytes: 0 }
+        Self { floor, changes: VecDeque::new(), gaps: Vec::new(), bytes: 0 }
     }
 
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Notes the keys for which the changes of the next entry are incomplete.
+    pub(super) fn note_gaps(&mut self, gaps: Vec<(Revision, KeyRange)>) {
+        self.gaps.extend(gaps);
     }
 
     /// Adds the changes of one entry. Removes the oldest revisions if they take more than `bytes_max`
@@ -50,24 +57,28 @@ impl Feed {
                 self.bytes -= bytes_of(&change);
             }
             self.floor = oldest;
+            self.gaps.retain(|(revision, _)| oldest < *revision);
         }
     }
 
     /// Returns the changes of some keys after a revision and, if more may follow, the revision up to which they are
     /// complete. Stops after about `limit` changes or `bytes_max` bytes, but never splits a revision. `None` if the
-    /// feed begins later.
+    /// feed begins later, or lacks some of the next changes.
     pub(crate) fn since(
         &self,
         after: Revision,
         keys: &KeyRange,
         (limit, bytes_max): (u32, u64),
     ) -> Option<(Vec<KeyChange>, Option<Revision>)> {
-        if after < self.floor {
+        let gap = self.gaps.iter().find(|(revision, gap)| after < *revision && gap.overlaps(keys));
+        let upto = gap.map(|(revision, _)| revision.previous());
+        if after < self.floor || upto == Some(after) {
             return None;
         }
         let first = self.changes.partition_point(|change| change.revision <= after);
         let (mut found, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);
-        for change in self.changes.range(first..) {
+        let is_before_gap = |it: &&KeyChange| upto.is_none_or(|upto| it.revision <= upto);
+        for change in self.changes.range(first..).take_while(is_before_gap) {
             let is_new_revision = found.last().is_none_or(|last| last.revision < change.revision);
             if is_new_revision && (limit as usize <= found.len() || bytes_max <= bytes) {
                 return Some((found, Some(change.revision.previous())));
@@ -77,7 +88,7 @@ impl Feed {
                 found.push(change.clone());
             }
         }
-        Some((found, None))
+        Some((found, upto))
     }
 }
 

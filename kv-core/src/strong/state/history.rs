@@ -3,6 +3,9 @@
 //! Compacting only moves the oldest revision that may be read. Ticks then remove a limited number of events each, so
 //! no step takes long, and all replicas remove the same ones. Ticks also compact what is too old or too much. The
 //! last revision always stays, because clients watch from the revision that they have just read.
+//!
+//! A watch gets whole revisions. One that is too large for that, or still [grows](super::deletions), is *divided*: the
+//! watch reads it in parts, once it is complete.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -10,13 +13,13 @@ use alloc::vec::Vec;
 use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::format;
-use crate::format::strong::{Event, History};
+use crate::format::strong::{Event, History, Portion};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
 use crate::model::request::RECORD_BYTES;
-use crate::model::request::strong::{KeyChange, Record};
+use crate::model::request::strong::{KeyChange, Record, StrongReply};
 use crate::model::time::{LogTime, Micros};
 use crate::storage::{Item, Scan, Store};
 use crate::strong::command::Retention;
@@ -26,6 +29,17 @@ use crate::strong::store_key::{self, Stored};
 const SLACK: u64 = 8;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("the history of a shard");
+
+/// About where an answer to a watch ends.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::strong) struct Bounds {
+    pub(in crate::strong) changes: u32,
+    pub(in crate::strong) bytes: u64,
+    /// The events that may be examined, including those of other keys.
+    pub(in crate::strong) events: usize,
+    /// How large a revision may be without being divided.
+    pub(in crate::strong) whole: Option<Portion>,
+}
 
 impl History {
     pub(super) fn add(&mut self, revision: Revision, event: &Event) {
@@ -100,7 +114,7 @@ impl Draft {
         let Some((from, _)) = history.first.filter(|first| exceeds(history, *first)) else {
             return Ok(());
         };
-        let (mut scan, mut removed) = (events(self.shard, from, view.store), 0);
+        let (mut scan, mut removed) = (events(self.shard, from, 0, view.store), 0);
         history.first = None;
         while let Some(item) = scan.next(view.disk)? {
             let (revision, event) = Event::of(&item)?;
@@ -128,29 +142,85 @@ impl View<'_> {
         if after.next() < oldest { Err(Conflict::Compacted { oldest }) } else { Ok(()) }
     }
 
-    /// The changes of some keys after a revision, and the revision up to which they are complete. Stops after about
-    /// `limit` changes, `bytes_max` bytes or `scan_budget` events, but never within a revision.
+    /// Answers a watch with the changes of some keys after a revision. It never stops within a revision.
     pub(in crate::strong) fn changes(
         &mut self,
         keys: &KeyRange,
         after: Revision,
-        (limit, bytes_max, mut scan_budget): (u32, u64, usize),
-    ) -> Result<(Vec<KeyChange>, Revision), Failure> {
+        mut bounds: Bounds,
+    ) -> Result<StrongReply, Failure> {
         self.check_watch(after)?;
-        let (mut found, mut upto, mut last) = (Vec::new(), self.info.revision, None);
-        let mut scan = events(self.shard, after.next(), self.store);
+        let (mut found, mut upto) = (Vec::<(Revision, Event)>::new(), self.info.revision);
+        let mut scan = events(self.shard, after.next(), 0, self.store);
+        let (mut current, mut last, mut left) = (None, None, Portion::ALL);
         while let Some(item) = scan.next(self.disk)? {
             let (revision, event) = Event::of(&item)?;
-            if let Some(last) = last.replace(revision)
-                && last < revision
-                && (limit as usize <= found.len() || scan_budget == 0)
-            {
+            if current != Some(revision) {
+                last = current.replace(revision);
+                left = bounds.whole.unwrap_or(Portion::ALL);
+                let is_full = bounds.changes as usize <= found.len() || bounds.events == 0;
+                if let Some(last) = last.filter(|_| is_full) {
+                    upto = last;
+                    break;
+                }
+            }
+            if left.is_used_up() || self.deletions.may_extend(revision, keys) {
+                let Some(last) = last else { return Ok(StrongReply::Divided(revision)) };
+                found.truncate(found.partition_point(|(it, _)| *it < revision));
                 upto = last;
                 break;
             }
-            scan_budget = scan_budget.saturating_sub(1);
-            found.extend(keys.contains(&event.key).then_some((revision, event)));
+            let is_watched = keys.contains(&event.key);
+            left.spend(if is_watched { event.old_bytes } else { 0 });
+            bounds.events = bounds.events.saturating_sub(1);
+            found.extend(is_watched.then_some((revision, event)));
         }
+        let (changes, cut_at) = self.with_records(found, bounds.bytes)?;
+        Ok(StrongReply::Changes { changes, upto: cut_at.unwrap_or(upto) })
+    }
+
+    /// The changes of some keys in a revision from a position on, and the position at which to continue. The records that
+    /// they have replaced count towards the bounds if they will be added.
+    pub(in crate::strong) fn changes_of(
+        &mut self,
+        keys: &KeyRange,
+        (revision, from): (Revision, u32),
+        counts_previous: bool,
+        bounds: Bounds,
+    ) -> Result<(Vec<KeyChange>, Option<u32>), Failure> {
+        self.readable(Some(revision))?;
+        if self.deletions.may_extend(revision, keys) {
+            return Ok((Vec::new(), Some(from)));
+        }
+        let (mut found, mut bytes, mut examined, mut next) = (Vec::new(), 0, 0, None);
+        let mut scan = events(self.shard, revision, from, self.store);
+        while let Some(item) = scan.next(self.disk)?
+            && let (of, event) = Event::of(&item)?
+            && of == revision
+        {
+            if bounds.changes as usize <= found.len()
+                || bounds.bytes <= bytes
+                || bounds.events <= examined
+            {
+                next = item.key.last_chunk().map(|position| u32::from_be_bytes(*position));
+                break;
+            }
+            examined += 1;
+            if keys.contains(&event.key) {
+                bytes += RECORD_BYTES + event.key.len() as u64;
+                bytes += if counts_previous { event.old_bytes } else { 0 };
+                found.push((revision, event));
+            }
+        }
+        Ok((self.with_records(found, bounds.bytes)?.0, next))
+    }
+
+    /// Turns events into changes. If these reach `bytes_max`, drops the later revisions, and returns the last one left.
+    fn with_records(
+        &mut self,
+        found: Vec<(Revision, Event)>,
+        bytes_max: u64,
+    ) -> Result<(Vec<KeyChange>, Option<Revision>), Failure> {
         let written = found.iter().filter(|(_, event)| !event.is_delete);
         self.expect(written.map(|(_, event)| event.key.as_ref()))?;
         let (mut changes, mut bytes): (Vec<KeyChange>, u64) = (Vec::new(), 0);
@@ -160,7 +230,7 @@ impl View<'_> {
                 .map(|it| it.revision)
                 .filter(|last| *last < revision && bytes_max <= bytes)
             {
-                return Ok((changes, last));
+                return Ok((changes, Some(last)));
             }
             let record = match is_delete {
                 true => None,
@@ -173,7 +243,7 @@ impl View<'_> {
                 RECORD_BYTES + (key.len() + record.as_ref().map_or(0, |it| it.value.len())) as u64;
             changes.push(KeyChange { revision, key, record, previous: None });
         }
-        Ok((changes, upto))
+        Ok((changes, None))
     }
 
     /// [Names changes](Store::expect_lookups) whose [previous](Self::previous) records are going to be looked up.
@@ -200,10 +270,10 @@ impl View<'_> {
     }
 }
 
-fn events(shard: ShardId, from: Revision, store: &Store) -> Scan<'_> {
+fn events(shard: ShardId, from: Revision, position: u32, store: &Store) -> Scan<'_> {
     store.scan_prefix(
         &store_key::kind(shard, store_key::HISTORY),
-        &store_key::history(shard, from, 0),
+        &store_key::history(shard, from, position),
     )
 }
 

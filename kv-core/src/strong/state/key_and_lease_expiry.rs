@@ -59,13 +59,19 @@ impl Draft {
             match what {
                 Expiring::Key(key) => {
                     let old = view.stored(key, view.info.revision)?.ok_or(UNDECODABLE)?;
-                    self.change(view, &Bytes::copy_from_slice(key), Some(&old), None)?;
-                    self.changes.pop_if(|_| hides_expiry());
+                    let key = Bytes::copy_from_slice(key);
+                    if let Some(old) = self.unless_hidden(view, &key, old)? {
+                        self.change(view, &key, Some(&old), None)?;
+                        self.changes.pop_if(|_| hides_expiry());
+                    }
                 }
                 Expiring::Lease(id) => {
                     self.end_revision();
                     let lease = view.lease(id)?.ok_or(UNDECODABLE)?;
-                    self.end_lease(view, id, &lease)?;
+                    if !self.end_lease(view, id, &lease)? {
+                        self.next_expiry = Some(at);
+                        break;
+                    }
                 }
             }
         }

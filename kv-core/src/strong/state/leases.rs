@@ -1,7 +1,6 @@
 //! The leases of a shard, and the keys that belong to them.
 //!
-//! A lease counts its keys and their bytes, and refuses more than one revision may delete. So it can always end at once.
-//! Its time is the clock of the log, which stands still without a leader: an outage ends no lease.
+//! A lease ends in one revision, however many keys it has ([`super::deletions`]). Its time is the clock of the log, which stands still without a leader: an outage ends no lease.
 
 use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
@@ -11,15 +10,20 @@ use bytes::Bytes;
 use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::format;
-use crate::format::strong::StoredLease;
+use crate::format::strong::{Portion, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Denied, ReadFault, RequestError};
 use crate::model::id::LeaseId;
 use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
 use crate::model::time::LogTime;
+use crate::storage::Direction;
 use crate::strong::store_key::{self, Expiring};
+
+/// The most keys of a lease that are listed, which takes some tens of milliseconds.
+const LISTED_MAX: usize = 250_000;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a lease of a shard");
 
@@ -33,6 +37,9 @@ impl Draft {
         scope: &Scope,
     ) -> Result<Lease, Failure> {
         let mut lease = match (view.lease(id)?, action) {
+            (None, LeaseAction::Grant(_)) if self.deletions.are_of_lease(id) => {
+                return Err(RequestError::Busy.into());
+            }
             (None, LeaseAction::Grant(granted)) => {
                 StoredLease { granted, expires: view.now, keys: 0, bytes: 0 }
             }
@@ -43,7 +50,9 @@ impl Draft {
             (Some(lease), _) => view.check_scope(id, scope).map(|()| lease)?,
         };
         if action == LeaseAction::Revoke {
-            self.end_lease(view, id, &lease)?;
+            if !self.end_lease(view, id, &lease)? {
+                return Err(RequestError::Busy.into());
+            }
             lease.expires = view.now;
         } else {
             if action == LeaseAction::Renew && moves_expiry() {
@@ -60,23 +69,32 @@ impl Draft {
         Ok(lease.describe(id, view.now, Vec::new()))
     }
 
-    /// Removes a lease, and deletes its keys in one revision.
+    /// Removes a lease, and deletes its keys in one revision. Returns false if that must wait, because it has only met
+    /// keys that are deleted already, and so cannot tell whether there will be a revision.
     pub(super) fn end_lease(
         &mut self,
         view: &mut View<'_>,
         id: LeaseId,
         lease: &StoredLease,
-    ) -> Result<(), Failure> {
-        self.batch.remove(store_key::expiring(self.shard, lease.expires, Expiring::Lease(id)));
-        let keys = view.keys_of(id)?;
-        view.expect(keys.iter().map(Bytes::as_ref))?;
-        for key in keys {
-            let old = view.stored(&key, view.info.revision)?.ok_or(UNDECODABLE)?;
-            self.change(view, &key, Some(&old), None)?;
+    ) -> Result<bool, Failure> {
+        let mut portion = self.portion.unwrap_or(Portion::ALL);
+        let (records, next) = view.take(&KeyRange::ALL, Some(id), &mut portion)?;
+        for (key, old) in records {
+            if let Some(old) = self.unless_hidden(view, &key, old)? {
+                self.change(view, &key, Some(&old), None)?;
+            }
         }
+        if let Some(from) = next {
+            if !self.has_changes() {
+                return Ok(false);
+            }
+            // Watches of later keys need not wait.
+            self.defer(KeyRange { from, ..KeyRange::of_key(&view.last_key_of(id)?) }, Some(id));
+        }
+        self.batch.remove(store_key::expiring(self.shard, lease.expires, Expiring::Lease(id)));
         self.leases.insert(id, None);
         self.end_revision();
-        Ok(())
+        Ok(true)
     }
 
     /// Adds a key, whose record has this size, to a lease.
@@ -87,9 +105,12 @@ impl Draft {
         key: &[u8],
         bytes: u64,
     ) -> Result<(), Failure> {
+        let must_end_at_once = self.portion.is_none();
         let lease = self.lease_to_change(view, id)?.ok_or(Conflict::NoLease { lease: id })?;
         (lease.keys, lease.bytes) = (lease.keys + 1, lease.bytes + bytes);
-        if REVISION_KEYS_MAX < lease.keys || REVISION_BYTES_MAX < lease.bytes - bytes {
+        if must_end_at_once
+            && (REVISION_KEYS_MAX < lease.keys || REVISION_BYTES_MAX < lease.bytes - bytes)
+        {
             return Err(Conflict::LeaseFull.into());
         }
         self.batch.put(store_key::leased(self.shard, id, key), b"");
@@ -104,8 +125,10 @@ impl Draft {
         key: &[u8],
         bytes: u64,
     ) -> Result<(), ReadFault> {
-        let lease = self.lease_to_change(view, id)?.ok_or(UNDECODABLE)?;
-        (lease.keys, lease.bytes) = (lease.keys - 1, lease.bytes - bytes);
+        if !self.deletions.are_of_lease(id) {
+            let lease = self.lease_to_change(view, id)?.ok_or(UNDECODABLE)?;
+            (lease.keys, lease.bytes) = (lease.keys - 1, lease.bytes - bytes);
+        }
         self.batch.remove(store_key::leased(self.shard, id, key));
         Ok(())
     }
@@ -134,7 +157,7 @@ impl View<'_> {
         let mut keys = Vec::new();
         if lists_keys {
             self.check_scope(id, scope)?;
-            keys = self.keys_of(id)?;
+            keys = self.list_keys(id, &lease)?;
         }
         Ok(lease.describe(id, self.now, keys))
     }
@@ -162,24 +185,79 @@ impl View<'_> {
         found.map(|(lease, _)| lease.map_err(|_| UNDECODABLE)).transpose()
     }
 
-    /// Refuses a caller who may not touch every key of a lease.
-    pub(super) fn check_scope(&self, id: LeaseId, scope: &Scope) -> Result<(), Failure> {
-        if *scope == Scope::ALL || self.keys_of(id)?.iter().all(|key| scope.contains(key)) {
-            return Ok(());
+    /// Refuses a caller who may not touch every key of a lease. It looks at one key for each range of the scope.
+    pub(super) fn check_scope(&mut self, id: LeaseId, scope: &Scope) -> Result<(), Failure> {
+        let mut from = scope.0.as_ref().map(|_| Bytes::new());
+        while let Some(start) = from
+            && let Some(key) = self.keys_of(id, &start, 1)?.pop()
+        {
+            match scope.range_of(&key) {
+                Some(range) => from = range.to,
+                None if self.is_hidden(&key)? => return Err(RequestError::Busy.into()),
+                None => return Err(RequestError::from(Denied::KeyOfLease).into()),
+            }
         }
-        Err(RequestError::from(Denied::KeyOfLease).into())
+        Ok(())
     }
 
-    fn keys_of(&self, id: LeaseId) -> Result<Vec<Bytes>, ReadFault> {
-        let prefix = store_key::leased(self.shard, id, &[]);
-        let (mut scan, mut keys) = (self.store.scan_prefix(&prefix, &prefix), Vec::new());
-        while let Some(item) = scan.next(self.disk)? {
-            keys.push(Bytes::copy_from_slice(
-                store_key::parse_numbered(item.key).ok_or(UNDECODABLE)?.1,
-            ));
+    /// At most `most` keys of a lease from one on, including hidden ones.
+    pub(super) fn keys_of(
+        &self,
+        id: LeaseId,
+        from: &[u8],
+        most: usize,
+    ) -> Result<Vec<Bytes>, ReadFault> {
+        let [prefix, start] = [&[][..], from].map(|key| store_key::leased(self.shard, id, key));
+        let (mut scan, mut keys) = (self.store.scan_prefix(&prefix, &start), Vec::new());
+        while keys.len() < most
+            && let Some(item) = scan.next(self.disk)?
+        {
+            keys.push(leased_key(item.key)?);
         }
         Ok(keys)
     }
+
+    fn last_key_of(&self, id: LeaseId) -> Result<Bytes, ReadFault> {
+        let keys = KeyRange::of_prefix(&store_key::leased(self.shard, id, &[]));
+        let mut scan = self.store.scan(&keys.from, keys.to.as_deref(), Direction::Backward);
+        leased_key(scan.next(self.disk)?.ok_or(UNDECODABLE)?.key)
+    }
+
+    fn list_keys(&mut self, id: LeaseId, lease: &StoredLease) -> Result<Vec<Bytes>, Failure> {
+        if (LISTED_MAX as u64) < lease.keys {
+            return Err(Conflict::TooMuchData.into());
+        }
+        let (mut keys, mut bytes, mut examined) = (Vec::new(), 0, 0);
+        let mut from = Bytes::new();
+        loop {
+            let page = self.keys_of(id, &from, PAGE_MAX as usize)?;
+            let Some(last) = page.last() else { return Ok(keys) };
+            from = KeyRange::ALL.after(last).from;
+            for key in page {
+                bytes += key.len() as u64;
+                examined += u64::from(self.may_be_hidden(&key));
+                if REVISION_BYTES_MAX + (key.len() as u64) < bytes {
+                    return Err(Conflict::TooMuchData.into());
+                } else if REVISION_KEYS_MAX < examined {
+                    return Err(RequestError::Busy.into());
+                } else if !self.is_hidden(&key)? {
+                    keys.push(key);
+                }
+            }
+        }
+    }
+
+    fn may_be_hidden(&self, key: &[u8]) -> bool {
+        self.deletions.open.iter().any(|it| it.keys.contains(key))
+    }
+
+    fn is_hidden(&mut self, key: &[u8]) -> Result<bool, ReadFault> {
+        Ok(self.may_be_hidden(key) && self.get(key)?.is_none())
+    }
+}
+
+fn leased_key(store_key: &[u8]) -> Result<Bytes, ReadFault> {
+    Ok(Bytes::copy_from_slice(store_key::parse_numbered(store_key).ok_or(UNDECODABLE)?.1))
 }
 
 impl StoredLease {

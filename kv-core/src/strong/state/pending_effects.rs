@@ -2,14 +2,15 @@
 //! the history, the expiry index and the leases along.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::{Failure, Info, View};
-use crate::format::strong::{Event, Session, StoredLease};
+use crate::format::strong::{Deletion, Deletions, Event, Portion, Session, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::id::{Index, LeaseId, ShardId};
+use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
 use crate::storage::{Batch, Key};
@@ -31,6 +32,9 @@ pub(super) struct Draft {
     pub(super) shared: Vec<(Key, Bytes)>,
     /// Its revision does not count the changes since [`Self::end_revision`].
     pub(super) info: Info,
+    pub(super) deletions: Arc<Deletions>,
+    /// How much it may delete by itself. Without one, it must refuse what is too much for one step.
+    pub(super) portion: Option<Portion>,
     keeps_history: bool,
     /// The number of those changes.
     position: u32,
@@ -55,21 +59,23 @@ impl Draft {
     pub(super) fn new(
         shard: ShardId,
         info: Info,
+        deletions: &Arc<Deletions>,
         keeps_history: bool,
-        ended_sessions: Vec<Index>,
     ) -> Self {
         Self {
             shard,
             batch: Batch::default(),
             shared: Vec::new(),
             info,
+            deletions: Arc::clone(deletions),
+            portion: None,
             keeps_history,
             position: 0,
             changes: Vec::new(),
             written: BTreeMap::new(),
             is_read_again: true,
             leases: BTreeMap::new(),
-            ended_sessions,
+            ended_sessions: Vec::new(),
             session: None,
             next_expiry: None,
             knows_all_expiries: false,
@@ -105,12 +111,8 @@ impl Draft {
             lengths.map(|it| it.map_or(0, |it| (data.len() + it) as u64));
         let copied = lengths.into_iter().flatten().filter(|length| *length < SHARED_BYTES);
         self.batch.reserve(copied.sum::<usize>() + 3 * data.len() + BOOKKEEPING_BYTES);
-        match before.map(|it| it.end) {
-            Some(End::At(at)) => {
-                self.batch.remove(store_key::expiring(self.shard, at, Expiring::Key(key)))
-            }
-            Some(End::With(lease)) => self.detach(view, lease, key, size_before)?,
-            Some(End::Never) | None => {}
+        if let Some(before) = before {
+            self.remove_from_indexes(view, key, before.end, size_before)?;
         }
         match stored.as_ref().map(|it| it.end) {
             Some(End::At(at)) => self.add_expiry(at, Expiring::Key(key)),
@@ -121,7 +123,8 @@ impl Draft {
             Some(encoded) => self.put(data, encoded),
             None => self.batch.remove(&data),
         }
-        self.remember(key, old, new.is_none());
+        self.remember(key, old, new.is_none(), (revision, self.position, self.info.clock));
+        self.position += 1;
         self.freed += size_before.saturating_sub(size_after);
         let record = stored.map(|it| it.record(self.info.clock, false));
         let value = new.zip(encoded.as_ref()).map(|((value, _), encoded)| match value.len() {
@@ -138,9 +141,39 @@ impl Draft {
         Ok(())
     }
 
+    /// Removes the encoded record of a key that an earlier revision has deleted, and adds that to its events.
+    pub(super) fn remove_late(
+        &mut self,
+        view: &mut View<'_>,
+        key: &Bytes,
+        old: &Bytes,
+        &Deletion { revision, position, at, .. }: &Deletion,
+    ) -> Result<(), Failure> {
+        let data = store_key::data(self.shard, key);
+        let size = (data.len() + old.len()) as u64;
+        self.remove_from_indexes(view, key, Stored::decode(old)?.end, size)?;
+        self.batch.remove(&data);
+        self.freed += size;
+        // A revision that is compacted needs no more history.
+        if self.info.history.oldest <= revision {
+            self.remember(key, Some(old), true, (revision, position, at));
+            if !self.keeps_history {
+                self.info.history.oldest = revision;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether there are changes that have no revision yet.
+    pub(super) fn has_changes(&self) -> bool {
+        self.position > 0
+    }
+
     /// Gives the changes so far their revision, if there are any.
     pub(super) fn end_revision(&mut self) {
-        if core::mem::take(&mut self.position) > 0 {
+        let position = core::mem::take(&mut self.position);
+        if position > 0 {
+            self.place_deferred(position);
             self.info.revision = self.info.revision.next();
             if !self.keeps_history {
                 self.info.history.oldest = self.info.revision;
@@ -153,8 +186,12 @@ impl Draft {
         self.next_expiry = earliest(self.next_expiry, Some(at));
     }
 
-    /// Adds what was kept in memory so far to the batch.
-    pub(super) fn complete(&mut self) {
+    /// Adds what was kept in memory so far to the batch. It began with the deletions `before`.
+    pub(super) fn complete(&mut self, before: &Arc<Deletions>) {
+        if !Arc::ptr_eq(&self.deletions, before) {
+            let key = store_key::kind(self.shard, store_key::DELETIONS);
+            self.batch.put_record(key, &*self.deletions);
+        }
         for (id, lease) in &self.leases {
             match lease {
                 Some(lease) => self.batch.put_record(store_key::lease(self.shard, *id), lease),
@@ -176,21 +213,40 @@ impl Draft {
         }
     }
 
+    /// Forgets when the record of a key, which has this size, would have ended.
+    fn remove_from_indexes(
+        &mut self,
+        view: &mut View<'_>,
+        key: &Bytes,
+        end: End,
+        size: u64,
+    ) -> Result<(), Failure> {
+        match end {
+            End::At(at) => {
+                self.batch.remove(store_key::expiring(self.shard, at, Expiring::Key(key)))
+            }
+            End::With(lease) => self.detach(view, lease, key, size)?,
+            End::Never => {}
+        }
+        Ok(())
+    }
+
     /// Adds a change to the history.
-    fn remember(&mut self, key: &Bytes, old: Option<&Bytes>, is_delete: bool) {
-        let (revision, old) = (self.info.revision.next(), old.filter(|_| self.keeps_history));
+    fn remember(
+        &mut self,
+        key: &Bytes,
+        old: Option<&Bytes>,
+        is_delete: bool,
+        (revision, position, at): (Revision, u32, LogTime),
+    ) {
+        let old = old.filter(|_| self.keeps_history);
         if let Some(old) = old {
             self.put(store_key::old(self.shard, key, revision), old);
         }
-        let event = Event {
-            key: key.clone(),
-            is_delete,
-            at: self.info.clock,
-            old_bytes: old.map_or(0, Bytes::len) as u64,
-        };
-        self.batch.put_record(store_key::history(self.shard, revision, self.position), &event);
+        let old_bytes = old.map_or(0, Bytes::len) as u64;
+        let event = Event { key: key.clone(), is_delete, at, old_bytes };
+        self.batch.put_record(store_key::history(self.shard, revision, position), &event);
         self.info.history.add(revision, &event);
-        self.position += 1;
     }
 }
 

@@ -3,12 +3,14 @@
 //! At revision R, a key has the first old value that was replaced after R, or else its current one. If that value was
 //! itself written after R, the key did not exist.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::replaced::Replaced;
 use super::{Failure, Info, KnownRecords};
+use crate::format::strong::Deletions;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
@@ -26,6 +28,7 @@ const BYTES_PER_KEY: usize = 1 << 10;
 pub(in crate::strong) struct View<'a> {
     pub(super) shard: ShardId,
     pub(super) info: Info,
+    pub(super) deletions: Arc<Deletions>,
     /// The time from which lifetimes are counted.
     pub(super) now: LogTime,
     pub(super) store: &'a mut Store,
@@ -40,10 +43,12 @@ pub(super) type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<bool, Failure> +
 impl View<'_> {
     /// The current record under a key.
     pub(in crate::strong) fn get(&mut self, key: &[u8]) -> Result<Option<Record>, ReadFault> {
-        let now = self.now;
-        let decode = |bytes: &[u8]| Stored::decode(bytes).map(|stored| stored.record(now, true));
+        let decode = |bytes: &[u8]| match self.deletions.hide(key, bytes, self.info.revision)? {
+            true => Ok(None),
+            false => Stored::decode(bytes).map(|stored| Some(stored.record(self.now, true))),
+        };
         let found = self.store.get_with(&store_key::data(self.shard, key), self.disk, decode)?;
-        found.map(|(record, _)| record).transpose()
+        found.map_or(Ok(None), |(record, _)| record)
     }
 
     /// Reads the beginning of a range: about `bytes_max` bytes, from at most `scan_budget` keys. If more may follow, also
@@ -55,15 +60,13 @@ impl View<'_> {
         mut scan_budget: usize,
     ) -> Result<(Listing, Option<Bytes>), Failure> {
         let (mut listing, mut bytes, now) = (Listing::default(), 0, self.now);
-        let next = self.walk(
-            &range.keys,
-            self.readable(range.revision)?,
-            &mut scan_budget,
-            &mut |key, encoded| {
+        let (at, deletions) = (self.readable(range.revision)?, Arc::clone(&self.deletions));
+        let next = self.walk(&range.keys, at, &mut scan_budget, &mut |key, encoded| {
+            if !deletions.hide(key, encoded, at)? {
                 bytes += list(&mut listing, range, key, encoded, now)?;
-                Ok(bytes < bytes_max && !listing.is_complete(range))
-            },
-        )?;
+            }
+            Ok(bytes < bytes_max && !listing.is_complete(range))
+        })?;
         let next = next.filter(|_| !listing.is_complete(range));
         Ok((listing, next))
     }
@@ -90,7 +93,7 @@ impl View<'_> {
         }?)
     }
 
-    /// The encoded record under a key at a revision.
+    /// The encoded record under a key at a revision, even if it is [hidden](super::deletions).
     pub(super) fn stored(&mut self, key: &[u8], at: Revision) -> Result<Option<Bytes>, ReadFault> {
         let in_store = store_key::data(self.shard, key);
         let current = match self.known.as_ref().and_then(|known| known.get(&in_store)) {
@@ -113,8 +116,8 @@ impl View<'_> {
         }
     }
 
-    /// Visits the records of a range at a revision, in the order of their keys. If the visitor or the budget ends
-    /// that early, returns the last key that was examined. Replicas spend their budget differently.
+    /// Visits the records of a range at a revision, including hidden ones, in the order of their keys. If the visitor or
+    /// the budget ends that early, returns the last key that was examined. Replicas spend their budget differently.
     pub(super) fn walk(
         &mut self,
         keys: &KeyRange,

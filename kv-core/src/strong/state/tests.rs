@@ -1,11 +1,14 @@
 //! Tests the state machine by itself, without Raft: what is too rare or too large for the simulator.
 
+mod deletions;
+
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::*;
+use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
 use crate::model::error::Denied;
 use crate::model::id::{LeaseId, Term};
@@ -20,6 +23,7 @@ use crate::storage::{Direction, StoreOptions};
 
 const SHARD: ShardId = ShardId(0);
 const FOREVER: Retention = Retention { age: Micros(u64::MAX / 2), bytes: u64::MAX };
+const BOUNDS: Bounds = Bounds { changes: 7, bytes: 300, events: 16, whole: None };
 
 struct Machine {
     state: State,
@@ -27,18 +31,26 @@ struct Machine {
     disk: MemoryDisk,
     now: LogTime,
     keeps_history: bool,
+    portion: Option<Portion>,
 }
 
 impl Machine {
     fn new() -> Self {
         let mut disk = MemoryDisk::default();
         let (store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
-        Self { state: State::empty(SHARD, 1), store, disk, now: LogTime(0), keeps_history: true }
+        Self {
+            state: State::empty(SHARD, 1),
+            store,
+            disk,
+            now: LogTime(0),
+            keeps_history: true,
+            portion: None,
+        }
     }
 
     fn apply(&mut self, change: Change) -> Applied {
-        let command =
-            Command { stamp: self.now, keeps_history: self.keeps_history, change }.encode();
+        let command = Command { stamp: self.now, keeps_history: self.keeps_history, change }
+            .encode_with(self.portion);
         let entry = Entry {
             id: EntryId { term: Term(1), index: self.state.applied().next() },
             payload: Payload::Command(command),
@@ -179,7 +191,8 @@ fn every_revision_reads_and_replays_as_it_was_until_it_is_compacted() {
     }
     let (mut replayed, mut after) = (Vec::new(), oldest.previous());
     while after < machine.state.revision() {
-        let (part, upto) = machine.view().changes(&KeyRange::ALL, after, (7, 300, 16)).unwrap();
+        let reply = machine.view().changes(&KeyRange::ALL, after, BOUNDS).unwrap();
+        let StrongReply::Changes { changes: part, upto } = reply else { panic!("{reply:?}") };
         replayed.extend(part);
         after = upto;
     }
@@ -209,7 +222,7 @@ fn a_transaction_that_is_refused_changes_nothing() {
 }
 
 #[test]
-fn neither_a_range_nor_a_lease_can_outgrow_a_revision() {
+fn without_portions_neither_a_range_nor_a_lease_can_outgrow_a_step() {
     let mut machine = Machine::new();
     machine.lease(1, LeaseAction::Grant(Micros(9)), Scope::ALL).unwrap();
     let leased = |number: u64| put(&format!("k{number}"), Lifetime::Lease(LeaseId(1)));

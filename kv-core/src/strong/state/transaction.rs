@@ -7,9 +7,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::deletions::OPEN_MAX;
 use super::pending_effects::Draft;
 use super::read_at_revision::list;
 use super::{Failure, View};
+use crate::format::strong::Portion;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
@@ -32,6 +34,8 @@ struct Run<'a, 'v> {
     view: &'a mut View<'v>,
     effects: Vec<Effect>,
     cost: Cost,
+    /// What is left for the deletes that can continue later. They do not add to the cost.
+    portion: Option<Portion>,
 }
 
 #[derive(Default)]
@@ -41,6 +45,8 @@ struct Cost {
     replaced_bytes: u64,
     returned_bytes: u64,
     largest_record: u64,
+    /// Whether some of the examined records will soon be gone, because an earlier revision has deleted them.
+    will_shrink: bool,
 }
 
 impl Draft {
@@ -57,9 +63,18 @@ impl Draft {
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);
         self.is_read_again = earlier_steps.iter().any(Step::writes);
-        let mut run = Run { draft: self, view, effects: Vec::new(), cost: Cost::default() };
+        let (portion, open_before) = (self.portion, self.deletions.open.len());
+        let mut run =
+            Run { draft: self, view, effects: Vec::new(), cost: Cost::default(), portion };
         run.steps(&transaction.0)?;
-        let effects = run.effects;
+        let (effects, open) = (run.effects, self.deletions.open.len());
+        if OPEN_MAX < open - open_before {
+            return Err(Conflict::TooMuchData.into());
+        }
+        // If it has only met hidden records, it cannot tell whether there will be a revision.
+        if open_before < open && (OPEN_MAX < open || !self.has_changes()) {
+            return Err(RequestError::Busy.into());
+        }
         self.end_revision();
         Ok(Outcome { revision: self.info.revision, effects })
     }
@@ -73,7 +88,11 @@ impl View<'_> {
     ) -> Result<Outcome, Failure> {
         assert!(!transaction.writes(), "writes pass through the log");
         self.check_effort(transaction)?;
-        Draft::new(self.shard, self.info, true, Vec::new()).transact(self, transaction, &Scope::ALL)
+        Draft::new(self.shard, self.info, &self.deletions, true).transact(
+            self,
+            transaction,
+            &Scope::ALL,
+        )
     }
 
     /// Refuses a transaction that would keep a node busy for long, although it may find few keys.
@@ -117,6 +136,9 @@ impl Run<'_, '_> {
                 Step::Read(range) => Effect::Read(self.read(range)?),
                 Step::Put { key, value, lifetime, previous } => {
                     Effect::Put(self.put(key, value.as_ref(), *lifetime, *previous)?)
+                }
+                Step::Delete { keys, previous: Detail::Count } if self.portion.is_some() => {
+                    Effect::Delete(self.begin_delete(keys)?)
                 }
                 Step::Delete { keys, previous } => Effect::Delete(self.delete(keys, *previous)?),
             };
@@ -164,7 +186,10 @@ impl Run<'_, '_> {
         lifetime: Lifetime,
         previous: Detail,
     ) -> Result<Listing, Failure> {
-        let old = self.view.stored(key, self.view.info.revision)?;
+        let old = match self.view.stored(key, self.view.info.revision)? {
+            Some(old) => self.draft.unless_hidden(self.view, key, old)?,
+            None => None,
+        };
         let kept =
             || Ok::<_, Failure>(Stored::decode(old.as_deref().ok_or(Conflict::NothingToKeep)?)?);
         let value = match value {
@@ -192,6 +217,26 @@ impl Run<'_, '_> {
         let mut listing = Listing::default();
         for (key, old) in found {
             self.change(&key, Some(&old), None, (&mut listing, previous))?;
+        }
+        Ok(listing)
+    }
+
+    /// Deletes as much of a range as the portion allows, and defers the rest.
+    fn begin_delete(&mut self, keys: &KeyRange) -> Result<Listing, Failure> {
+        let portion = self.portion.get_or_insert(Portion::ALL);
+        let (records, next) = self.view.take(keys, None, portion)?;
+        let mut listing = Listing { more: next.is_some(), ..Listing::default() };
+        for (key, old) in records {
+            // No transaction puts a key that it deletes, so an earlier step can only have deleted it.
+            if !self.draft.written.contains_key(&key)
+                && !self.draft.deletions.hide(&key, &old, self.view.info.revision.next())?
+            {
+                self.draft.change(self.view, &key, Some(&old), None)?;
+                listing.count += 1;
+            }
+        }
+        if let Some(from) = next {
+            self.draft.defer(KeyRange { from, to: keys.to.clone() }, None);
         }
         Ok(listing)
     }
@@ -227,10 +272,16 @@ impl Run<'_, '_> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Failure> {
         let (at, cost) = (self.view.readable(revision)?, &mut self.cost);
+        let (deletions, seen) = (&self.draft.deletions, revision.unwrap_or_else(|| at.next()));
         let mut visit = |key: &[u8], encoded: Option<&[u8]>| {
             let Some(encoded) = encoded else { return Ok(()) };
             cost.examine(encoded);
-            visit(key, encoded, cost).and_then(|()| cost.check())
+            if deletions.hide(key, encoded, seen)? {
+                cost.will_shrink |= deletions.hide(key, encoded, at)?;
+            } else {
+                visit(key, encoded, cost)?;
+            }
+            cost.check()
         };
         let own = self.draft.written.range::<Bytes, _>(&keys.from..);
         let mut own =
@@ -262,7 +313,11 @@ impl Cost {
             && self.examined_bytes <= EXAMINED_BYTES_MAX + 4 * self.largest_record
             && self.replaced_bytes.max(self.returned_bytes)
                 <= REVISION_BYTES_MAX + self.largest_record;
-        if fits { Ok(()) } else { Err(Conflict::TooMuchData.into()) }
+        match (fits, self.will_shrink) {
+            (true, _) => Ok(()),
+            (false, true) => Err(RequestError::Busy.into()),
+            (false, false) => Err(Conflict::TooMuchData.into()),
+        }
     }
 }
 

@@ -11,6 +11,7 @@ mod decoding;
 mod error;
 mod keys;
 mod leases;
+mod listing;
 mod locks;
 mod probes;
 mod range;
@@ -68,9 +69,9 @@ pub(crate) fn routes() -> Router<Arc<App>> {
 /// Each call with its gRPC method, and its path below the [`JSON_PREFIXES`].
 fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
     vec![
-        ("etcdserverpb.KV/Range", "kv/range", range::handlers()),
+        ("etcdserverpb.KV/Range", "kv/range", listing::handlers(range::read)),
         ("etcdserverpb.KV/Put", "kv/put", frequent(keys::put)),
-        ("etcdserverpb.KV/DeleteRange", "kv/deleterange", frequent(keys::delete)),
+        ("etcdserverpb.KV/DeleteRange", "kv/deleterange", listing::handlers(range::delete)),
         ("etcdserverpb.KV/Txn", "kv/txn", frequent(keys::txn)),
         ("etcdserverpb.KV/Compact", "kv/compaction", unary(keys::compact)),
         ("etcdserverpb.Watch/Watch", "watch", streams(watch::serve)),

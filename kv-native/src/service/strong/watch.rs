@@ -30,7 +30,8 @@ impl Strong<'_> {
         Watch::begin(running, |it, _| revisions::text(it.position().map(|at| at.0)), memory).await
     }
 
-    /// The revision of the first change after another. `None` if there is none in time.
+    /// The revision of the first change after another, or of a large one that may be none. `None` if there is none in
+    /// time.
     pub(crate) async fn next_change(
         self,
         subject: &Subject,
@@ -41,6 +42,7 @@ impl Strong<'_> {
             Reply::Strong(StrongReply::Changes { changes, .. }) => {
                 Ok(changes.first().map(|change| change.revision))
             }
+            Reply::Strong(StrongReply::Divided(revision)) => Ok(Some(revision)),
             other => Err(Error::unexpected(&other)),
         }
     }

@@ -10,7 +10,7 @@ use kv_core::collections;
 use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{
-    Effect, KeyChange, LeaseAction, Lifetime, Record, Step, StrongReply, StrongRequest,
+    Detail, Effect, KeyChange, LeaseAction, Lifetime, Record, Step, StrongReply, StrongRequest,
 };
 use kv_core::model::time::Mono;
 
@@ -30,6 +30,8 @@ pub(super) struct Replay<'a> {
     changes: BTreeMap<Revision, Vec<KeyChange>>,
     /// The position in `calls` of the request that has put the values of a revision.
     authors: BTreeMap<Revision, usize>,
+    /// The changes of a divided revision so far.
+    parts: Vec<KeyChange>,
 }
 
 impl<'a> Replay<'a> {
@@ -89,6 +91,18 @@ impl<'a> Replay<'a> {
                 }
                 self.extend(*upto);
             }
+            (_, StrongReply::Divided(revision)) => self.extend(revision.previous()),
+            (
+                Some(&StrongRequest::ChangesOf { revision, from, .. }),
+                StrongReply::ChangesOf { changes, next },
+            ) => {
+                self.parts.retain(|_| from > 0);
+                self.parts.extend_from_slice(changes);
+                if next.is_none() {
+                    let all = core::mem::take(&mut self.parts);
+                    return !all.is_empty() && self.add(revision, &all);
+                }
+            }
             _ => return false,
         }
         true
@@ -142,9 +156,15 @@ impl<'a> Replay<'a> {
             Ok(Reply::Strong(StrongReply::Outcome(it))) => are_alike(&run.effects, &it.effects),
             other => other.is_err(),
         };
+        // What a large delete leaves for later comes last in its revision, in any order.
+        let may_defer = |step: &Step| matches!(step, Step::Delete { previous: Detail::Count, .. });
+        let are_same = |expected: &[KeyChange]| match transaction.0.iter().any(may_defer) {
+            true => by_key(expected) == by_key(changes),
+            false => expected == changes,
+        };
         changes.iter().any(|it| it.key == AUTHOR)
             && Run::of(&transaction.0, before, &past, revision)
-                .is_some_and(|run| run.changes == changes && is_answered_so(&run))
+                .is_some_and(|run| are_same(&run.changes) && is_answered_so(&run))
     }
 
     /// Whether these changes delete all keys of a lease that may have ended, or keys that may have expired.
@@ -155,6 +175,7 @@ impl<'a> Replay<'a> {
         let Some(lease) = deleted[0].lease else {
             return keys.zip(deleted).all(|(key, record)| self.may_expire(key, record, now));
         };
+        let keys = by_key(changes).into_iter().map(|it| &it.key);
         keys.eq(before.iter().filter(|(_, it)| it.lease == Some(lease)).map(|(key, _)| key))
             && self.may_end(lease, Some(changes[0].revision), now)
     }
@@ -188,6 +209,12 @@ impl<'a> Replay<'a> {
         let setter = author.filter(|call| lifetimes(call, key).all(|it| it != Lifetime::Unchanged));
         record.ttl.is_some() && setter.map_or_else(|| self.calls.iter().any(is_over), is_over)
     }
+}
+
+fn by_key(changes: &[KeyChange]) -> Vec<&KeyChange> {
+    let mut sorted = Vec::from_iter(changes);
+    sorted.sort_by_key(|it| &it.key);
+    sorted
 }
 
 pub(super) fn may_have_made(call: &Exchange, revision: Revision) -> bool {

@@ -29,6 +29,9 @@ pub(crate) const AUTHOR: &str = "{txn}~";
 /// The ends of the other keys. Zeros test how old values are sorted.
 const KEYS: [&str; 5] = ["a", "a\0", "a\0\0", "b", "c"];
 
+/// The ends of further keys, of which one transaction writes or deletes many. Lowered limits make that a large delete.
+const MANY: [&str; 10] = ["m0", "m1", "m2", "m3", "m4", "m5", "m6", "m7", "m8", "m9"];
+
 const ORDERS: [Order; 6] =
     [Order::Key, Order::Key, Order::Version, Order::Created, Order::Revision, Order::Value];
 
@@ -89,9 +92,14 @@ impl Client for Transactions {
             }
             (7..10, Some(id)) => ("strong: renew a lease", lease(id, LeaseAction::Renew)),
             (10, Some(id)) => ("strong: revoke a lease", lease(id, LeaseAction::Revoke)),
-            _ => {
+            (choice, _) => {
+                let mut transaction = match choice {
+                    11 | 12 => self.put_many(rng),
+                    13 => delete_many(rng),
+                    _ => self.steps(&KEYS, 2, rng),
+                };
                 let (key, value) = (AUTHOR.into(), Some(format!("{number}").into()));
-                let (mut transaction, lifetime) = (self.steps(&KEYS, 2, rng), Lifetime::Unlimited);
+                let lifetime = Lifetime::Unlimited;
                 transaction.0.push(Step::Put { key, value, lifetime, previous: Detail::Count });
                 ("strong: transaction", transact(transaction, freshness))
             }
@@ -133,6 +141,15 @@ impl Transactions {
             }
         }
         Transaction(steps)
+    }
+
+    fn put_many(&self, rng: &mut Rng) -> Transaction {
+        let (lifetime, previous) = (self.end_of_key(rng), Detail::Keys);
+        let put = |end: &&str| {
+            let step = Step::Put { key: key(end), value: Some(value(rng)), lifetime, previous };
+            (rng.below(4) > 0).then_some(step)
+        };
+        Transaction(MANY.iter().filter_map(put).collect())
     }
 
     fn end_of_key(&self, rng: &mut Rng) -> Lifetime {
@@ -196,6 +213,18 @@ pub(super) fn transact(transaction: Transaction, freshness: Freshness) -> Strong
 
 pub(super) fn key(end: &str) -> Bytes {
     format!("{TAG}{end}").into()
+}
+
+/// One or two deletes, which may overlap, and perhaps a read of what is left.
+fn delete_many(rng: &mut Rng) -> Transaction {
+    let mut steps = Vec::new();
+    for _ in 0..rng.between(1, 2) {
+        let keys =
+            KeyRange { from: key(one_of(&MANY[..4], rng)), ..KeyRange::of_prefix(&key("m")) };
+        steps.push(Step::Delete { keys, previous: Detail::Count });
+    }
+    steps.extend((rng.below(3) == 0).then(|| Step::Read(Range::of(keys(rng)))));
+    Transaction(steps)
 }
 
 fn value(rng: &mut Rng) -> Bytes {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::PartitionId;
+use kv_core::model::limit::Scale;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::strong::{
@@ -73,6 +74,16 @@ pub(super) fn transactions(cluster: &mut Cluster) -> Verdict {
     cluster.run_for(cluster.span(10_000, 100));
     check_history(cluster, NEVER)?;
     require_no_lifetimes(cluster)
+}
+
+/// The same with such low limits that many deletes take several entries, and many revisions several answers.
+pub(super) fn large_deletes(cluster: &mut Cluster) -> Verdict {
+    for node in cluster.running() {
+        cluster.machine(node).scale = Scale::Divided(10_000);
+        cluster.restart(node)?;
+    }
+    cluster.settle()?;
+    transactions(cluster)
 }
 
 /// A scan of `eventual` meets more tombstones than it can pass within its timeout.

@@ -57,8 +57,9 @@ impl Scope {
         self.0.as_ref().map_or_else(|| holds(&KeyRange::ALL), |ranges| ranges.iter().all(&holds))
     }
 
-    /// Whether it allows a key.
-    pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        self.0.as_ref().is_none_or(|ranges| ranges.iter().any(|range| range.contains(key)))
+    /// One of its ranges that has a key. `None` if the key is not allowed.
+    pub(crate) fn range_of(&self, key: &[u8]) -> Option<KeyRange> {
+        let Some(ranges) = &self.0 else { return Some(KeyRange::ALL) };
+        ranges.iter().find(|range| range.contains(key)).cloned()
     }
 }

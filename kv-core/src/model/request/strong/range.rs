@@ -63,7 +63,7 @@ pub struct Listing {
     pub records: Vec<(Bytes, Record)>,
     /// The number of all records in the range, whatever their revisions and the limit.
     pub count: u64,
-    /// Whether the limit has left out wanted records.
+    /// Whether the limit has left out wanted records. Between nodes, it also marks a delete that is still being counted.
     pub more: bool,
 }
 

@@ -23,10 +23,10 @@ use crate::model::time::Micros;
 pub const STEPS_MAX: usize = 4_096;
 /// The most conditions that may be nested in each other.
 pub const DEPTH_MAX: usize = 64;
-/// The most keys that one revision may change, and that one transaction may examine.
+/// The most keys that a transaction may examine. Those of deletes that are only counted have no limit.
 pub const REVISION_KEYS_MAX: u64 = 20_000;
-/// The most bytes of records that one revision may replace or delete, and that one transaction may return.
-/// The largest record does not count, so that any value can be replaced.
+/// The most bytes of records that a transaction may replace or return, with the same exception. The largest record does
+/// not count, so that any value can be replaced.
 pub const REVISION_BYTES_MAX: u64 = 16 << 20;
 
 /// Steps that are carried out in order.
@@ -62,7 +62,7 @@ pub enum Step {
     Delete {
         /// The range, which may be empty.
         keys: KeyRange,
-        /// What to return of the records that it deletes.
+        /// What to return of the records that it deletes. With [`Detail::Count`], there may be any number.
         previous: Detail,
     },
 }

@@ -1,4 +1,4 @@
-//! The service KV, apart from [ranges](super::range): puts, deletes, transactions and compaction.
+//! The service KV, apart from [ranges and their deletes](super::range): puts, transactions and compaction.
 
 use std::vec::IntoIter;
 
@@ -34,14 +34,6 @@ type Header = Option<ResponseHeader>;
 pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutResponse, Status> {
     let (header, replaced) = change(&client, put_of(request)?).await?;
     Ok(written(header, replaced))
-}
-
-pub(super) async fn delete(
-    client: Client,
-    request: DeleteRangeRequest,
-) -> Result<DeleteRangeResponse, Status> {
-    let (header, removed) = change(&client, delete_of(request)?).await?;
-    Ok(deleted(header, removed))
 }
 
 pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnResponse, Status> {
@@ -185,7 +177,7 @@ fn put_of(request: PutRequest) -> Result<Step, Status> {
     })
 }
 
-fn delete_of(request: DeleteRangeRequest) -> Result<Step, Status> {
+pub(super) fn delete_of(request: DeleteRangeRequest) -> Result<Step, Status> {
     Ok(Step::Delete {
         keys: given_keys(request.key, request.range_end)?,
         previous: previous(request.prev_kv),
@@ -256,7 +248,10 @@ fn written(header: Header, mut replaced: Listing) -> PutResponse {
     PutResponse { header, prev_kv: replaced.records.pop().map(key_value) }
 }
 
-fn deleted(header: Header, Listing { records, count, .. }: Listing) -> DeleteRangeResponse {
+pub(super) fn deleted(
+    header: Header,
+    Listing { records, count, .. }: Listing,
+) -> DeleteRangeResponse {
     DeleteRangeResponse {
         header,
         deleted: count.cast_signed(),

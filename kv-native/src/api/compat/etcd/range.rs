@@ -1,97 +1,123 @@
-//! The call Range. Its answer is one message of any size, which is made while the client reads it.
+//! The calls Range and `DeleteRange`, whose [answers](super::listing) may have any size.
 //!
-//! gRPC states the length of a message first, so a large range is read twice at the same revision. Encoded messages that
-//! follow each other are one message whose lists are joined, so each part is encoded as a response of its own. If a part
-//! fails, the message stays incomplete, which every client reports as an error.
+//! A large range is read twice at the same revision: to measure it, and while it is sent. The records that a large delete
+//! returns are such a range, at the revision before it.
 
-use std::sync::Mutex;
-
-use axum::body::Body;
-use axum::extract::Request;
-use axum::response::Response;
-use axum::routing::post;
-use bytes::{BufMut, Bytes};
-use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
-use kv_core::model::request::strong::{Freshness, Record};
-use prost::{Message, Name};
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::{Conflict, RequestError, Unavailable};
+use kv_core::model::id::Revision;
+use kv_core::model::request::strong::{
+    Detail, Effect, Freshness, Listing, Outcome, Range, Record, Step, Transaction,
+};
 use tonic::Status;
 
 use super::client::{Client, SHARD, key_value};
-use super::decoding::{Encoded, Payload};
-use super::error::{self, failure};
-use super::keys::{listed, range_of};
-use super::proto::{RangeRequest, RangeResponse};
-use super::transport::{
-    Handlers, Messages, grpc_unary, json_response, read_json, to_json, until_stop,
+use super::error::failure;
+use super::keys::{delete_of, deleted, listed, range_of};
+use super::listing::{Answer, Rest};
+use super::proto::{
+    DeleteRangeRequest, DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse,
 };
-use crate::api::http::{App, Failure, grpc};
-use crate::server::mutex::lock;
-use crate::service::strong::{Begun, Later};
+use super::transport::until_stop;
+use crate::service::Error;
+use crate::service::strong::{Begun, Later, Strong};
 
-/// The number of the field `kvs` in a response.
-const KVS: u32 = 2;
+/// The number of a field with records. All numbers below 16 take the same space.
+const LIST: u32 = 2;
 
-/// The responses that complete the first one. They have only records, and this many bytes together.
-struct Rest {
-    responses: Messages<RangeResponse>,
-    bytes: u64,
-}
-
-pub(super) fn handlers() -> Handlers {
-    let json = |app, request| as_json(app, request).unwrap_or_else(error::json);
-    Handlers { grpc: post(over_grpc), json: post(json) }
-}
-
-async fn over_grpc(app: App, request: Request) -> Result<Response, Failure> {
-    // tonic sends only whole messages. So it gets an empty one instead of a large one, whose body is then replaced.
-    let large = &Mutex::new(None);
-    let call = |client, request| async move {
-        let (first, rest) = read(client, request).await?;
-        let Some(rest) = rest else { return Ok(first) };
-        *lock(large) = Some(protobuf_body(&first, rest)?);
-        Ok(RangeResponse::default())
-    };
-    let response = grpc_unary(app, request, call).await?;
-    let large = lock(large).take();
-    Ok(response.map(|body| large.unwrap_or(body)))
-}
-
-async fn as_json(app: App, request: Request) -> Result<Response, Status> {
-    let (client, mut requests) = read_json(RangeRequest::NAME, app, request).await?;
-    let request = RangeRequest::read(requests.pop().unwrap_or_default().0)?;
-    Ok(json_response(match read(client, request).await? {
-        (whole, None) => Body::from(json(&whole)),
-        (first, Some(rest)) => json_body(first, rest),
-    }))
-}
-
-async fn read(
-    client: Client,
-    request: RangeRequest,
-) -> Result<(RangeResponse, Option<Rest>), Status> {
+pub(super) async fn read(client: Client, request: RangeRequest) -> Answer<RangeResponse> {
     let (is_serializable, range) = (request.serializable, range_of(request)?);
     let strong = client.strong()?;
-    let begin = |freshness, timeout| {
-        strong.begin_range(SHARD, &range, (freshness, timeout), Some(encoded_bytes))
-    };
+    let begin =
+        |freshness, timeout| strong.begin_range(SHARD, &range, (freshness, timeout), Some(measure));
     let begun = match is_serializable {
         true => client.at_best(begin).await,
         false => begin(Freshness::Linearizable, None).await,
     };
     let Begun { listing, current, later } = begun.map_err(failure)?;
-    let rest = later.map(|later| {
-        let (bytes, next) = (later.bytes, move |state| next(state, is_serializable));
-        let responses = stream::try_unfold((client.clone(), later), next).boxed();
-        Rest { bytes, responses: until_stop(&client, responses) }
-    });
+    let rest = later.map(|later| rest(&client, later, is_serializable));
     Ok((listed(client.header(current), listing), rest))
+}
+
+pub(super) async fn delete(
+    client: Client,
+    request: DeleteRangeRequest,
+) -> Answer<DeleteRangeResponse> {
+    let (step, strong) = (delete_of(request)?, client.strong()?);
+    let (revision, removed) = match (carry_out(strong, step.clone()).await, step) {
+        (Err(error), Step::Delete { keys, previous }) if is_about_size(&error) => {
+            return Box::pin(delete_large(&client, keys, previous)).await;
+        }
+        (result, _) => result.map_err(failure)?,
+    };
+    Ok((deleted(client.header(revision), removed), None))
+}
+
+/// Deletes a range that has too many records to return in one step, or too many deleted keys to pass in one.
+async fn delete_large(
+    client: &Client,
+    keys: KeyRange,
+    previous: Detail,
+) -> Answer<DeleteRangeResponse> {
+    let (strong, node) = (client.strong()?, client.service.as_node());
+    let any =
+        Range { limit: Some(1), detail: Detail::Keys, counts: false, ..Range::of(keys.clone()) };
+    let found = node.strong().range(SHARD, &any, Freshness::Linearizable, None).await;
+    let (revision, removed) = match found.map_err(failure)? {
+        (nothing, revision) if nothing.records.is_empty() => (revision, nothing),
+        _ => {
+            let counting = Step::Delete { keys: keys.clone(), previous: Detail::Count };
+            carry_out(strong, counting).await.map_err(failure)?
+        }
+    };
+    if previous == Detail::Count || removed.count == 0 {
+        return Ok((deleted(client.header(revision), removed), None));
+    }
+    let before = Range { revision: Some(revision.previous()), ..Range::of(keys) };
+    let begun = strong.begin_range(SHARD, &before, (Freshness::Linearizable, None), Some(measure));
+    let Begun { listing, later, .. } = begun.await.map_err(|error| {
+        Status::unavailable(format!(
+            "the keys were deleted at revision {}, but cannot be listed ({:?})",
+            revision.0,
+            error.code()
+        ))
+    })?;
+    let rest = later.map(|later| rest(client, later, false));
+    Ok((deleted(client.header(revision), Listing { count: removed.count, ..listing }), rest))
+}
+
+async fn carry_out(strong: Strong<'_>, delete: Step) -> Result<(Revision, Listing), Error> {
+    let Outcome { revision, mut effects } =
+        strong.transact(Transaction(vec![delete]), None, Freshness::Linearizable, None).await?;
+    match effects.pop() {
+        Some(Effect::Delete(removed)) => Ok((revision, removed)),
+        _ => Err(Error::UnexpectedReply),
+    }
+}
+
+fn is_about_size(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::Request(
+            RequestError::Conflict(Conflict::TooMuchData)
+                | RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })
+        )
+    )
+}
+
+fn rest(client: &Client, later: Box<Later>, is_serializable: bool) -> Rest {
+    let (bytes, next) = (later.bytes, move |state| next(state, is_serializable));
+    let parts = stream::try_unfold((client.clone(), later), next).boxed();
+    Rest { bytes, parts: until_stop(client, parts) }
 }
 
 /// Reads the next records, and checks that they are those that were measured.
 async fn next(
     (client, mut later): (Client, Box<Later>),
     is_serializable: bool,
-) -> Result<Option<(RangeResponse, (Client, Box<Later>))>, Status> {
+) -> Result<Option<(Vec<KeyValue>, (Client, Box<Later>))>, Status> {
     let differs = || Status::internal("the range has changed while it was read; read it again");
     while later.bytes > 0 {
         let step = client.for_step();
@@ -107,47 +133,18 @@ async fn next(
         (part, later.parts) = read.map_err(failure)?;
         let kvs = Vec::from_iter(part.ok_or_else(differs)?.0.records.into_iter().map(key_value));
         if !kvs.is_empty() {
-            let response = RangeResponse { kvs, ..RangeResponse::default() };
-            let left = later.bytes.checked_sub(response.encoded_len() as u64);
+            let left = later.bytes.checked_sub(kvs.iter().map(encoded_bytes).sum());
             later.bytes = left.ok_or_else(differs)?;
-            return Ok(Some((response, (client, later))));
+            return Ok(Some((kvs, (client, later))));
         }
     }
     Ok(None)
 }
 
-fn encoded_bytes(record: (Bytes, Record)) -> u64 {
-    prost::encoding::message::encoded_len(KVS, &key_value(record)) as u64
+fn measure(record: (Bytes, Record)) -> u64 {
+    encoded_bytes(&key_value(record))
 }
 
-fn protobuf_body(first: &RangeResponse, rest: Rest) -> Result<Body, Status> {
-    let bytes = first.encoded_len() as u64 + rest.bytes;
-    let length = u32::try_from(bytes).map_err(|_| {
-        Status::resource_exhausted(format!(
-            "the answer has {bytes} bytes, but a message of gRPC may have only 4 GiB; read it in pages"
-        ))
-    })?;
-    // The zero says that the message is not compressed.
-    let mut start = vec![0];
-    start.put_u32(length);
-    first.encode(&mut start).expect("the buffer grows");
-    let rest = rest.responses.map_ok(|response| Encoded::of(&response).0);
-    Ok(grpc::body(stream::iter([Ok(start.into())]).chain(rest).boxed()))
-}
-
-/// Joins the lists of several JSON objects.
-fn json_body(RangeResponse { header, kvs, more, count }: RangeResponse, rest: Rest) -> Body {
-    let mut start = json(&RangeResponse { header, kvs, ..RangeResponse::default() });
-    start.truncate(start.len() - "]}".len());
-    let items = rest.responses.map_ok(|response| {
-        let text = json(&response);
-        format!(",{}", &text[r#"{"kvs":["#.len()..text.len() - "]}".len()])
-    });
-    let end =
-        json(&RangeResponse { more, count, ..RangeResponse::default() }).replacen('{', "],", 1);
-    Body::from_stream(stream::iter([Ok(start)]).chain(items).chain(stream::iter([Ok(end)])))
-}
-
-fn json(response: &RangeResponse) -> String {
-    to_json(RangeResponse::NAME, Encoded::of(response))
+fn encoded_bytes(record: &KeyValue) -> u64 {
+    prost::encoding::message::encoded_len(LIST, record) as u64
 }

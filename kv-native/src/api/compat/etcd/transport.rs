@@ -138,7 +138,10 @@ pub(super) fn unsupported(advice: &'static str) -> Handlers {
 }
 
 /// Ends a stream at its first error, or when the node stops, so that its client goes to another.
-pub(super) fn until_stop<T: Proto>(client: &Client, responses: Messages<T>) -> Messages<T> {
+pub(super) fn until_stop<T: Send + 'static>(
+    client: &Client,
+    responses: Messages<T>,
+) -> Messages<T> {
     let next = |state: Option<(crate::service::Service, Messages<T>)>| async {
         let (service, mut responses) = state?;
         let response = tokio::select! {

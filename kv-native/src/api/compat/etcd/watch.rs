@@ -108,10 +108,12 @@ impl Watches {
 
     async fn translate(&mut self, reported: StreamEvent) -> Vec<WatchResponse> {
         vec![match reported {
-            StreamEvent::Changed { id, changes, upto } => {
-                let bytes_max = self.all.get(&id).map_or(usize::MAX, |it| it.response_bytes_max);
-                let events = changes.into_iter().map(event).collect();
-                return fragments(&self.response(id, upto), events, bytes_max);
+            StreamEvent::Changed { id, changes, upto } => return self.events(id, changes, upto),
+            // Go's client joins fragments even if it has not asked for them. Others see that the revision is not reached.
+            StreamEvent::Part { id, changes, upto } => {
+                let mut responses = self.events(id, changes, upto);
+                responses.iter_mut().for_each(|response| response.fragment = true);
+                return responses;
             }
             StreamEvent::Created { id, head } => {
                 self.all.extend(self.new.take().map(|watch| (id, watch)));
@@ -134,6 +136,11 @@ impl Watches {
             }
             StreamEvent::Progress(upto) => self.response(NO_WATCH, upto),
         }]
+    }
+
+    fn events(&self, id: u64, changes: Vec<KeyChange>, upto: Revision) -> Vec<WatchResponse> {
+        let bytes_max = self.all.get(&id).map_or(usize::MAX, |it| it.response_bytes_max);
+        fragments(&self.response(id, upto), changes.into_iter().map(event).collect(), bytes_max)
     }
 
     async fn refusal(&mut self, cancel_reason: String) -> WatchResponse {

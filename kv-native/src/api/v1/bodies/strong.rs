@@ -151,6 +151,9 @@ pub(crate) struct SessionOpened {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StrongEvent {
     pub(crate) changes: Vec<StrongChange>,
+    /// Only for a very large revision: the next event of this shard continues it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) more: bool,
     pub(crate) revision: u64,
     pub(crate) shard: u32,
 }

@@ -29,7 +29,7 @@ pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
     Ok(server_sent_events::respond(watch, event))
 }
 
-fn event(Changes { shard, revision, changes }: Changes) -> StrongEvent {
+fn event(Changes { shard, revision, changes, more }: Changes) -> StrongEvent {
     let changes = changes.into_iter().map(Into::into).collect();
-    StrongEvent { shard: shard.0, revision: revision.0, changes }
+    StrongEvent { shard: shard.0, revision: revision.0, changes, more }
 }

@@ -1,0 +1,144 @@
+//! Large deletes, between their steps.
+
+use super::*;
+
+const THREE: Portion = Portion { keys: 3, bytes: u32::MAX };
+
+impl Machine {
+    /// Has the keys k0 to k9 at revision 2, and deletes three at once.
+    fn with_ten_keys(lifetime: Lifetime) -> Self {
+        let mut machine = Self { portion: Some(THREE), ..Self::new() };
+        machine.lease(1, LeaseAction::Grant(Micros(9)), Scope::ALL).unwrap();
+        machine.transact((0..10).map(|number| put(&format!("k{number}"), lifetime))).unwrap();
+        machine
+    }
+
+    fn keys_at(&mut self, revision: u64) -> Vec<Bytes> {
+        self.list(Revision(revision)).unwrap().records.into_iter().map(|it| it.0).collect()
+    }
+
+    /// Takes all steps, with a restart before each.
+    fn finish_deletions(&mut self) {
+        while self.state.is_deleting() {
+            self.state = State::open(SHARD, 1, &self.store, &self.disk).unwrap();
+            self.apply(Change::ContinueDeletion(THREE));
+        }
+    }
+
+    /// The keys that a revision has changed, in ascending order. `None` while it is incomplete.
+    fn changed_at(&mut self, revision: u64) -> Option<Vec<Bytes>> {
+        let (mut keys, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let (place, part) = (Revision(revision), from);
+            let changes;
+            (changes, next) =
+                self.view().changes_of(&KeyRange::ALL, (place, part), false, BOUNDS).unwrap();
+            if next == Some(from) {
+                return None;
+            }
+            keys.extend(changes.into_iter().map(|change| change.key));
+        }
+        keys.sort();
+        Some(keys)
+    }
+
+    fn counts(&mut self, revision: u64) -> Option<Vec<u64>> {
+        match self.view().deletion(Revision(revision)) {
+            StrongReply::Deletion { counts, .. } => counts,
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+#[test]
+fn a_large_delete_takes_effect_at_once_and_spares_later_writes() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    let all = machine.keys_at(2);
+    machine.transact([delete("k")]).unwrap();
+    assert_eq!(machine.view().get(b"k9"), Ok(None));
+    machine.transact([put("k7", Lifetime::Unlimited)]).unwrap();
+    assert_eq!(machine.view().get(b"k7").unwrap().map(|it| it.version), Some(1));
+
+    for is_finished in [false, true] {
+        assert_eq!(machine.keys_at(2), all);
+        assert!(machine.keys_at(3).is_empty());
+        assert_eq!(machine.keys_at(4), ["k7"]);
+        assert_eq!(machine.changed_at(3), is_finished.then(|| all.clone()));
+        assert_eq!(machine.counts(3), is_finished.then(|| [7].into()));
+        machine.finish_deletions();
+    }
+}
+
+#[test]
+fn a_watch_stops_before_a_revision_that_still_grows_for_its_keys() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k")]).unwrap();
+    let mut watch = |prefix: &[u8], after| match machine.view().changes(
+        &KeyRange::of_prefix(prefix),
+        Revision(after),
+        BOUNDS,
+    ) {
+        Ok(StrongReply::Changes { upto, .. }) => Ok(upto.0),
+        other => Err(other.unwrap()),
+    };
+    assert_eq!(watch(b"k9", 1), Ok(2));
+    assert_eq!(watch(b"k9", 2), Err(StrongReply::Divided(Revision(3))));
+    assert_eq!(watch(b"other", 2), Ok(3));
+}
+
+#[test]
+fn a_delete_that_meets_only_hidden_keys_waits_and_then_makes_no_revision() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k")]).unwrap();
+    assert_eq!(machine.transact([delete("k")]), Err(RequestError::Busy));
+    machine.finish_deletions();
+    machine.transact([delete("k")]).unwrap();
+    assert_eq!(machine.state.revision(), Revision(3));
+}
+
+#[test]
+fn a_large_lease_ends_in_one_revision_and_leaves_nothing_behind() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Lease(LeaseId(1)));
+    let all = machine.keys_at(2);
+    assert_eq!(machine.tick(9, FOREVER).len(), 3);
+    assert!(machine.keys_at(3).is_empty());
+    let grant = |machine: &mut Machine| machine.lease(1, LeaseAction::Grant(Micros(1)), Scope::ALL);
+    assert_eq!(grant(&mut machine), Err(RequestError::Busy));
+    machine.finish_deletions();
+    assert_eq!(machine.changed_at(3), Some(all));
+
+    grant(&mut machine).unwrap();
+    machine.apply(Change::Advance(Revision(50)));
+    machine.tick(31, Retention { age: Micros(1), ..FOREVER });
+    assert_eq!(machine.kinds(), [store_key::DELETIONS, store_key::INFO]);
+}
+
+#[test]
+fn hidden_keys_neither_belong_to_their_lease_nor_expire_with_it() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Lease(LeaseId(1)));
+    machine.transact([delete("k")]).unwrap();
+    assert!(machine.view().inspect(LeaseId(1), true, &Scope::ALL).unwrap().keys.is_empty());
+    for _ in 0..3 {
+        assert_eq!(machine.tick(9, FOREVER), []);
+    }
+    assert_eq!((machine.state.next_expiry(), machine.state.revision()), (None, Revision(3)));
+    machine.finish_deletions();
+    assert_eq!(machine.counts(3), Some([7].into()));
+}
+
+#[test]
+fn a_large_delete_ends_without_history_after_a_compaction_or_on_a_full_disk() {
+    for is_full in [false, true] {
+        let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+        machine.transact([delete("k")]).unwrap();
+        machine.keeps_history = !is_full;
+        if !is_full {
+            machine.apply(Change::Advance(Revision(4)));
+            machine.apply(Change::Compact(Revision(4)));
+        }
+        machine.finish_deletions();
+        assert_eq!(machine.kinds().iter().filter(|kind| **kind == store_key::OLD).count(), 3);
+        assert!(machine.list(Revision(2)).is_err());
+        assert_eq!(machine.counts(3), Some([7].into()));
+    }
+}
