@@ -27,7 +27,8 @@ class Client:
     """A connection to one store."""
 
     def __init__(self, address):
-        self.channel = grpc.insecure_channel(address, [("grpc.enable_http_proxy", 0)])
+        options = [("grpc.enable_http_proxy", 0), ("grpc.max_receive_message_length", -1)]
+        self.channel = grpc.insecure_channel(address, options)
         self.calls = vars(rpc.KVStub(self.channel)) | vars(rpc.LeaseStub(self.channel))
 
     def call(self, name, request):

@@ -3,7 +3,9 @@
 A second API server has no watch cache, so that its lists and watches go straight to the store.
 """
 
+import base64
 import json
+import os
 import urllib.error
 from urllib.parse import quote
 
@@ -13,6 +15,7 @@ from processes import check, say, wait_for
 WIDGETS = "/apis/example.test/v1/namespaces/default/widgets"
 EVENTS = "/api/v1/namespaces/default/events"
 LOADS = "apiserver_watch_cache_initializations_total"
+SECRETS = "/api/v1/namespaces/default/secrets"
 PAGE = 7
 SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 DEFINITION = {
@@ -104,6 +107,19 @@ class Checks:
             check(seen == self.changes, f"the watch on the {name} server saw {seen} instead of {self.changes}")
         say(f"both watches saw all {len(self.changes)} changes, once and in order")
 
+    def restart_with_large_secrets(self):
+        """A server that starts lists all objects in pages of 10,000, whatever their size."""
+        for name in ["watch-cached", "watch-uncached", "apiserver-uncached"]:
+            self.processes.kill(name)
+        for number in range(400):
+            data = {"release": base64.b64encode(os.urandom(750_000)).decode()}
+            self.plane.call(SECRETS, {"metadata": {"name": f"s{number}"}, "data": data})
+        self.processes.kill("apiserver")
+        url = self.plane.start_server("apiserver")
+        left = self.plane.call(f"{SECRETS}?limit=1", url=url)["metadata"].get("remainingItemCount")
+        check(left == 399, f"{left} secrets follow the first instead of 399")
+        say("the API server becomes ready again with 300 MB of secrets")
+
     def metric(self, name):
         """The values of a metric of the server with the cache, by their labels."""
         lines = [
@@ -151,3 +167,4 @@ def run(processes, options):
     checks.check_caches(loads)
     ended = [name for name, process in processes.running.items() if process.poll() is not None]
     check(not ended, f"these have ended by themselves: {ended}")
+    checks.restart_with_large_secrets()

@@ -61,12 +61,12 @@ def wait_for(what, condition, seconds=60):
     raise Failure(f"waited {seconds} s for {what}: {last}")
 
 
-def fetch(url, body=None, token=None, tls=None):
-    """Sends a GET, or a POST if there is a body."""
+def fetch(url, body=None, token=None, tls=None, method=None):
+    """Sends a GET, or a POST if there is a body, unless it is given another method."""
     data = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=tls))
-    with opener.open(urllib.request.Request(url, data, headers), timeout=15) as response:
+    with opener.open(urllib.request.Request(url, data, headers, method=method), timeout=60) as response:
         return response.read()
 
 

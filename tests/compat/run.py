@@ -22,12 +22,19 @@ from stores import Etcd, Kv
 # The module and the function of each part.
 PARTS = {
     "differential": ("differential", "run"),
+    "limits": ("limits", "run"),
+    "large": ("large", "run"),
     "kubernetes": ("kubernetes_checks", "run"),
     "aetcd": ("suites", "aetcd"),
     "etcd3": ("suites", "etcd3"),
     "etcd-client": ("suites", "etcd_client"),
     "e2e": ("suites", "end_to_end"),
     "patroni": ("patroni_cluster", "run"),
+    "node": ("programs", "node"),
+    "seaweedfs": ("programs", "seaweedfs"),
+    "minio": ("programs", "minio"),
+    "terraform": ("programs", "terraform"),
+    "vault": ("programs", "vault"),
     "moving": ("moving", "run"),
 }
 EXAMPLES = {"kubernetes": ("control_plane", "example"), "patroni": ("patroni_cluster", "example")}
@@ -50,7 +57,7 @@ def run_part(name, module, function, options):
     print(f"==> {name}", flush=True)
     folder, start = Path(tempfile.mkdtemp(prefix=f"kv-{name}-")), time.monotonic()
     try:
-        if name == "differential":
+        if name in ["differential", "limits", "large"]:
             tools.import_from("aetcd")
         with Processes(folder) as processes:
             getattr(importlib.import_module(module), function)(processes, options)

@@ -6,6 +6,9 @@ from pathlib import Path
 import tools
 from processes import check, fetch_json, free_port, output, wait_for
 
+# The least that a node accepts.
+BUDGET_MIB = 256
+
 
 def kv_program():
     check("KV_BIN" in os.environ, "set KV_BIN to the program `kv`, or use `cargo xtask compat`")
@@ -53,7 +56,7 @@ class Cluster:
 class Kv(Cluster):
     def all_commands(self):
         members = ",".join(f"{name}@{address}" for name, address in self.addresses.items())
-        node = [kv_program(), "node", "--cluster", members, "--memory", "1GiB", *self.options]
+        node = [kv_program(), "node", "--cluster", members, "--memory", f"{BUDGET_MIB}MiB", *self.options]
         return {name: [*node, "--name", name, "--data", name] for name in self.names}
 
     def kv(self, *words, **options):

@@ -18,6 +18,9 @@ ETCD = "3.5.16"
 KUBERNETES = "1.34"
 POSTGRESQL = "17"
 REDIS = "8.8"
+NODE_ETCD3 = "1.1.2"
+# Further programs that use etcd, by their packages in conda-forge. It has no later Terraform that supports etcd.
+USERS = {"seaweedfs": "4.18", "minio-server": "2025.01.20", "terraform": "0.13", "vault": "1.21"}
 
 
 def entry(name, make):
@@ -134,6 +137,21 @@ def postgres():
 def redis():
     """The folder with `redis-server`."""
     return conda(f"redis-{REDIS}", [f"redis-server={REDIS}"])
+
+
+def user_of_etcd(package):
+    """The folder with the programs of one of `USERS`."""
+    return conda(f"{package}-{USERS[package]}", [f"{package}={USERS[package]}"])
+
+
+def node_etcd3():
+    """The folder of modules in which Node.js finds the library `etcd3`."""
+
+    def make(folder):
+        npm = program("npm", "install Node.js")
+        output([npm, "install", "--ignore-scripts", "--prefix", folder, f"etcd3@{NODE_ETCD3}"], timeout=900)
+
+    return entry(f"node-etcd3-{NODE_ETCD3}", make) / "node_modules"
 
 
 def python(name):

@@ -63,6 +63,8 @@ pub(crate) struct State {
     deletions: Arc<Deletions>,
     /// Nothing expires before this time, and nothing at all if it is `None`. Each tick makes it exact.
     next_expiry: Option<LogTime>,
+    /// The place of the first event, or an earlier one. Removed events before it need not be passed again.
+    first_event: (Revision, u32),
     /// What the open batch must end with, and by how many bytes its entries have shrunk the state.
     unwritten: Option<(Info, u64)>,
 }
@@ -118,6 +120,7 @@ impl State {
             sessions: Sessions::default(),
             deletions: Arc::default(),
             next_expiry: None,
+            first_event: (Revision(0), 0),
             unwritten: None,
         }
     }
@@ -281,7 +284,7 @@ impl State {
     ) -> Result<Option<StrongReply>, Failure> {
         Ok(Some(match *change {
             Change::Tick { retention, most } => {
-                draft.remove_history(view, retention, most)?;
+                draft.remove_history(view, self.first_event, retention, most)?;
                 draft.expire(view, most)?;
                 return Ok(None);
             }
@@ -367,6 +370,7 @@ impl State {
         let new = draft.deletions.open.iter().filter(|it| self.info.revision < it.revision);
         let deferred = new.map(|it| (it.revision, it.keys.clone())).collect();
         (self.info, self.deletions) = (draft.info, draft.deletions);
+        self.first_event = self.first_event.max(draft.first_event);
         for id in draft.ended_sessions {
             self.sessions.remove(id);
         }

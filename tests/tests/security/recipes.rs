@@ -1,5 +1,8 @@
 //! Follows the manual's recipes for access from other machines. Each has a client that must be refused.
 
+use kv_core::model::settings::Setting;
+use kv_tests::{Execute, command};
+
 use super::on_two_machines;
 
 const SECURITY: &str = include_str!("../../../docs/security.md");
@@ -123,6 +126,64 @@ fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step
     ]
     .repeat(steps.len() + 1);
     assert_eq!(output, [&each[..], &["certified 403"]].concat());
+}
+
+/// Adds the machine 10.77.0.3, whose namespace is that of the process `$third`.
+const THIRD_MACHINE: &str = r#"
+unshare --net sleep 600 &
+third=$! node=$!
+until [ "$(readlink /proc/$third/ns/net)" != "$(readlink /proc/self/ns/net)" ]; do :; done
+ip link add near type veth peer name far netns $third
+ip address add 10.77.0.1 peer 10.77.0.3 dev near && ip link set near up
+nsenter --target $third --net sh -c 'ip address add 10.77.0.3/24 dev far && ip link set far up'
+for setting in ip_forward conf/all/proxy_arp; do echo 1 > /proc/sys/net/ipv4/$setting; done
+"#;
+
+#[test]
+fn three_machines_replace_etcd_with_and_without_tls() {
+    let secured = blocks(FROM_ETCD, "Run it on three machines")[0].trim_end();
+    let plain = format!("{}\n--plain-http-from private", secured.rsplit_once('\n').unwrap().0);
+    for (command, scheme, stranger) in [(secured, "https", 400), (&plain, "http", 200)] {
+        let start = |(name, machine)| {
+            let own = command.replacen("kv", "\"$KV\"", 1).replace(" a ", &format!(" {name} "));
+            format!(
+                "mkdir {name} && cp *.* {name} && cd {name}\nnsenter --target {machine} --net {own} >> ../log 2>&1 &\nnode=\"$node $!\"; cd ..\n"
+            )
+        };
+        let output = follow(&format!(
+            r#"{THIRD_MACHINE}
+            kv secret cluster.secret
+            {}
+            ready() {{ curl -sf --noproxy '*' -o answer http://10.77.0.$1:2379/readyz; }}
+            until ready 1 && ready 2 && ready 3 || [ $((tries += 1)) = 600 ]; do sleep 0.1; done
+            call() {{
+              path=$1 host=$2; shift 2
+              other curl -s --noproxy '*' --http1.1 --connect-to ::10.77.0.$host: --cacert node.pem -o answer \
+                -w "$path %{{http_code}}\n" {scheme}://localhost:2379/v3/kv/$path -d '{{"key":"aw=="}}' "$@"
+            }}
+            call put 1 $certificate
+            call range 3 $certificate
+            grep -o '"count":"1"' answer
+            call range 3"#,
+            [("a", "$$"), ("b", "$other"), ("c", "$third")].map(start).concat()
+        ));
+        assert_eq!(
+            output,
+            ["put 200", "range 200", r#""count":"1""#, &format!("range {stranger}")]
+        );
+    }
+}
+
+#[test]
+fn the_flags_of_etcd_map_to_options_and_settings_that_exist() {
+    let (_, table) = FROM_ETCD.split_once("| flag of etcd | in kv |\n").unwrap();
+    let options = command(&["node", "--help"]).run().out;
+    let rows = table.lines().take_while(|line| !line.is_empty());
+    let named = rows.flat_map(|row| row.split('|').nth(2).unwrap().split('`').skip(1).step_by(2));
+    for name in named {
+        let is_setting = Setting::of_name(name).is_some();
+        assert!(is_setting || options.contains(&format!("{name} <")), "{name}");
+    }
 }
 
 #[test]

@@ -130,13 +130,18 @@ fn has_state(shards: &Shards, shard: ShardId, group: &Group) -> bool {
 /// The commands that begin an era. Each key that an uncommitted entry writes gets a new revision, because the lost
 /// majority may have given that entry's revision to another value.
 pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
-    let doubtful =
-        survivor.into_iter().flat_map(Group::uncommitted).flat_map(|it| Command::decode(it));
-    let keys: BTreeSet<Bytes> = doubtful.flat_map(Command::into_written_keys).collect();
+    let doubtful = survivor.into_iter().flat_map(Group::uncommitted);
+    let (mut keys, mut portion) = (BTreeSet::new(), None);
+    for (command, its_portion) in doubtful.flat_map(|it| Command::decode_with_portion(it)) {
+        keys.extend(command.into_written_keys());
+        // Without one, the key of a large lease could not be written.
+        portion = portion.or(its_portion);
+    }
     let resume = Some(Change::Resume(now)).filter(|_| !is_injected(Bug::RevisionsReused));
     let rewrites =
         keys.into_iter().filter(|_| !is_injected(Bug::DoubtfulRevisionsKept)).map(rewrite);
-    let encode = |change| Command { stamp: LogTime(0), keeps_history: true, change }.encode();
+    let encode =
+        |change| Command { stamp: LogTime(0), keeps_history: true, change }.encode_with(portion);
     resume.into_iter().chain(rewrites).map(encode).collect()
 }
 

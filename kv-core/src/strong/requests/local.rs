@@ -15,7 +15,7 @@ use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::status::Agreement;
 use crate::raft::Group;
 use crate::requests::Origin;
-use crate::strong::command::Change;
+use crate::strong::command::{Change, first_portion};
 use crate::strong::placement::lost_majority::is_outdated;
 use crate::strong::prefetch::has_backlog;
 use crate::strong::shard::Shards;
@@ -114,9 +114,10 @@ impl Operations {
         let Some(replica) = shards.get_mut(operation.shard) else { return };
         operation.phase = Phase::Here;
         if let StrongRequest::Transact { transaction, .. } = &operation.request {
-            let state = replica.state();
+            let (state, may_defer) = (replica.state(), first_portion(env).is_some());
             let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
-                Ok::<_, ReadFault>(state.view(state.clock(), store, disk).check_effort(transaction))
+                let mut view = state.view(state.clock(), store, disk);
+                Ok::<_, ReadFault>(view.check_effort(transaction, may_defer))
             });
             match checked {
                 Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
@@ -195,6 +196,12 @@ impl Operations {
             // Applied entries are already durable.
             let cursor = env.pins.pin(now, store_key::saved(shard), LogPosition::START, env.store);
             return self.finish(env, id, Ok(StrongReply::Pinned(cursor)));
+        }
+        if let StrongRequest::ChangesOf { from, .. } = operation.request
+            && !replica.reads.admit_part(now)
+        {
+            let later = StrongReply::ChangesOf { changes: Vec::new(), next: Some(from) };
+            return self.finish(env, id, Ok(later));
         }
         let reply = Reader::poll(env, (replica, now), &operation.request, &mut operation.waits);
         let Poll::Ready(reply) = reply else {

@@ -9,10 +9,15 @@ use alloc::vec::Vec;
 
 use crate::model::id::{Index, PrefetchId};
 use crate::model::message::CorrelationId;
+use crate::model::time::Mono;
 use crate::storage::Waits;
 
 /// The maximum number of read rounds in progress. Reads that arrive meanwhile share the next round.
 const ROUNDS_MAX: usize = 4;
+
+/// How many parts of divided revisions are read at one instant. Each takes milliseconds, and all watches of a large delete
+/// ask at once.
+const PARTS_MAX: u32 = 4;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reads {
@@ -23,6 +28,8 @@ pub(crate) struct Reads {
     confirmed: VecDeque<(Index, Vec<CorrelationId>)>,
     /// The reads that wait for a block, each with the entry that was applied when it could have been answered.
     cold: BTreeMap<PrefetchId, Vec<(Index, CorrelationId)>>,
+    /// When the last part was asked for, and how many were then.
+    parts: (Mono, u32),
 }
 
 impl Reads {
@@ -64,6 +71,12 @@ impl Reads {
             correlations.extend(round);
         }
         correlations
+    }
+
+    /// Whether a part of a divided revision may be read now.
+    pub(crate) fn admit_part(&mut self, now: Mono) -> bool {
+        self.parts = (now, if self.parts.0 == now { self.parts.1 + 1 } else { 1 });
+        self.parts.1 <= PARTS_MAX
     }
 
     /// Puts aside an operation that needs the entries up to `applied`.

@@ -156,10 +156,10 @@ impl ShardReplica {
         self.compaction.note_freed(applied.freed);
         let write = self.proposals.take_at(entry.id);
         let write = write.map(|(write, is_same)| (write, applied.answer.filter(|_| is_same)));
-        let watches = match applied.deferred.is_empty() {
-            true => self.watches.take(&applied.changes),
-            false => self.watches.take_all().collect(),
-        };
+        let mut watches = self.watches.take(&applied.changes);
+        for (_, keys) in &applied.deferred {
+            watches.extend(self.watches.take_within(keys));
+        }
         let mut reads = self.reads.take_answerable(self.state.applied());
         if self.state.resumed_at() != resumed_at {
             // Watches may have seen changes that are lost, so none may continue.

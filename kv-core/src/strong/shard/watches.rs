@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use crate::model::auth::KeyRange;
 use crate::model::message::CorrelationId;
 use crate::model::request::strong::KeyChange;
 
@@ -47,6 +48,13 @@ impl Watches {
             }
         }
         matching
+    }
+
+    /// Removes and returns the watches whose prefix matches any key of a range.
+    pub(crate) fn take_within(&mut self, keys: &KeyRange) -> impl Iterator<Item = CorrelationId> {
+        let matches =
+            |(prefix, _): &(Bytes, _)| keys.from.starts_with(prefix) || keys.contains(prefix);
+        self.0.extract_if(.., matches).map(|(_, correlation)| correlation)
     }
 
     /// The watches whose prefix matches a key.

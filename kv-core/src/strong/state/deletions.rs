@@ -21,7 +21,8 @@ use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
 use crate::model::id::{LeaseId, Revision};
 use crate::model::request::strong::StrongReply;
-use crate::strong::store_key::{End, Stored};
+use crate::storage::Direction;
+use crate::strong::store_key::{self, End, Stored};
 
 /// How many deletions may be open before transactions must wait. A transaction of etcd has up to this many steps.
 pub(super) const OPEN_MAX: usize = 128;
@@ -104,10 +105,18 @@ impl Deletions {
 
 impl Draft {
     /// Hides some keys from the revision that is being made on, and leaves their removal to later entries.
-    pub(super) fn defer(&mut self, keys: KeyRange, lease: Option<LeaseId>) {
+    pub(super) fn defer(
+        &mut self,
+        view: &View<'_>,
+        mut keys: KeyRange,
+        lease: Option<LeaseId>,
+    ) -> Result<(), ReadFault> {
+        // It must not chase a client that appends keys, nor hold up the watches of later ones.
+        keys.to = KeyRange::of_key(&view.last_key(&keys, lease)?).to;
         let (revision, at) = (self.info.revision.next(), self.info.clock);
         let deletion = Deletion { revision, at, keys, lease, position: 0, count: 0 };
         Arc::make_mut(&mut self.deletions).open.push(deletion);
+        Ok(())
     }
 
     /// Tells the deletions of the revision that is being made where their events begin.
@@ -205,5 +214,18 @@ impl View<'_> {
             records.push((key, old));
         }
         Ok((records, None))
+    }
+
+    /// The last stored key of a range or of a lease, which must have one.
+    fn last_key(&self, keys: &KeyRange, lease: Option<LeaseId>) -> Result<Vec<u8>, ReadFault> {
+        let prefix = match lease {
+            Some(lease) => store_key::leased(self.shard, lease, &[]),
+            None => store_key::data(self.shard, &[]),
+        };
+        let stored = |key: &[u8]| Bytes::from([&prefix[..], key].concat());
+        let end = keys.to.as_deref().map(stored).or_else(|| KeyRange::of_prefix(&prefix).to);
+        let mut scan = self.store.scan(&stored(&keys.from), end.as_deref(), Direction::Backward);
+        let last = scan.next(self.disk)?.ok_or(ReadFault::Undecodable("the keys of a shard"))?;
+        Ok(last.key[prefix.len()..].into())
     }
 }

@@ -99,10 +99,11 @@ impl Event {
 }
 
 impl Draft {
-    /// Removes at most this many of the events that are compacted, too old or too many.
+    /// Removes at most this many of the events that are compacted, too old or too many. None is before `first_event`.
     pub(super) fn remove_history(
         &mut self,
         view: &View<'_>,
+        first_event: (Revision, u32),
         Retention { age, bytes }: Retention,
         most: u32,
     ) -> Result<(), ReadFault> {
@@ -114,12 +115,14 @@ impl Draft {
         let Some((from, _)) = history.first.filter(|first| exceeds(history, *first)) else {
             return Ok(());
         };
-        let (mut scan, mut removed) = (events(self.shard, from, 0, view.store), 0);
+        let position = if first_event.0 == from { first_event.1 } else { 0 };
+        let (mut scan, mut removed) = (events(self.shard, from, position, view.store), 0);
         history.first = None;
         while let Some(item) = scan.next(view.disk)? {
             let (revision, event) = Event::of(&item)?;
             if removed == most || !exceeds(history, (revision, event.at)) {
                 history.first = Some((revision, event.at));
+                self.first_event = (revision, position_of(&item));
                 break;
             }
             self.batch.remove(item.key);
@@ -202,7 +205,7 @@ impl View<'_> {
                 || bounds.bytes <= bytes
                 || bounds.events <= examined
             {
-                next = item.key.last_chunk().map(|position| u32::from_be_bytes(*position));
+                next = Some(position_of(&item));
                 break;
             }
             examined += 1;
@@ -275,6 +278,11 @@ fn events(shard: ShardId, from: Revision, position: u32, store: &Store) -> Scan<
         &store_key::kind(shard, store_key::HISTORY),
         &store_key::history(shard, from, position),
     )
+}
+
+/// The position of an event in its revision.
+fn position_of(event: &Item<'_>) -> u32 {
+    event.key.last_chunk().map_or(0, |position| u32::from_be_bytes(*position))
 }
 
 fn removes_old_values() -> bool {

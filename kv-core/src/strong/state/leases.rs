@@ -19,7 +19,6 @@ use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
 use crate::model::time::LogTime;
-use crate::storage::Direction;
 use crate::strong::store_key::{self, Expiring};
 
 /// The most keys of a lease that are listed, which takes some tens of milliseconds.
@@ -88,8 +87,7 @@ impl Draft {
             if !self.has_changes() {
                 return Ok(false);
             }
-            // Watches of later keys need not wait.
-            self.defer(KeyRange { from, ..KeyRange::of_key(&view.last_key_of(id)?) }, Some(id));
+            self.defer(view, KeyRange { from, to: None }, Some(id))?;
         }
         self.batch.remove(store_key::expiring(self.shard, lease.expires, Expiring::Lease(id)));
         self.leases.insert(id, None);
@@ -215,12 +213,6 @@ impl View<'_> {
             keys.push(leased_key(item.key)?);
         }
         Ok(keys)
-    }
-
-    fn last_key_of(&self, id: LeaseId) -> Result<Bytes, ReadFault> {
-        let keys = KeyRange::of_prefix(&store_key::leased(self.shard, id, &[]));
-        let mut scan = self.store.scan(&keys.from, keys.to.as_deref(), Direction::Backward);
-        leased_key(scan.next(self.disk)?.ok_or(UNDECODABLE)?.key)
     }
 
     fn list_keys(&mut self, id: LeaseId, lease: &StoredLease) -> Result<Vec<Bytes>, Failure> {

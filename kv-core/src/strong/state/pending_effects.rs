@@ -53,6 +53,8 @@ pub(super) struct Draft {
     pub(super) freed: u64,
     /// By how many bytes the history has.
     pub(super) removed_history: u64,
+    /// The revision and the position at which it has stopped removing events.
+    pub(super) first_event: (Revision, u32),
 }
 
 impl Draft {
@@ -81,6 +83,7 @@ impl Draft {
             knows_all_expiries: false,
             freed: 0,
             removed_history: 0,
+            first_event: (Revision(0), 0),
         }
     }
 

@@ -248,7 +248,7 @@ fn keys_that_a_range_passes_without_finding_them_count_as_effort() {
     let empty = Range { revision: Some(Revision::FIRST), ..Range::of(KeyRange::ALL) };
     let reads = |count| Transaction(alloc::vec![Step::Read(empty.clone()); count]);
     assert!(machine.view().transact(&reads(10)).is_ok());
-    assert_eq!(machine.view().check_effort(&reads(128)), Err(Conflict::TooMuchData));
+    assert_eq!(machine.view().check_effort(&reads(128), true), Err(Conflict::TooMuchData));
 }
 
 #[test]

@@ -36,6 +36,7 @@ struct Run<'a, 'v> {
     cost: Cost,
     /// What is left for the deletes that can continue later. They do not add to the cost.
     portion: Option<Portion>,
+    deferred: usize,
 }
 
 #[derive(Default)]
@@ -63,16 +64,19 @@ impl Draft {
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);
         self.is_read_again = earlier_steps.iter().any(Step::writes);
-        let (portion, open_before) = (self.portion, self.deletions.open.len());
-        let mut run =
-            Run { draft: self, view, effects: Vec::new(), cost: Cost::default(), portion };
+        let portion = self.portion;
+        let mut run = Run {
+            draft: self,
+            view,
+            effects: Vec::new(),
+            cost: Cost::default(),
+            portion,
+            deferred: 0,
+        };
         run.steps(&transaction.0)?;
-        let (effects, open) = (run.effects, self.deletions.open.len());
-        if OPEN_MAX < open - open_before {
-            return Err(Conflict::TooMuchData.into());
-        }
+        let Run { effects, deferred, .. } = run;
         // If it has only met hidden records, it cannot tell whether there will be a revision.
-        if open_before < open && (OPEN_MAX < open || !self.has_changes()) {
+        if deferred > 0 && (OPEN_MAX < self.deletions.open.len() || !self.has_changes()) {
             return Err(RequestError::Busy.into());
         }
         self.end_revision();
@@ -87,7 +91,7 @@ impl View<'_> {
         transaction: &Transaction,
     ) -> Result<Outcome, Failure> {
         assert!(!transaction.writes(), "writes pass through the log");
-        self.check_effort(transaction)?;
+        self.check_effort(transaction, false)?;
         Draft::new(self.shard, self.info, &self.deletions, true).transact(
             self,
             transaction,
@@ -98,9 +102,11 @@ impl View<'_> {
     /// Refuses a transaction that would keep a node busy for long, although it may find few keys.
     ///
     /// Replicas drop deleted keys at different times, so this must be decided before the transaction is in the log.
+    /// If deletes `may_defer`, one of them is free. Otherwise, a large delete could not be repeated for some time.
     pub(in crate::strong) fn check_effort(
         &mut self,
         transaction: &Transaction,
+        mut may_defer: bool,
     ) -> Result<(), Conflict> {
         let (mut scan_budget, current) = (PASSED_MAX, self.info.revision);
         let mut pass = |keys: &KeyRange, revision: Option<Revision>| {
@@ -118,6 +124,11 @@ impl View<'_> {
             match step {
                 Step::If { compares, .. } => compares.iter().for_each(|it| pass(&it.keys, None)),
                 Step::Read(range) => pass(&range.keys, range.revision),
+                Step::Delete { keys, previous: Detail::Count }
+                    if may_defer && keys.only_key().is_none() =>
+                {
+                    may_defer = false;
+                }
                 Step::Delete { keys, .. } => pass(keys, None),
                 Step::Put { .. } => {}
             }
@@ -236,7 +247,11 @@ impl Run<'_, '_> {
             }
         }
         if let Some(from) = next {
-            self.draft.defer(KeyRange { from, to: keys.to.clone() }, None);
+            self.deferred += 1;
+            if OPEN_MAX < self.deferred {
+                return Err(Conflict::TooMuchData.into());
+            }
+            self.draft.defer(self.view, KeyRange { from, to: keys.to.clone() }, None)?;
         }
         Ok(listing)
     }

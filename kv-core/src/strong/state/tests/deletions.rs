@@ -142,3 +142,27 @@ fn a_large_delete_ends_without_history_after_a_compaction_or_on_a_full_disk() {
         assert_eq!(machine.counts(3), Some([7].into()));
     }
 }
+
+#[test]
+fn a_deletion_ends_although_a_client_appends_keys_faster() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k")]).unwrap();
+    for step in 0..3 {
+        let later = (0..5).map(|number| put(&format!("kz{step}{number}"), Lifetime::Unlimited));
+        machine.transact(later).unwrap();
+        machine.apply(Change::ContinueDeletion(THREE));
+    }
+    assert_eq!(machine.counts(3), Some([7].into()));
+}
+
+#[test]
+fn ticks_remove_the_events_of_a_large_revision_in_parts() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k")]).unwrap();
+    machine.finish_deletions();
+    machine.apply(Change::Advance(Revision(4)));
+    for _ in 0..7 {
+        machine.apply(Change::Tick { retention: Retention { bytes: 0, ..FOREVER }, most: 3 });
+    }
+    assert!(!machine.kinds().iter().any(|it| [store_key::HISTORY, store_key::OLD].contains(it)));
+}

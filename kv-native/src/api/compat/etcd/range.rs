@@ -47,32 +47,20 @@ pub(super) async fn delete(
 ) -> Answer<DeleteRangeResponse> {
     let (step, strong) = (delete_of(request)?, client.strong()?);
     let (revision, removed) = match (carry_out(strong, step.clone()).await, step) {
-        (Err(error), Step::Delete { keys, previous }) if is_about_size(&error) => {
-            return Box::pin(delete_large(&client, keys, previous)).await;
+        (Err(error), Step::Delete { keys, previous: Detail::Values }) if is_about_size(&error) => {
+            return Box::pin(delete_and_list(&client, keys)).await;
         }
         (result, _) => result.map_err(failure)?,
     };
     Ok((deleted(client.header(revision), removed), None))
 }
 
-/// Deletes a range that has too many records to return in one step, or too many deleted keys to pass in one.
-async fn delete_large(
-    client: &Client,
-    keys: KeyRange,
-    previous: Detail,
-) -> Answer<DeleteRangeResponse> {
-    let (strong, node) = (client.strong()?, client.service.as_node());
-    let any =
-        Range { limit: Some(1), detail: Detail::Keys, counts: false, ..Range::of(keys.clone()) };
-    let found = node.strong().range(SHARD, &any, Freshness::Linearizable, None).await;
-    let (revision, removed) = match found.map_err(failure)? {
-        (nothing, revision) if nothing.records.is_empty() => (revision, nothing),
-        _ => {
-            let counting = Step::Delete { keys: keys.clone(), previous: Detail::Count };
-            carry_out(strong, counting).await.map_err(failure)?
-        }
-    };
-    if previous == Detail::Count || removed.count == 0 {
+/// Deletes a range that has too many records to return in one step.
+async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeResponse> {
+    let (strong, counting) =
+        (client.strong()?, Step::Delete { keys: keys.clone(), previous: Detail::Count });
+    let (revision, removed) = carry_out(strong, counting).await.map_err(failure)?;
+    if removed.count == 0 {
         return Ok((deleted(client.header(revision), removed), None));
     }
     let before = Range { revision: Some(revision.previous()), ..Range::of(keys) };
