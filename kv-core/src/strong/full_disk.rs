@@ -102,6 +102,8 @@ impl SpaceGuard {
             // If the term is still the same after the timeout, the transfer has failed, and is tried again.
             _ => Vec::new(),
         };
+        // An impaired member returns the leadership even if it has space.
+        successors.retain(|node| !env.impaired.contains(node));
         let has_space = |node| {
             env.reachable.contains(&node)
                 && !env.full.contains(&node)
