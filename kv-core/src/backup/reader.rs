@@ -192,3 +192,27 @@ fn causal_item(Entry { key, value }: Entry<'_>) -> Result<Option<Item<'_>>, Malf
     let Version { value, context, .. } = format::decode(value).map_err(|_| malformed)?;
     Ok(value.map(|value| Item::Causal { key, value, stamp: context.stamp }))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::strong::Deletion;
+    use crate::model::auth::KeyRange;
+
+    #[test]
+    fn keys_that_a_large_delete_has_hidden_are_not_listed() {
+        let (shard, mut deletions) = (ShardId(0), Deletions::default());
+        let mut is_listed = |rest: &[u8], value: &[u8]| {
+            let key = &[&Strong::range(shard).0, rest].concat();
+            strong_item(shard, Entry { key, value }, &mut deletions).unwrap().is_some()
+        };
+        let (revision, at, keys) = (Revision(5), LogTime(0), KeyRange::ALL);
+        let open = [Deletion { revision, at, keys, lease: None, position: 1, count: 0 }].into();
+        is_listed(&[DELETIONS], &format::encode(&Deletions { open, ..Deletions::default() }));
+        for revision in [Revision(4), Revision(6)] {
+            let stored =
+                Stored { revision, created: revision, version: 1, end: End::Never, value: b"" };
+            assert_eq!(is_listed(&[DATA, b'k'], &format::encode(&stored)), revision.0 == 6);
+        }
+    }
+}

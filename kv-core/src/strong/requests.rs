@@ -18,6 +18,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use self::deleting::{Deleting, Next};
 use self::operation::{Operation, Phase, unknown_outcome};
 use self::outgoing::{Outgoing, lane_of_answer};
 use self::watch_sources::{Probe, Sources};
@@ -325,6 +326,33 @@ impl Operations {
         };
         self.forget(id);
         self.answer(env, origin, lane, result);
+    }
+
+    /// Returns the result that an operation ends with. `None` if another one waits for a large delete in its place.
+    fn await_counts(&mut self, env: &Env<'_>, id: CorrelationId, result: Answer) -> Option<Answer> {
+        let operation = self.open.get_mut(&id)?;
+        let Operation { origin: origin @ Origin::Client(_), shard, timeout, .. } = **operation
+        else {
+            return Some(result);
+        };
+        let next = match operation.deleting.take() {
+            Some(deleting) => deleting.on_answer(result, env.now.mono),
+            None => Deleting::begin(result, env.now.mono, timeout),
+        };
+        let deleting = match next {
+            Next::Break(result) => return Some(result),
+            Next::Continue(deleting) => deleting,
+        };
+        let (revision, deadline) = deleting.awaited();
+        let request = StrongRequest::Deletion { shard, revision };
+        let Ok(poll) = Operation::new(env, origin, request, None, ReplyLimit::ANY) else {
+            return Some(Err(StrongRefusal::Error(unknown_outcome())));
+        };
+        self.forget(id);
+        let id = self.open.new_correlation();
+        self.open.insert(id, Box::new(Operation { deadline, deleting: Some(deleting), ..poll }));
+        self.retry_later(env, id);
+        None
     }
 
     fn fail(&mut self, env: &mut Env<'_>, id: CorrelationId, error: RequestError) {

@@ -19,6 +19,7 @@ mod leases;
 mod pending_effects;
 mod read_at_revision;
 mod replaced;
+mod selection;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -198,6 +199,11 @@ impl State {
     /// Whether deleted keys have yet to be removed.
     pub(super) fn is_deleting(&self) -> bool {
         !self.deletions.open.is_empty()
+    }
+
+    /// Says whether the large deletes of a revision have ended.
+    pub(super) fn deletion(&self, revision: Revision) -> StrongReply {
+        self.deletions.progress(revision)
     }
 
     /// Whether its leader has work to do, now or later, whatever the settings are.

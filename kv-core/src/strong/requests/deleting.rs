@@ -5,15 +5,14 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::ControlFlow;
 
-use super::operation::{Operation, unknown_outcome};
-use super::{Answer, Operations};
-use crate::model::message::CorrelationId;
+use super::Answer;
+use super::operation::unknown_outcome;
+use crate::model::id::Revision;
 use crate::model::message::strong::StrongRefusal;
-use crate::model::request::ReplyLimit;
-use crate::model::request::strong::{Effect, Listing, Outcome, StrongReply, StrongRequest};
-use crate::requests::Origin;
-use crate::strong::Env;
+use crate::model::request::strong::{Effect, Listing, Outcome, StrongReply};
+use crate::model::time::{Micros, Mono};
 
 /// The outcome of a transaction whose counts are incomplete.
 #[derive(Clone, Debug)]
@@ -21,54 +20,43 @@ pub(super) struct Deleting {
     outcome: Outcome,
     /// The latest progress that the shard has reported.
     progress: u64,
+    timeout: Micros,
+    deadline: Mono,
 }
 
-impl Operations {
-    /// Returns the result that an operation ends with. `None` if another operation waits for the counts in its place.
-    pub(super) fn await_counts(
-        &mut self,
-        env: &Env<'_>,
-        id: CorrelationId,
-        result: Answer,
-    ) -> Option<Answer> {
-        let unknown = || Some(Err(StrongRefusal::Error(unknown_outcome())));
-        let operation = self.open.get_mut(&id)?;
-        let Operation { origin, shard, timeout, mut deadline, .. } = **operation;
-        let deleting = match (operation.deleting.take(), result) {
-            (None, Ok(StrongReply::Outcome(mut outcome)))
-                if matches!(origin, Origin::Client(_)) =>
-            {
-                if incomplete(&mut outcome).next().is_none() {
-                    return Some(Ok(StrongReply::Outcome(outcome)));
-                }
-                deadline = env.now.mono + timeout;
-                Box::new(Deleting { outcome, progress: 0 })
-            }
-            (None, result) => return Some(result),
-            (Some(deleting), Ok(StrongReply::Deletion { counts: Some(counts), .. })) => {
-                return deleting.complete(counts).map(Ok).or_else(unknown);
-            }
-            (Some(mut deleting), Ok(StrongReply::Deletion { progress, .. }))
-                if deleting.progress < progress =>
-            {
-                (deleting.progress, deadline) = (progress, env.now.mono + timeout);
-                deleting
-            }
-            (Some(deleting), _) => deleting,
-        };
-        let request = StrongRequest::Deletion { shard, revision: deleting.outcome.revision };
-        let next = Operation::new(env, origin, request, Some(timeout), ReplyLimit::ANY).ok();
-        let is_awaited = env.now.mono < deadline && origin != Origin::Nobody;
-        let Some(next) = next.filter(|_| is_awaited) else { return unknown() };
-        self.forget(id);
-        let id = self.open.new_correlation();
-        self.open.insert(id, Box::new(Operation { deadline, deleting: Some(deleting), ..next }));
-        self.retry_later(env, id);
-        None
-    }
-}
+/// The answer for the client, or what must go on waiting.
+pub(super) type Next = ControlFlow<Answer, Box<Deleting>>;
 
 impl Deleting {
+    /// Takes the result of a client's request, which had this timeout.
+    pub(super) fn begin(result: Answer, now: Mono, timeout: Micros) -> Next {
+        let Ok(StrongReply::Outcome(mut outcome)) = result else { return Next::Break(result) };
+        if incomplete(&mut outcome).next().is_none() {
+            return Next::Break(Ok(StrongReply::Outcome(outcome)));
+        }
+        Next::Continue(Box::new(Self { outcome, progress: 0, timeout, deadline: now + timeout }))
+    }
+
+    /// What to ask the shard about, and until when.
+    pub(super) fn awaited(&self) -> (Revision, Mono) {
+        (self.outcome.revision, self.deadline)
+    }
+
+    /// Takes the answer of the shard.
+    pub(super) fn on_answer(mut self: Box<Self>, result: Answer, now: Mono) -> Next {
+        let unknown = || StrongRefusal::Error(unknown_outcome());
+        match result {
+            Ok(StrongReply::Deletion { counts: Some(counts), .. }) => {
+                return Next::Break(self.complete(counts).ok_or_else(unknown));
+            }
+            Ok(StrongReply::Deletion { progress, .. }) if self.progress < progress => {
+                (self.progress, self.deadline) = (progress, now + self.timeout);
+            }
+            _ => {}
+        }
+        if now < self.deadline { Next::Continue(self) } else { Next::Break(Err(unknown())) }
+    }
+
     /// Adds what later entries have removed. `None` if the shard no longer knows all of that.
     fn complete(mut self, counts: Vec<u64>) -> Option<StrongReply> {
         if incomplete(&mut self.outcome).count() != counts.len() {
@@ -86,4 +74,34 @@ fn incomplete(outcome: &mut Outcome) -> impl Iterator<Item = &mut Listing> {
         Effect::Delete(listing) if listing.more => Some(listing),
         _ => None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn outcome(count: u64, more: bool) -> Answer {
+        let effects = [Effect::Delete(Listing { records: Vec::new(), count, more })].into();
+        Ok(StrongReply::Outcome(Outcome { revision: Revision(5), effects }))
+    }
+
+    /// The answer after some reports of the shard, each with its time. The timeout is 10.
+    fn after(reports: &[(u64, Option<&[u64]>, u64)]) -> Option<Answer> {
+        let mut next = Deleting::begin(outcome(3, true), Mono(0), Micros(10));
+        for &(at, counts, progress) in reports {
+            let report = Ok(StrongReply::Deletion { counts: counts.map(Vec::from), progress });
+            next = next.continue_value().unwrap().on_answer(report, Mono(at));
+        }
+        next.break_value()
+    }
+
+    #[test]
+    fn a_delete_waits_for_as_long_as_the_shard_makes_progress() {
+        let (steps, unknown) =
+            ([(9, None, 1), (18, None, 2)], StrongRefusal::Error(unknown_outcome()));
+        assert_eq!(after(&steps), None);
+        assert_eq!(after(&[steps[0], steps[1], (27, Some(&[7]), 3)]), Some(outcome(10, false)));
+        assert_eq!(after(&[steps[0], (19, None, 1)]), Some(Err(unknown.clone())));
+        assert_eq!(after(&[(1, Some(&[]), 9)]), Some(Err(unknown)));
+    }
 }

@@ -15,7 +15,7 @@ use crate::strong::command::first_portion;
 use crate::strong::prefetch::{has_missed, keys_of_read};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
-use crate::strong::state::{Bounds, Failure, View};
+use crate::strong::state::{Bounds, Failure, State, View};
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
@@ -27,7 +27,7 @@ const CHANGES_MAX: usize = 16_384;
 pub(super) struct Reader<'a> {
     view: View<'a>,
     feed: &'a Feed,
-    revision: Revision,
+    state: &'a State,
     bounds: Bounds,
 }
 
@@ -48,8 +48,7 @@ impl<'a> Reader<'a> {
         };
         env.store.attempt(waits, &*env.disk, |store, disk| {
             let (view, feed) = (state.view(replica.log_time(now), store, disk), &replica.feed);
-            let revision = state.revision();
-            let mut reader = Reader { view, feed, revision, bounds };
+            let mut reader = Reader { view, feed, state, bounds };
             let result = Failure::split(reader.answer(request));
             if has_missed(&result) {
                 store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
@@ -59,7 +58,7 @@ impl<'a> Reader<'a> {
     }
 
     fn answer(&mut self, request: &StrongRequest) -> Result<StrongReply, Failure> {
-        let revision = self.revision;
+        let revision = self.state.revision();
         Ok(match request {
             StrongRequest::Get { key, .. } => {
                 StrongReply::Value { record: self.view.get(key)?, revision }
@@ -108,7 +107,7 @@ impl<'a> Reader<'a> {
                 }
                 StrongReply::ChangesOf { changes, next }
             }
-            StrongRequest::Deletion { revision, .. } => self.view.deletion(*revision),
+            StrongRequest::Deletion { revision, .. } => self.state.deletion(*revision),
             StrongRequest::Write { .. }
             | StrongRequest::OpenSession { .. }
             | StrongRequest::Leader { .. }
@@ -129,7 +128,7 @@ impl<'a> Reader<'a> {
         let bounds = Bounds { changes: self.bounds.changes.min(limit), ..self.bounds };
         let (mut changes, upto) = match self.feed.since(after, keys, (bounds.changes, bounds.bytes))
         {
-            Some((changes, upto)) => (changes, upto.unwrap_or(self.revision)),
+            Some((changes, upto)) => (changes, upto.unwrap_or_else(|| self.state.revision())),
             None => match self.view.changes(keys, after, bounds)? {
                 StrongReply::Changes { changes, upto } => (changes, upto),
                 divided => return Ok(divided),

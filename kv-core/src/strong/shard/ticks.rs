@@ -17,7 +17,7 @@ use crate::strong::state::{Applied, State};
 const WORK_PER_TICK: Limit = Limit { usual: 2_000, lowest: 8 };
 
 /// How many keys one step of a large delete removes.
-const KEYS_PER_STEP: Limit = Limit { usual: 4_000, lowest: 1 };
+const KEYS_PER_STEP: Limit = Limit { usual: 2_000, lowest: 1 };
 
 /// The same for the bytes of their records.
 const BYTES_PER_STEP: Limit = Limit { usual: 4 << 20, lowest: 128 };

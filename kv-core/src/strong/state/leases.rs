@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::pending_effects::Draft;
+use super::selection::Selection;
 use super::{Failure, View};
 use crate::format;
 use crate::format::strong::{Portion, StoredLease};
@@ -77,17 +78,17 @@ impl Draft {
         lease: &StoredLease,
     ) -> Result<bool, Failure> {
         let mut portion = self.portion.unwrap_or(Portion::ALL);
-        let (records, next) = view.take(&KeyRange::ALL, Some(id), &mut portion)?;
+        let (records, rest) = Selection::new(KeyRange::ALL, Some(id)).take(view, &mut portion)?;
         for (key, old) in records {
             if let Some(old) = self.unless_hidden(view, &key, old)? {
                 self.change(view, &key, Some(&old), None)?;
             }
         }
-        if let Some(from) = next {
+        if let Some(rest) = rest {
             if !self.has_changes() {
                 return Ok(false);
             }
-            self.defer(view, KeyRange { from, to: None }, Some(id))?;
+            self.defer(view, rest)?;
         }
         self.batch.remove(store_key::expiring(self.shard, lease.expires, Expiring::Lease(id)));
         self.leases.insert(id, None);

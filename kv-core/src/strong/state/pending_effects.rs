@@ -7,9 +7,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::selection::Selection;
 use super::{Failure, Info, View};
 use crate::format::strong::{Deletion, Deletions, Event, Portion, Session, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
+use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
@@ -144,14 +146,59 @@ impl Draft {
         Ok(())
     }
 
-    /// Removes the encoded record of a key that an earlier revision has deleted, and adds that to its events.
-    pub(super) fn remove_late(
+    /// Hides some records from the revision that is being made on, and leaves their removal to later entries.
+    pub(super) fn defer(&mut self, view: &View<'_>, rest: Selection) -> Result<(), ReadFault> {
+        // It must not chase a client that appends keys, nor hold up the watches of later ones.
+        let (keys, lease) = rest.narrowed(view)?;
+        let (revision, at) = (self.info.revision.next(), self.info.clock);
+        let deletion = Deletion { revision, at, keys, lease, position: 0, count: 0 };
+        Arc::make_mut(&mut self.deletions).open.push(deletion);
+        Ok(())
+    }
+
+    /// Removes the next portion of the oldest deletion.
+    pub(super) fn continue_deletion(
+        &mut self,
+        view: &mut View<'_>,
+        mut portion: Portion,
+    ) -> Result<(), Failure> {
+        let Some(first) = self.deletions.open.first().cloned() else { return Ok(()) };
+        let (records, rest) = Selection::new(first.keys, first.lease).take(view, &mut portion)?;
+        for (key, old) in records {
+            if Stored::decode(&old)?.revision < first.revision {
+                self.remove_hidden(view, &key, &old, 0)?;
+            }
+        }
+        Arc::make_mut(&mut self.deletions).advance(rest.map(Selection::first_key));
+        Ok(())
+    }
+
+    /// Returns the encoded record of a key that is going to change. If it is hidden, removes it instead.
+    pub(super) fn unless_hidden(
+        &mut self,
+        view: &mut View<'_>,
+        key: &Bytes,
+        old: Bytes,
+    ) -> Result<Option<Bytes>, Failure> {
+        if !self.deletions.open.is_empty()
+            && let Some(number) =
+                self.deletions.hiding(key, &Stored::decode(&old)?, self.info.revision)
+        {
+            return self.remove_hidden(view, key, &old, number).map(|()| None);
+        }
+        Ok(Some(old))
+    }
+
+    /// Removes an encoded record that the deletion with this number hides, and adds that to the events of its revision.
+    fn remove_hidden(
         &mut self,
         view: &mut View<'_>,
         key: &Bytes,
         old: &Bytes,
-        &Deletion { revision, position, at, .. }: &Deletion,
+        number: usize,
     ) -> Result<(), Failure> {
+        let Deletion { revision, position, at, .. } =
+            Arc::make_mut(&mut self.deletions).count(number);
         let data = store_key::data(self.shard, key);
         let size = (data.len() + old.len()) as u64;
         self.remove_from_indexes(view, key, Stored::decode(old)?.end, size)?;
@@ -176,8 +223,10 @@ impl Draft {
     pub(super) fn end_revision(&mut self) {
         let position = core::mem::take(&mut self.position);
         if position > 0 {
-            self.place_deferred(position);
             self.info.revision = self.info.revision.next();
+            if self.deletions.open.last().is_some_and(|it| it.revision == self.info.revision) {
+                Arc::make_mut(&mut self.deletions).set_position(self.info.revision, position);
+            }
             if !self.keeps_history {
                 self.info.history.oldest = self.info.revision;
             }

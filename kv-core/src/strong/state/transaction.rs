@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::deletions::OPEN_MAX;
 use super::pending_effects::Draft;
 use super::read_at_revision::list;
+use super::selection::Selection;
 use super::{Failure, View};
 use crate::format::strong::Portion;
 use crate::injected_bugs::{Bug, is_injected};
@@ -235,8 +236,8 @@ impl Run<'_, '_> {
     /// Deletes as much of a range as the portion allows, and defers the rest.
     fn begin_delete(&mut self, keys: &KeyRange) -> Result<Listing, Failure> {
         let portion = self.portion.get_or_insert(Portion::ALL);
-        let (records, next) = self.view.take(keys, None, portion)?;
-        let mut listing = Listing { more: next.is_some(), ..Listing::default() };
+        let (records, rest) = Selection::new(keys.clone(), None).take(self.view, portion)?;
+        let mut listing = Listing { more: rest.is_some(), ..Listing::default() };
         for (key, old) in records {
             // No transaction puts a key that it deletes, so an earlier step can only have deleted it.
             if !self.draft.written.contains_key(&key)
@@ -246,12 +247,12 @@ impl Run<'_, '_> {
                 listing.count += 1;
             }
         }
-        if let Some(from) = next {
+        if let Some(rest) = rest {
             self.deferred += 1;
             if OPEN_MAX < self.deferred {
                 return Err(Conflict::TooMuchData.into());
             }
-            self.draft.defer(self.view, KeyRange { from, to: keys.to.clone() }, None)?;
+            self.draft.defer(self.view, rest)?;
         }
         Ok(listing)
     }

@@ -43,7 +43,7 @@ impl Machine {
     }
 
     fn counts(&mut self, revision: u64) -> Option<Vec<u64>> {
-        match self.view().deletion(Revision(revision)) {
+        match self.state.deletion(Revision(revision)) {
             StrongReply::Deletion { counts, .. } => counts,
             other => panic!("{other:?}"),
         }
@@ -165,4 +165,23 @@ fn ticks_remove_the_events_of_a_large_revision_in_parts() {
         machine.apply(Change::Tick { retention: Retention { bytes: 0, ..FOREVER }, most: 3 });
     }
     assert!(!machine.kinds().iter().any(|it| [store_key::HISTORY, store_key::OLD].contains(it)));
+}
+
+#[test]
+fn a_backup_in_the_middle_of_a_large_delete_does_not_restore_its_keys() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k"), put("other", Lifetime::Unlimited)]).unwrap();
+    let mut restored = Machine::new();
+    for (start, end) in store_key::saved(SHARD) {
+        let mut scan = machine.store.scan(&start, Some(&end), Direction::Forward);
+        while let Some(item) = scan.next(&machine.disk).unwrap() {
+            let mut batch = Batch::default();
+            batch.put(item.key, item.value);
+            restored.store.apply_unlogged(&batch, 1, 1).unwrap();
+        }
+    }
+    restored.state = State::open(SHARD, 1, &restored.store, &restored.disk).unwrap();
+    assert_eq!(restored.keys_at(3), ["other"]);
+    restored.finish_deletions();
+    assert_eq!(restored.kinds().iter().filter(|kind| **kind == store_key::DATA).count(), 1);
 }
