@@ -22,5 +22,7 @@ mod words;
 pub use self::diagnosis::{
     Availability, Diagnosis, Finding, MemberHealth, Presence, Problem, diagnose,
 };
-pub use self::report::{Disagreement, Exposure, GroupReport, MemberReport, OutdatedFolder, Vitals};
+pub use self::report::{
+    Disagreement, Exposure, GroupReport, MemberReport, NearLimit, OutdatedFolder, Vitals,
+};
 pub use self::topology::{ListedMember, Topology};

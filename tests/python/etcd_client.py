@@ -5,6 +5,7 @@ The arguments are a scenario and its arguments. The program exits with an error 
 
 import asyncio
 import sys
+import urllib.request
 from pathlib import Path
 
 import aetcd
@@ -19,10 +20,10 @@ def expect(seen, wanted):
         sys.exit(f"{seen!r} instead of {wanted!r}")
 
 
-def client(address):
+def client(address, **options):
     host, port = address.split(":")
     # The node does not know this name, as if it were that of a load balancer.
-    options = {"default_authority": "etcd.example:2379", "enable_http_proxy": 0, "max_receive_message_length": -1}
+    options |= {"default_authority": "etcd.example:2379", "enable_http_proxy": 0, "max_receive_message_length": -1}
     return aetcd.Client(host, int(port), timeout=TIMEOUT, options={f"grpc.{it}": options[it] for it in options})
 
 
@@ -149,6 +150,17 @@ async def many_streams(address):
             expect((await calls[-1].read()).TTL > 0, True)
         for stream in [rpc.LeaseStub(store.channel).LeaseKeepAlive, rpc.WatchStub(store.channel).Watch] * 20:
             expect(await stream().details(), "etcdserver: too many requests")
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/v1/cluster") as report:
+            expect(b"keeps most of the streams open" in report.read(), True)
+        # A further connection of this client gets the rest of its 216 lasting streams, and then still has short ones.
+        async with client(address, use_local_subchannel_pool=1) as second:
+            for number in range(168, 217):
+                calls.append(rpc.LeaseStub(second.channel).LeaseKeepAlive())
+                if number < 216:
+                    await calls[-1].write(rpc.LeaseKeepAliveRequest(ID=lease.id))
+                    await calls[-1].read()
+            expect(await calls[-1].details(), "etcdserver: too many requests")
+            await second.put(b"short", b"v")
         await asyncio.gather(*(store.put(b"burst/%d" % number, b"v") for number in range(1_000)))
         expect(len(list(await store.get_prefix(b"burst/"))), 1_000)
 

@@ -119,6 +119,12 @@ impl<W> Pool<W> {
         self.used
     }
 
+    /// The most that one client holds, and what nobody holds.
+    #[must_use]
+    pub fn largest_share_and_rest(&self) -> (u64, u64) {
+        (self.held.values().copied().max().unwrap_or(0), self.capacity.saturating_sub(self.used))
+    }
+
     /// Takes an amount if it fits now.
     pub fn try_take(&mut self, demand: &Demand) -> bool {
         self.take_passing(&demand.client, demand.amount, demand.own, usize::MAX)

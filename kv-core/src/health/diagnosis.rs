@@ -108,6 +108,7 @@ pub enum Problem {
     NameConflict,
     ClockWrong,
     CertificateExpires,
+    NearLimit,
     Stopping,
     Unconfirmed,
     MissedWrites,

@@ -152,6 +152,21 @@ pub struct Vitals {
     /// Who can read its keys from other machines without a token or a certificate, if anybody can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_to: Option<Exposure>,
+    /// The limits that its clients are about to reach.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub near_limits: Vec<NearLimit>,
+}
+
+/// A limit on clients that grows with the memory budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+#[serde(rename_all = "snake_case")]
+pub enum NearLimit {
+    /// The streams that one client keeps open.
+    Streams,
+    /// The size of an answer that is made whole before it is sent.
+    Answer,
 }
 
 /// The other machines whose clients need no token and no certificate.

@@ -20,8 +20,12 @@ mod reservation;
 mod waiting;
 mod windows;
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use kv_core::health::NearLimit;
+
+use super::mutex::lock;
 
 pub(crate) use budget::{Budget, Program};
 pub(crate) use kv_core::admission::Client;
@@ -31,6 +35,9 @@ pub(crate) use refusals::{Cause, Refusals};
 pub(crate) use reservation::{Reservation, Shortage, with_copies};
 pub(crate) use waiting::now;
 pub(crate) use windows::{Admitted, Windows};
+
+/// For how long a large answer is reported.
+const LARGE_ANSWER_AGE: Duration = Duration::from_secs(3_600);
 
 /// The limits of a process, and what is in use of them.
 #[derive(Debug)]
@@ -48,6 +55,10 @@ pub(crate) struct Limits {
     slots: [Arc<Pool>; 3],
     /// The bytes for bodies and answers.
     memory: Arc<Pool>,
+    /// How many of the slots for data may go to lasting streams. The others stay for the short calls of the same clients.
+    lasting: Arc<Pool>,
+    /// When an answer last took most of the memory that it may.
+    large_answer_at: Mutex<Option<Instant>>,
 }
 
 /// Who sends a request, and which slots it may use.
@@ -85,6 +96,8 @@ impl Limits {
             refusals: Refusals::default(),
             slots: slots.map(|slots| Pool::new(slots.max(1))),
             memory: Pool::new(budget.requests()),
+            lasting: Pool::new((slots[0] * 3 / 4).max(1)),
+            large_answer_at: Mutex::default(),
         })
     }
 
@@ -101,6 +114,22 @@ impl Limits {
             self.refusals.count(Cause::Requests, &claim.client);
         }
         slot
+    }
+
+    /// Takes the right to keep a stream open for any time; `None` if its client has no more.
+    pub(crate) fn lasting_stream(&self, client: &Client) -> Option<Permit> {
+        self.lasting.try_take(client, 1, 0)
+    }
+
+    /// The limits that clients are about to reach.
+    pub(crate) fn near(&self) -> Vec<NearLimit> {
+        let has_large_answer =
+            lock(&self.large_answer_at).is_some_and(|at| at.elapsed() < LARGE_ANSWER_AGE);
+        // A single client then has about three quarters of what one connection may have.
+        let (most, free) = self.lasting.largest_share_and_rest();
+        let limits =
+            [(NearLimit::Streams, 2 * free < 5 * most), (NearLimit::Answer, has_large_answer)];
+        limits.into_iter().filter_map(|(limit, is_near)| is_near.then_some(limit)).collect()
     }
 
     /// The most open calls on a connection with HTTP/2. A client queues further ones, so a burst on one connection never

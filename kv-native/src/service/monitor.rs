@@ -165,6 +165,7 @@ impl<'a> Monitor<'a> {
             certificate_left_s: expires
                 .map(|at| at as i64 - (now_ms(report.clock_error_ms) / 1_000) as i64),
             open_to: self.0.exposure(),
+            near_limits: self.0.reservation().limits().near(),
         };
         let outdated = self.outdated_folder().await;
         let cannot_dial =

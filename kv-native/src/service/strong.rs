@@ -3,6 +3,7 @@
 //! Any node accepts any call; the core finds the shard and its leader. Where a timeout is `None`, the setting
 //! applies.
 
+mod large_reads;
 mod leases;
 mod parts;
 mod range;
@@ -14,7 +15,7 @@ mod watch;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kv_core::model::error::{RequestError, Unavailable, Unknown};
+use kv_core::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{
     Action, Freshness, Outcome, Record, Scope, SessionSeq, StrongReply, StrongRequest, Transaction,
@@ -83,6 +84,22 @@ impl Strong<'_> {
 
     /// Carries out a transaction, at most once if it has a session. `freshness` matters only if it cannot write.
     pub(crate) async fn transact(
+        self,
+        transaction: Transaction,
+        session: Option<SessionSeq>,
+        freshness: Freshness,
+        timeout: Option<Micros>,
+    ) -> Result<Outcome, Error> {
+        let reads = (!transaction.writes()).then(|| transaction.clone());
+        match (self.transact_at_once(transaction, session, freshness, timeout).await, reads) {
+            (Err(Error::Request(RequestError::Conflict(Conflict::TooMuchData))), Some(reads)) => {
+                Box::pin(large_reads::transact(self, &reads, freshness, timeout)).await
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn transact_at_once(
         self,
         transaction: Transaction,
         session: Option<SessionSeq>,

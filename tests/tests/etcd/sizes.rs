@@ -1,7 +1,7 @@
 //! Answers that exceed the memory budget, deletes that exceed one step, and connections with many open calls.
 
 use kv_tests::etcd::{Etcd, run_library};
-use kv_tests::{Events, NodeProcess, eventually};
+use kv_tests::{Events, NodeProcess, eventually, wait_for_text};
 use serde_json::json;
 
 use super::{cluster, lease, number};
@@ -67,6 +67,30 @@ fn a_large_lease_ends_in_one_revision_although_the_node_is_killed_meanwhile() {
         }
         assert_eq!(event.id, before);
     }
+}
+
+#[test]
+fn a_transaction_that_cannot_write_reads_any_number_of_keys() {
+    let cluster = cluster(1, &[BUDGET]);
+    fill_many(&cluster.nodes[0], 0);
+    let get = |prefix| json!({ "get": { "prefix": prefix, "limit": 1 } });
+    let nested =
+        json!({ "if": [{ "key": "k0", "version": 0 }], "then": [get("k1")], "else": [get("k")] });
+    let steps = json!({ "then": [{ "transaction": nested }, get("k24")] }).to_string();
+    let answer =
+        cluster.nodes[0].post("/v1/strong/transaction", steps.as_bytes()).expect(200).json();
+    assert_eq!(answer["results"][0]["results"][0]["count"], MANY);
+    assert_eq!(answer["results"][1]["count"], 1_111);
+}
+
+#[test]
+fn a_finding_comes_before_a_sorted_range_is_refused() {
+    let cluster = cluster(1, &[BUDGET]);
+    let node = &cluster.nodes[0];
+    fill(node, 10);
+    let request = json!({ "key": "0", "range_end": "1", "sort_order": "DESCEND" });
+    assert_eq!(Etcd::at(node).call("kv/range", request).unwrap()["count"], "10");
+    wait_for_text("took most of the memory", || node.fetch("/v1/cluster").text());
 }
 
 #[test]

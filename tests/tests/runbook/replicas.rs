@@ -33,6 +33,7 @@ fn a_shard_whose_replicas_all_differ_goes_on_with_the_chosen_one() {
         eventually("the node runs", || node.get("/health?serializable=true").is(200));
         wait_for_text("kv_raft_replica_stopped{group=\"1\"} 1", || node.fetch("/metrics").text());
         node.get(PATH).says(503, "kv status says what to do");
+        wait_for_text("has stopped", || node.get("/health").text());
     }
     wait_for_text("run kv trust --shard 0", || cluster.nodes[0].fetch("/v1/cluster").text());
 

@@ -17,6 +17,7 @@ const BADGES: Partial<Record<Problem, string>> = {
   name_conflict: 'namesake',
   clock_wrong: 'wrong clock',
   certificate_expires: 'certificate',
+  near_limit: 'near a limit',
   stopping: 'stopping',
   unconfirmed: 'no report',
 };

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::health::observations::Observations;
 use crate::health::words::{count, size, span};
-use crate::health::{Finding, MemberReport, OutdatedFolder, Problem};
+use crate::health::{Finding, MemberReport, NearLimit, OutdatedFolder, Problem};
 
 /// A disk is nearly full if less than this percentage is free.
 const FREE_PERCENT_MIN: u64 = 10;
@@ -36,6 +36,7 @@ pub(super) fn findings(
         outdated,
         clock,
         certificate,
+        near_limit,
         stop,
         old_users,
     ]
@@ -89,6 +90,23 @@ fn saturation(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Findin
         "Requests wait for it, and more threads would not help.",
         "Check that other programs leave it a processor. Then spread the clients over all members, or add nodes; one machine can run several.",
         [format!("It was busy for {percent} % of the last seconds.")],
+    ))
+}
+
+fn near_limit(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let limits = Some(&vitals.as_ref()?.near_limits).filter(|limits| !limits.is_empty())?;
+    let evidence = limits.iter().map(|limit| match limit {
+        NearLimit::Streams => "One client keeps most of the streams open that it may.".into(),
+        NearLimit::Answer => {
+            "An answer in the last hour took most of the memory that it may.".into()
+        }
+    });
+    Some(finding(
+        Problem::NearLimit,
+        format!("Clients of {name} are close to a limit."),
+        "Beyond it, their requests are refused.",
+        "Restart the member with a larger --memory. For more streams, also check ulimit -n.",
+        evidence.collect::<Vec<String>>(),
     ))
 }
 

@@ -36,7 +36,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
     // Other nodes must get in whatever clients do. Until their hello, their connections can be closed to make room.
     let is_link = is_http_1 && request.uri().path() == LINK;
     let is_lasting = claim.class == Class::Lasting && !is_http_1;
-    let lasting = is_lasting.then(|| Lasting::on(&peer.connection)).flatten();
+    let lasting = is_lasting.then(|| Lasting::on(&peer.connection, &claim.client)).flatten();
     let wants_slot = !is_link && is_lasting == lasting.is_some();
     let slot = wants_slot.then(|| all.limits.slot(&claim)).flatten();
     let is_admitted = is_link || slot.is_some();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::{Connection, Connections};
-use crate::server::limits::Cause;
+use crate::server::limits::{Cause, Client, Permit};
 
 /// How many refusals may wait for their client with a body, on one connection.
 const REFUSALS_WITH_BODY: u64 = 4;
@@ -20,7 +20,10 @@ const REFUSALS_MAX: u64 = 100;
 pub(super) struct Unstarted(Arc<Connections>);
 
 /// A call that may stay open for any time.
-pub(super) struct Lasting(Arc<Connection>);
+pub(super) struct Lasting {
+    connection: Arc<Connection>,
+    share: Option<Permit>,
+}
 
 /// An answer without a slot. Its connection counts as idle, so it may be closed to make room.
 pub(super) struct UnsentRefusal(Arc<Connection>);
@@ -38,12 +41,13 @@ impl Unstarted {
 }
 
 impl Lasting {
-    /// `None` if it would take one of the streams that are kept for short calls.
-    pub(super) fn on(connection: &Arc<Connection>) -> Option<Self> {
+    /// `None` if it would take one of the streams that are kept for short calls, on its connection or for its client.
+    pub(super) fn on(connection: &Arc<Connection>, client: &Client) -> Option<Self> {
         let (before, limits) =
             (connection.activity.lasting.fetch_add(1, Relaxed), &connection.all.limits);
-        let lasting = Self(Arc::clone(connection));
-        if before < limits.streams() - limits.streams() / 8 {
+        let lasting =
+            Self { connection: Arc::clone(connection), share: limits.lasting_stream(client) };
+        if lasting.share.is_some() && before < limits.streams() - limits.streams() / 8 {
             return Some(lasting);
         }
         limits.refusals.count(Cause::Requests, &connection.address);
@@ -76,7 +80,7 @@ impl Drop for Unstarted {
 
 impl Drop for Lasting {
     fn drop(&mut self) {
-        self.0.activity.lasting.fetch_sub(1, Relaxed);
+        self.connection.activity.lasting.fetch_sub(1, Relaxed);
     }
 }
 

@@ -69,6 +69,11 @@ impl Pool {
         lock(&self.0).used()
     }
 
+    /// The most that one client holds, and what nobody holds.
+    pub(crate) fn largest_share_and_rest(&self) -> (u64, u64) {
+        lock(&self.0).largest_share_and_rest()
+    }
+
     fn permit(self: &Arc<Self>, Demand { client, amount, .. }: Demand) -> Permit {
         Permit { pool: Arc::clone(self), client, amount }
     }

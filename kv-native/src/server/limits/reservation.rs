@@ -9,7 +9,7 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{Cause, Claim, Class, Client, Limits, Permit, Standing};
 use crate::server::mutex::lock;
@@ -183,6 +183,13 @@ impl Reservation {
     /// Counts a request that is refused for lack of memory.
     pub(crate) fn count_refusal(&self) {
         self.0.limits.refusals.count(Cause::Memory, self.client());
+    }
+
+    /// Notes that it holds an answer which grows with the stored data, so that operators learn of it in time.
+    pub(crate) fn note_answer(&self) {
+        if self.left() < self.most() / 4 {
+            *lock(&self.0.limits.large_answer_at) = Some(Instant::now());
+        }
     }
 
     /// Counts bytes that exist already, whether or not they fit.

@@ -92,6 +92,9 @@ impl Strong<'_> {
             if all.records.len() < expected {
                 reservation.resize(reserved + with_copies(all.bytes()));
             }
+            if 1 < all.records.len() {
+                reservation.note_answer();
+            }
             if later.is_none() && measure.is_some() {
                 later = parts.fork().filter(|_| kept_max < all.bytes()).map(Later::new);
             }
