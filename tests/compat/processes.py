@@ -10,6 +10,7 @@ import socket
 import subprocess
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 
 class Failure(Exception):
@@ -59,6 +60,11 @@ def wait_for(what, condition, seconds=60):
             last = error
         time.sleep(0.1)
     raise Failure(f"waited {seconds} s for {what}: {last}")
+
+
+def side_by_side(work, items):
+    with ThreadPoolExecutor(4) as pool:
+        return list(pool.map(work, items))
 
 
 def fetch(url, body=None, token=None, tls=None, method=None):

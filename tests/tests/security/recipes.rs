@@ -143,7 +143,7 @@ for setting in ip_forward conf/all/proxy_arp; do echo 1 > /proc/sys/net/ipv4/$se
 fn three_machines_replace_etcd_with_and_without_tls() {
     let secured = blocks(FROM_ETCD, "Run it on three machines")[0].trim_end();
     let plain = format!("{}\n--plain-http-from private", secured.rsplit_once('\n').unwrap().0);
-    for (command, scheme, stranger) in [(secured, "https", 400), (&plain, "http", 200)] {
+    for (command, scheme, anybody) in [(secured, "https", 400), (&plain, "http", 200)] {
         let start = |(name, machine)| {
             let own = command.replacen("kv", "\"$KV\"", 1).replace(" a ", &format!(" {name} "));
             format!(
@@ -167,10 +167,7 @@ fn three_machines_replace_etcd_with_and_without_tls() {
             call range 3"#,
             [("a", "$$"), ("b", "$other"), ("c", "$third")].map(start).concat()
         ));
-        assert_eq!(
-            output,
-            ["put 200", "range 200", r#""count":"1""#, &format!("range {stranger}")]
-        );
+        assert_eq!(output, ["put 200", "range 200", r#""count":"1""#, &format!("range {anybody}")]);
     }
 }
 

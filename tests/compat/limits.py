@@ -1,0 +1,160 @@
+"""Compares kv with etcd beyond the sizes in "What differs" in docs/from-etcd.md, and beyond those that it once had."""
+
+import json
+import queue
+
+import grpc
+import tools
+from aetcd import rpc
+from differential import Client
+from processes import check, say, side_by_side, wait_for
+from stores import Etcd, Kv
+
+MANY = 25_000
+
+
+def prefix(key):
+    return {"key": key, "range_end": key[:-1] + bytes([key[-1] + 1])}
+
+
+def fill(client, start, count, size=10, lease=0):
+    """Stores keys with a prefix, in transactions that etcd accepts by default."""
+    step = max(1, min(128, 1_000_000 // size))
+
+    def store(first):
+        numbers = range(first, min(first + step, count))
+        puts = [{"request_put": {"key": start + b"%07d" % it, "value": bytes(size), "lease": lease}} for it in numbers]
+        request = rpc.TxnRequest(success=puts)
+        # A store may refuse writes that come faster than its disk takes them.
+        wait_for("a write", lambda: not isinstance(client.call("Txn", request), str))
+
+    side_by_side(store, range(0, count, step))
+
+
+def outcome(client, name, request, summary=lambda _: "ok"):
+    """The code of an error, or else what matters of the response."""
+    answer = client.call(name, request)
+    return answer.split(":")[0] if isinstance(answer, str) else summary(answer)
+
+
+def count(client, start):
+    return outcome(client, "Range", rpc.RangeRequest(**prefix(start), count_only=True), lambda it: it.count)
+
+
+def long_key(_, client):
+    return outcome(client, "Put", rpc.PutRequest(key=b"k" * 1_025))
+
+
+def large_value(_, client):
+    return outcome(client, "Put", rpc.PutRequest(key=b"large", value=bytes(1_800_000)))
+
+
+def read_in_a_transaction(_, client):
+    fill(client, b"read/", MANY)
+    request = rpc.TxnRequest(success=[{"request_range": prefix(b"read/")}])
+    return outcome(client, "Txn", request, lambda it: len(it.responses[0].response_range.kvs))
+
+
+def read_and_write_in_a_transaction(_, client):
+    steps = [{"request_range": prefix(b"read/")}, {"request_put": {"key": b"k"}}]
+    return outcome(client, "Txn", rpc.TxnRequest(success=steps))
+
+
+def nested_transactions(_, client):
+    inner = request = rpc.TxnRequest()
+    for _level in range(60):
+        inner = inner.success.add().request_txn
+    inner.SetInParent()
+    try:
+        client.channel.unary_unary("/etcdserverpb.KV/Txn")(request.SerializeToString(), timeout=30)
+    except grpc.RpcError as error:
+        return error.code().name
+    return "ok"
+
+
+def sorted_range(_, client):
+    fill(client, b"sorted/", 300, 100_000)
+    request = rpc.RangeRequest(**prefix(b"sorted/"), sort_order="DESCEND")
+    return outcome(client, "Range", request, lambda it: len(it.kvs))
+
+
+def delete_twice(_, client):
+    fill(client, b"twice/", MANY)
+    request = rpc.DeleteRangeRequest(**prefix(b"twice/"))
+    first, second = (client.call("DeleteRange", request) for _ in range(2))
+    return first.deleted, second.deleted, second.header.revision - first.header.revision
+
+
+def delete_with_previous_values(_, client):
+    fill(client, b"previous/", 200, 100_000)
+    request = rpc.DeleteRangeRequest(**prefix(b"previous/"), prev_kv=True)
+    return outcome(client, "DeleteRange", request, lambda it: (it.deleted, sum(len(kv.value) for kv in it.prev_kvs)))
+
+
+def deletes_in_a_transaction(_, client):
+    fill(client, b"both/", 2 * MANY)
+    steps = [{"request_delete_range": prefix(it)} for it in [b"both/001", b"both/"]] + [{"request_put": {"key": b"k"}}]
+    counts = lambda txn: [it.response_delete_range.deleted for it in txn.responses]
+    return outcome(client, "Txn", rpc.TxnRequest(success=steps), counts), count(client, b"both/")
+
+
+def large_lease(_, client):
+    before = client.call("LeaseGrant", rpc.LeaseGrantRequest(ID=7, TTL=600))
+    fill(client, b"leased/", MANY, lease=before.ID)
+    listed = client.call("LeaseTimeToLive", rpc.LeaseTimeToLiveRequest(ID=7, keys=True))
+    revoked = client.call("LeaseRevoke", rpc.LeaseRevokeRequest(ID=7))
+    return len(listed.keys), revoked.header.revision - listed.header.revision, count(client, b"leased/")
+
+
+def watch_of_a_large_delete(store, client):
+    """The sizes of the responses that a program in Go sees."""
+    fill(client, b"watched/", MANY)
+    revision = client.call("DeleteRange", rpc.DeleteRangeRequest(**prefix(b"watched/"))).header.revision
+    name, watch = f"watch-{store.names[0]}", ["watch", "--prefix", "watched/", f"--rev={revision}", "-w", "json"]
+    store.processes.start(name, [tools.etcd() / "etcdctl", "--endpoints", store.urls[0], *watch])
+    lines = wait_for("a response", lambda: store.processes.log(name).read_text().split("\n")[:-1])
+    return [len(json.loads(line)["Events"]) for line in lines]
+
+
+def streams_of_one_connection(_, client):
+    streams = []
+    try:
+        for _number in range(300):
+            requests = queue.Queue()
+            requests.put(rpc.WatchRequest(create_request={"key": b"quiet"}))
+            streams.append((rpc.WatchStub(client.channel).Watch(iter(requests.get, None)), requests))
+            next(streams[-1][0])
+    except grpc.RpcError:
+        return len(streams) - 1
+    finally:
+        for call, requests in streams:
+            requests.put(None)
+            call.cancel()
+    return len(streams)
+
+
+# Each case with what etcd answers, and what kv answers if the manual says that it differs.
+CASES = [
+    (long_key, "ok", "INVALID_ARGUMENT"),
+    (large_value, "INVALID_ARGUMENT", "ok"),
+    (read_in_a_transaction, MANY),
+    (read_and_write_in_a_transaction, "ok", "INVALID_ARGUMENT"),
+    (nested_transactions, "ok", "INVALID_ARGUMENT"),
+    (sorted_range, 300, "RESOURCE_EXHAUSTED"),
+    (streams_of_one_connection, 300, 168),
+    (delete_twice, (MANY, 0, 0)),
+    (delete_with_previous_values, (200, 20_000_000)),
+    (deletes_in_a_transaction, ([10_000, 40_000, 0], 0)),
+    (large_lease, (MANY, 1, 0)),
+    (watch_of_a_large_delete, [MANY]),
+]
+
+
+def run(processes, _):
+    stores, wrong = [Etcd(processes), Kv(processes)], []
+    for case, *answers in CASES:
+        found = [case(store, Client(*store.addresses.values())) for store in stores]
+        say(f"{case.__name__.replace('_', ' ')}: etcd {found[0]}, kv {found[1]}")
+        if found != [answers[0], answers[-1]]:
+            wrong.append(case.__name__)
+    check(not wrong, f"these are not as documented: {', '.join(wrong)}")
