@@ -47,7 +47,7 @@ pub enum Conflict {
     #[error(
         "the request would examine more than 20,000 keys, or replace or return more than 16 MiB \
          (8 KiB in a session); nothing was changed. Use smaller ranges, or delete without asking \
-         for the deleted records"
+         for the deleted records. Such a delete may have any size once the cluster has version 3"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]

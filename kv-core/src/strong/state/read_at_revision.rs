@@ -24,6 +24,10 @@ use crate::strong::store_key::{self, Stored};
 /// Reading this many bytes takes about as long as passing a key.
 const BYTES_PER_KEY: usize = 1 << 10;
 
+/// How many removed records a read of the past passes before it looks at their old values. If it spent its whole budget
+/// on getting ahead, each part would get only one key further.
+const AHEAD_MAX: usize = 8;
+
 /// The state of a shard as of the last applied entry.
 pub(in crate::strong) struct View<'a> {
     pub(super) shard: ShardId,
@@ -140,7 +144,11 @@ impl View<'_> {
             Replaced::new(self.shard, self.store, self.disk, is_past.then_some(keys), at)?;
         let (mut last, mut goes_on) = (Vec::new(), true);
         loop {
-            let (next, mut current) = match scan.step(self.disk, scan_budget)? {
+            let allowed = if is_past { AHEAD_MAX.min(*scan_budget) } else { *scan_budget };
+            let mut left = allowed;
+            let step = scan.step(self.disk, &mut left)?;
+            *scan_budget -= allowed - left;
+            let (next, mut current) = match step {
                 Some(Step::Found(item)) => (item.key.get(6..), Some(item.value)),
                 Some(Step::Passed(key)) => (key.get(6..), None),
                 None => (None, None),

@@ -202,6 +202,16 @@ fn every_revision_reads_and_replays_as_it_was_until_it_is_compacted() {
 }
 
 #[test]
+fn each_part_of_a_past_revision_gets_far_although_its_keys_were_deleted_since() {
+    let mut machine = Machine::new();
+    machine.transact((0..150).map(|it| put(&format!("k{it:03}"), Lifetime::Unlimited))).unwrap();
+    machine.transact([delete("k")]).unwrap();
+    let range = Range { revision: Some(Revision(2)), ..Range::of(KeyRange::ALL) };
+    let (listing, _) = machine.view().part(&range, u64::MAX, 100).unwrap();
+    assert!(listing.count >= 15, "{}", listing.count);
+}
+
+#[test]
 fn a_transaction_that_is_refused_changes_nothing() {
     let mut machine = Machine::new();
     machine.transact([put("old", Lifetime::Unlimited)]).unwrap();

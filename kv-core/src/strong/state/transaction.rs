@@ -93,11 +93,12 @@ impl View<'_> {
     ) -> Result<Outcome, Failure> {
         assert!(!transaction.writes(), "writes pass through the log");
         self.check_effort(transaction, false)?;
-        Draft::new(self.shard, self.info, &self.deletions, true).transact(
-            self,
-            transaction,
-            &Scope::ALL,
-        )
+        let mut draft = Draft::new(self.shard, self.info, &self.deletions, true);
+        draft.transact(self, transaction, &Scope::ALL).map_err(|failure| match failure {
+            // It need not wait for a deletion, because its ranges can be read in parts.
+            Failure::Refused(RequestError::Busy) => Conflict::TooMuchData.into(),
+            failure => failure,
+        })
     }
 
     /// Refuses a transaction that would keep a node busy for long, although it may find few keys.
