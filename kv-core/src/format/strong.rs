@@ -156,8 +156,8 @@ pub(crate) struct Deletions {
     pub(crate) open: Vec<Deletion>,
     /// The revision and the final count of the latest others, oldest first.
     pub(crate) finished: Vec<(Revision, u64)>,
-    /// The sum of all counts that there have ever been.
-    pub(crate) removed: u64,
+    /// How many steps there have ever been.
+    pub(crate) steps: u64,
 }
 
 /// Records that a revision has deleted, but that are still stored.

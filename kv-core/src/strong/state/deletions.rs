@@ -73,14 +73,13 @@ impl Deletions {
         let has_ended = self.open.iter().all(|it| it.revision != revision);
         let counts = self.finished.iter().filter(|it| it.0 == revision).map(|it| it.1);
         let counts = has_ended.then(|| counts.collect());
-        StrongReply::Deletion { counts, progress: self.removed }
+        StrongReply::Deletion { counts, progress: self.steps }
     }
 
     /// Counts a record that a deletion removes. Returns that deletion as it was.
     pub(super) fn count(&mut self, number: usize) -> Deletion {
         let before = self.open[number].clone();
         self.open[number].count += 1;
-        self.removed += 1;
         self.set_position(before.revision, before.position + 1);
         before
     }
@@ -93,6 +92,7 @@ impl Deletions {
 
     /// Lets the first deletion continue at a key, or else ends it.
     pub(super) fn advance(&mut self, next: Option<Bytes>) {
+        self.steps += 1;
         if let Some(next) = next {
             self.open[0].keys.from = next;
             return;

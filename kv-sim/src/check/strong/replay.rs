@@ -100,7 +100,10 @@ impl<'a> Replay<'a> {
                 self.parts.extend_from_slice(changes);
                 if next.is_none() {
                     let all = core::mem::take(&mut self.parts);
-                    return !all.is_empty() && self.add(revision, &all);
+                    if !all.is_empty() {
+                        return self.add(revision, &all);
+                    }
+                    self.extend(revision);
                 }
             }
             _ => return false,

@@ -185,3 +185,14 @@ fn a_backup_in_the_middle_of_a_large_delete_does_not_restore_its_keys() {
     restored.finish_deletions();
     assert_eq!(restored.kinds().iter().filter(|kind| **kind == store_key::DATA).count(), 1);
 }
+
+#[test]
+fn a_step_that_only_passes_newer_keys_is_progress() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    machine.transact([delete("k")]).unwrap();
+    machine.transact((0..10).map(|it| put(&format!("k{it}"), Lifetime::Unlimited))).unwrap();
+    let before = machine.state.deletion(Revision(3));
+    machine.apply(Change::ContinueDeletion(THREE));
+    assert_eq!(machine.counts(3), None);
+    assert_ne!(machine.state.deletion(Revision(3)), before);
+}
