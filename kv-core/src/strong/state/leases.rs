@@ -1,6 +1,7 @@
 //! The leases of a shard, and the keys that belong to them.
 //!
-//! A lease ends in one revision, however many keys it has ([`super::deletions`]). Its time is the clock of the log, which stands still without a leader: an outage ends no lease.
+//! A lease ends in one revision, however many keys it has ([`super::deletions`]). Its time is the clock of the log,
+//! which stands still without a leader: an outage ends no lease.
 
 use alloc::collections::btree_map::Entry;
 use alloc::vec::Vec;
@@ -22,7 +23,7 @@ use crate::model::request::strong::{
 use crate::model::time::LogTime;
 use crate::strong::store_key::{self, Expiring};
 
-/// The most keys of a lease that are listed, which takes some tens of milliseconds.
+/// The most keys of a lease that are listed, because that is done in one step.
 const LISTED_MAX: usize = 250_000;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a lease of a shard");
