@@ -167,6 +167,9 @@ pub fn version_of(message: &Message) -> ClusterVersion {
     if needs_deletions(message) {
         return ClusterVersion::LARGE_DELETES;
     }
+    if let Message::Gossip(GossipMessage::SettingsAre { document, .. }) = message {
+        return document.since();
+    }
     let is_recovery =
         |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));
     let needs_recovery = match message {

@@ -15,6 +15,7 @@ use crate::model::id::{LeaseId, Revision, ShardId};
 use crate::model::request::KEY_BYTES;
 use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::SHARDS;
+use crate::model::settings::STRONG_KEY_BYTES_MAX;
 use crate::model::settings::Setting;
 use crate::model::time::{LogTime, Stamp};
 use crate::strong::Strong;
@@ -153,7 +154,7 @@ fn strong_item<'a>(
             *deletions = format::decode(value).map_err(|_| malformed)?;
             return Ok(None);
         }
-        [DATA, key @ ..] if is_key(key) => {
+        [DATA, key @ ..] if (1..=STRONG_KEY_BYTES_MAX).contains(&(key.len() as u64)) => {
             let stored = format::decode_borrowed(value).map_err(|_| malformed)?;
             if deletions.hiding(key, &stored, Revision(u64::MAX)).is_some() {
                 return Ok(None);

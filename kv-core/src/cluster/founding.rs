@@ -135,6 +135,17 @@ impl Cluster {
         }
     }
 
+    /// The linked nodes that should be in this node's cluster, by its layout or its list of founders, but are in another.
+    pub fn linked_in_other_clusters(&self) -> impl Iterator<Item = &Hello> {
+        self.linked.values().filter(|peer| {
+            self.membership().is_some_and(|mine| {
+                peer.cluster.is_some_and(|theirs| theirs != mine.cluster)
+                    && (mine.members.contains_key(&peer.node)
+                        || self.joining.ballot.nodes.iter().any(|(node, _)| *node == peer.node))
+            })
+        })
+    }
+
     /// Another node that has said that it is in a cluster.
     fn known_member(&self) -> Option<NodeId> {
         self.joining.known_member.or_else(|| self.joining.ballot.in_cluster.first().copied())

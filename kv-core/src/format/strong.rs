@@ -26,6 +26,8 @@ pub(crate) struct Command {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stepwise {
     pub(crate) portion: Portion,
+    /// The setting `transaction_keys_max` on the leader.
+    pub(crate) keys_max: u32,
     pub(crate) command: Command,
 }
 

@@ -43,6 +43,7 @@ fn explains(cause: &Finding, effect: &Finding) -> bool {
     let delays = is_slow || kind == P::Impaired;
     match effect.problem {
         _ if lists_effects_apart() => false,
+        P::Silent => kind == P::TwoClusters && is_near(),
         P::NoQuorum => (is_outage || blocks) && is_near(),
         P::Impaired => is_outage || (blocks || is_slow) && is_near(),
         P::NoLeader => is_outage || blocks || delays,
@@ -56,6 +57,7 @@ fn explains(cause: &Finding, effect: &Finding) -> bool {
         }
         P::Lagging => (blocks || delays || kind == P::Damaged) && is_near(),
         P::SettingsDiffer | P::Unconfirmed => (blocks || delays) && is_near(),
+        P::TooFewReplicas => kind == P::TwoClusters,
         P::CannotBeDialled => delays && is_near(),
         P::SlowDisk => kind == P::DiskHangs && is_near(),
         _ => false,

@@ -86,6 +86,7 @@ pub struct Finding {
 pub enum Problem {
     ReplicasDisagree,
     LogsConflict,
+    TwoClusters,
     #[default]
     Silent,
     DiskHangs,
@@ -108,6 +109,7 @@ pub enum Problem {
     NameConflict,
     ClockWrong,
     CertificateExpires,
+    TokenExpires,
     NearLimit,
     Stopping,
     Unconfirmed,

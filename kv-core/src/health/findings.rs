@@ -4,6 +4,8 @@ mod agreement;
 mod member;
 mod placement;
 mod slow_links;
+mod two_clusters;
+mod users;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -38,7 +40,9 @@ pub(super) fn all(
         namesakes(seen),
         missed_writes(seen),
         settings(seen),
-        open_access(seen),
+        two_clusters::finding(seen),
+        users::open_access(seen),
+        users::expiring_tokens(seen),
         stale_reads(seen),
     ];
     let mut findings: Vec<Finding> = of_cluster.into_iter().flatten().collect();
@@ -355,23 +359,6 @@ fn settings(seen: &Observations<'_>) -> Option<Finding> {
             .iter()
             .map(|(digest, camp)| format!("Digest {digest}: {}.", seen.names(camp)))
             .collect(),
-        members,
-        cause: None,
-    })
-}
-
-fn open_access(seen: &Observations<'_>) -> Option<Finding> {
-    let exposure = |(member, report): (u16, &MemberReport)| {
-        let open_to = report.vitals.as_ref()?.open_to?;
-        Some((member, format!("{} serves {open_to}.", report.name)))
-    };
-    let (members, evidence): (Vec<u16>, Vec<String>) = seen.reports().filter_map(exposure).unzip();
-    (!members.is_empty()).then(|| Finding {
-        problem: Problem::OpenAccess,
-        summary: format!("Clients on other machines need no token at {}.", seen.names(&members)),
-        consequence: "They can read and change everything.".into(),
-        advice: "Create users and run kv auth enable, or restrict access with a firewall.".into(),
-        evidence,
         members,
         cause: None,
     })

@@ -80,6 +80,9 @@ pub struct MemberReport {
     /// The members that are linked to it with a new data folder, and wait to be admitted again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unadmitted: Vec<String>,
+    /// The linked nodes that are members or listed as founders, but belong to another cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub in_other_clusters: Vec<String>,
     /// What its server measures. A simulated node has none.
     pub vitals: Option<Vitals>,
 }
@@ -149,6 +152,9 @@ pub struct Vitals {
     pub disk_free_bytes: u64,
     /// Seconds until its certificate expires, if it has one. Negative if it has expired.
     pub certificate_left_s: Option<i64>,
+    /// The users whose tokens or certificates expire soon, each with the seconds that are left. Negative if one has expired.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tokens_left_s: BTreeMap<String, i64>,
     /// Who can read its keys from other machines without a token or a certificate, if anybody can.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub open_to: Option<Exposure>,
@@ -157,8 +163,8 @@ pub struct Vitals {
     pub near_limits: Vec<NearLimit>,
 }
 
-/// A limit on clients that grows with the memory budget.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A limit on clients that an operator can raise.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
 #[serde(rename_all = "snake_case")]
@@ -167,6 +173,10 @@ pub enum NearLimit {
     Streams,
     /// The size of an answer that is made whole before it is sent.
     Answer,
+    /// The size of a key in the strong keyspace.
+    Key,
+    /// The work of a transaction, or of listing the keys of a lease.
+    Transaction,
 }
 
 /// The other machines whose clients need no token and no certificate.

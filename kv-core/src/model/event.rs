@@ -249,6 +249,8 @@ pub enum EventKind {
         from: NodeId,
         reason: DropReason,
     },
+    /// A request has taken most of the work that the setting `transaction_keys_max` allows, or more.
+    LargeTransaction,
     /// The disk is full. Writes are refused, and reads continue.
     DiskFull,
     /// The disk has room again.
@@ -374,6 +376,7 @@ impl EventKind {
             | Self::Stored { .. }
             | Self::Hedged { .. }
             | Self::ClockPruned { .. }
+            | Self::LargeTransaction
             | Self::Differs { .. }
             | Self::TombstonesRemoved { .. }
             | Self::Flushed { .. }
@@ -462,6 +465,7 @@ impl EventKind {
             Self::Repaired { .. } => "repaired",
             Self::Hedged { .. } => "hedged",
             Self::ClockPruned { .. } => "clock_pruned",
+            Self::LargeTransaction => "large_transaction",
             Self::Dropped { .. } => "dropped",
             Self::DiskFull => "disk_full",
             Self::DiskFreed => "disk_freed",

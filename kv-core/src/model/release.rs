@@ -27,6 +27,8 @@ impl ClusterVersion {
     pub const SHARED_CONFIRMATIONS: Self = Self(3);
     /// Deletes ranges and leases of any size.
     pub const LARGE_DELETES: Self = Self(3);
+    /// Adds the settings `key_bytes_max` and `transaction_keys_max`.
+    pub const LIMIT_SETTINGS: Self = Self(3);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.

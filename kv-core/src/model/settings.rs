@@ -21,6 +21,7 @@ use crate::hash;
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
 use crate::model::memory::Share;
+use crate::model::release::ClusterVersion;
 use crate::model::time::{Micros, Stamp, Wall};
 pub use error::SettingError;
 
@@ -74,6 +75,10 @@ pub enum Setting {
     HistoryMs,
     /// How many bytes of history it keeps at most.
     HistoryBytes,
+    /// The maximum size of a key in the strong keyspace, in bytes.
+    KeyBytesMax,
+    /// How many keys a transaction may examine.
+    TransactionKeysMax,
 }
 
 /// The values that a setting accepts.
@@ -108,7 +113,7 @@ pub struct Spec {
 }
 
 /// All settings, each at the index of its discriminant.
-pub const TABLE: [Spec; 23] = [
+pub const TABLE: [Spec; 25] = [
     Spec {
         setting: Setting::Replicas,
         name: "replicas",
@@ -347,13 +352,45 @@ pub const TABLE: [Spec; 23] = [
         trade_off: "A higher limit keeps the history for its full time under more writes, but \
              needs more disk space.",
     },
+    Spec {
+        setting: Setting::KeyBytesMax,
+        name: "key_bytes_max",
+        kind: Kind::Number { min: 1, max: STRONG_KEY_BYTES_MAX },
+        default: 1_024,
+        unit: "bytes",
+        meaning: "The maximum size of a key in the strong keyspace.",
+        trade_off: "A higher limit accepts longer keys, but the indexes of tables keep some keys \
+             in memory.",
+    },
+    Spec {
+        setting: Setting::TransactionKeysMax,
+        name: "transaction_keys_max",
+        kind: Kind::Number { min: 0, max: 1_000_000 },
+        default: 20_000,
+        unit: "keys",
+        meaning: "How many keys a transaction may compare, read or return.",
+        trade_off: "A higher limit accepts larger transactions, but a node does nothing else while \
+             it applies one.",
+    },
 ];
+
+/// The highest value of [`Setting::KeyBytesMax`]. Such a key still fits into a URL if every byte is escaped.
+pub const STRONG_KEY_BYTES_MAX: u64 = 8 << 10;
 
 impl Setting {
     /// The definition of this setting.
     #[must_use]
     pub fn spec(self) -> &'static Spec {
         &TABLE[self as usize]
+    }
+
+    /// The first cluster version whose nodes know it.
+    #[must_use]
+    pub fn since(self) -> ClusterVersion {
+        match self {
+            Self::KeyBytesMax | Self::TransactionKeysMax => ClusterVersion::LIMIT_SETTINGS,
+            _ => ClusterVersion::FIRST,
+        }
     }
 
     /// The setting with this name.
@@ -524,6 +561,12 @@ impl SettingsDocument {
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.0.iter().all(|(setting, choice)| setting.check(choice.value).is_ok())
+    }
+
+    /// The first cluster version whose nodes can read it.
+    #[must_use]
+    pub fn since(&self) -> ClusterVersion {
+        self.0.keys().map(|setting| setting.since()).fold(ClusterVersion::FIRST, Ord::max)
     }
 
     /// The latest stamp among all choices.

@@ -1,4 +1,4 @@
-//! The requests and messages of `eventual`, `causal` and backups that wait for the disk.
+//! The requests and messages of `eventual`, `causal`, backups and joins that wait for the disk.
 //!
 //! To the keyspace, such an input looks as if the network had delayed it, and one that waits too long as if it was lost.
 //! A client is told that the node is busy. Inputs for other keys do not wait. `strong` waits inside its shards instead,
@@ -20,11 +20,13 @@ use crate::model::id::{ClusterId, NodeId, PrefetchId, Replica, RequestId};
 use crate::model::memory;
 use crate::model::message::Message;
 use crate::model::message::causal::CausalMessage;
+use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::message::eventual::scan::Scanning;
 use crate::model::message::export::ExportMessage;
 use crate::model::request::Request;
+use crate::model::request::admin::AdminRequest;
 use crate::model::request::causal::{Access, CausalRequest};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::ring::layout::Layout;
@@ -225,6 +227,21 @@ impl Work {
                         }))
                 )
         )
+    }
+
+    /// Whether it may take the node from its cluster to another one. That depends on whether the node holds keys.
+    pub(super) fn may_leave(&self, mine: ClusterId) -> bool {
+        match self {
+            Self::Call(call) => {
+                matches!(*call.request, Request::Admin(AdminRequest::AddPeer { .. }))
+            }
+            Self::Message { message: Message::Cluster(ClusterMessage::Adopt(it)), .. } => {
+                it.cluster != mine
+            }
+            Self::Message { message, .. } => {
+                matches!(message, Message::Cluster(ClusterMessage::Invite { .. }))
+            }
+        }
     }
 
     fn is_export(&self) -> bool {

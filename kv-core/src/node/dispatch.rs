@@ -12,7 +12,6 @@ use bytes::Bytes;
 use super::cold_inputs::{self, ColdInputs, Progress, Work};
 use super::metadata::{self, METADATA};
 use super::{Call, Halt, Node, inputs};
-use crate::causal;
 use crate::cluster::BadClaim;
 use crate::detours::{self, Change, Detours};
 use crate::eventual::Eventual;
@@ -29,7 +28,6 @@ use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::{Envelope, Hello, Message};
 use crate::model::release::ClusterVersion;
 use crate::model::request::Request;
-use crate::model::request::admin::AdminRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
 use crate::raft::RaftEvent;
@@ -64,7 +62,11 @@ impl Node {
                 }
             }
             Message::Cluster(message) => {
-                self.on_cluster_message(now, cluster, sender, message, disk)
+                let work = Work::Message { cluster, sender, message: Message::Cluster(message) };
+                match self.cluster.membership() {
+                    Some(mine) if work.may_leave(mine.cluster) => self.begin(now, work, disk),
+                    _ => self.hand_to_part(now, work, Progress::default(), disk),
+                }
             }
             Message::Raft(mut messages) if is_own_cluster && cluster.is_some() => {
                 self.with_strong(now, disk, |it, env| it.filter_raft_messages(env, &mut messages));
@@ -147,7 +149,6 @@ impl Node {
                 self.cluster.on_join_refused(from, cluster, reason, &mut self.out);
             }
             ClusterMessage::Invite { size } => {
-                self.update_holds_keys(disk);
                 self.cluster.on_invite(now, from, cluster, size, &mut self.out);
             }
             ClusterMessage::Found { round, list } => {
@@ -184,9 +185,6 @@ impl Node {
 
     /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
     fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut dyn Disk) {
-        if self.cluster.hello().cluster != Some(layout.cluster) {
-            self.update_holds_keys(disk);
-        }
         let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
             mine.cluster == layout.cluster
                 && mine.eras != layout.eras
@@ -585,6 +583,7 @@ impl Node {
         for (work, progress) in ready.into_iter().flatten() {
             let is_still_allowed = match &work {
                 Work::Call(call) => !self.refuses(call),
+                Work::Message { message: Message::Cluster(_), .. } => true,
                 Work::Message { cluster, sender, .. } => self.is_from_member(*cluster, *sender),
             };
             if is_still_allowed {
@@ -594,25 +593,37 @@ impl Node {
     }
 
     fn hand_to_part(&mut self, now: Now, work: Work, mut progress: Progress, disk: &mut dyn Disk) {
+        if self.cluster.layout().is_some_and(|mine| work.may_leave(mine.cluster))
+            && inputs::look_for_keys(self, &mut progress.waits, disk).is_pending()
+            && self.cluster.membership().is_some()
+        {
+            self.with_cold_inputs(now, disk, |it, env| it.put_aside(env, work, progress));
+            return;
+        }
         let (copy, waits) = (work.reads_range().then(|| work.clone()), &mut progress.waits);
         match work {
             Work::Call(call) => self.carry_out(now, call, waits, disk),
-            Work::Message { sender: Replica { node: from, .. }, message, .. } => match message {
-                Message::Eventual(message) => {
-                    self.with_eventual(now, disk, |it, env| {
-                        it.on_message(env, from, message, waits)
-                    });
+            Work::Message { cluster, sender: sender @ Replica { node: from, .. }, message } => {
+                match message {
+                    Message::Cluster(it) => self.on_cluster_message(now, cluster, sender, it, disk),
+                    Message::Eventual(message) => {
+                        self.with_eventual(now, disk, |it, env| {
+                            it.on_message(env, from, message, waits)
+                        });
+                    }
+                    Message::Causal(message) => {
+                        self.with_causal(now, disk, |it, env| {
+                            it.on_message(env, from, message, waits)
+                        });
+                    }
+                    Message::Export(read) => {
+                        self.with_admin(now, disk, |it, env| {
+                            it.exports.on_message(env, from, read, waits)
+                        });
+                    }
+                    _ => unreachable!("other messages are passed on at once"),
                 }
-                Message::Causal(message) => {
-                    self.with_causal(now, disk, |it, env| it.on_message(env, from, message, waits));
-                }
-                Message::Export(read) => {
-                    self.with_admin(now, disk, |it, env| {
-                        it.exports.on_message(env, from, read, waits)
-                    });
-                }
-                _ => unreachable!("other messages are passed on at once"),
-            },
+            }
         }
         if let Some(work) = copy {
             self.with_cold_inputs(now, disk, |it, env| it.put_aside(env, work, progress));
@@ -628,9 +639,6 @@ impl Node {
                 });
             }
             Request::Admin(request) => {
-                if let AdminRequest::AddPeer { .. } = request {
-                    self.update_holds_keys(disk);
-                }
                 let result = self.with_admin(now, disk, |it, env| it.on_request(env, id, request));
                 if let Err(error) = result {
                     self.out.refuse(id, error);
@@ -652,15 +660,6 @@ impl Node {
                 });
             }
         }
-    }
-
-    /// Tells the cluster machine whether this node would lose keys by joining another cluster.
-    fn update_holds_keys(&mut self, disk: &dyn Disk) {
-        // If the store cannot be read, it may contain a key.
-        let uses_causal = self.cluster.layout().is_some_and(|it| !it.causal.shards.is_empty());
-        let holds_keys = self.strong.has_keys(&self.store, disk).unwrap_or(true)
-            || (uses_causal && causal::stored::has_keys(&self.store, disk));
-        self.cluster.set_holds_keys(holds_keys);
     }
 
     pub(super) fn on_cancel(&mut self, now: Now, id: RequestId) {

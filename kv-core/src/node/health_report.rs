@@ -64,6 +64,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         causal_lag: lags.then_some(view.causal_lag),
         namesakes: cluster.namesakes(now),
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
+        in_other_clusters: cluster.linked_in_other_clusters().map(|it| it.name.clone()).collect(),
         ..MemberReport::default()
     }
 }

@@ -1,6 +1,11 @@
-//! What follows from the kind of an input: its name in events, whom it concerns, and whether it is refused.
+//! What follows from the kind of an input: its name in events, whom it concerns, whether it is refused, and what must be
+//! looked up first.
 
+use core::task::Poll;
+
+use super::Node;
 use super::metadata::METADATA;
+use crate::causal;
 use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::io::Input;
@@ -14,6 +19,8 @@ use crate::model::request::causal::{Access, CausalRequest};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::strong::StrongRequest;
 use crate::model::status::Agreement;
+use crate::storage::Waits;
+use crate::storage::disk::Disk;
 
 /// Why a request is refused, if it is. A wrong layout makes any answer doubtful. While nobody knows which layout
 /// is right, only changes of the cluster wait.
@@ -128,4 +135,21 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             StrongRequest::Compact { .. } | StrongRequest::Advance { .. } => Operation::Compact,
         },
     }
+}
+
+/// Tells the cluster machine whether a node would lose keys by joining another cluster.
+pub(super) fn look_for_keys(
+    Node { cluster, store, strong, .. }: &mut Node,
+    waits: &mut Waits,
+    disk: &dyn Disk,
+) -> Poll<()> {
+    let uses_causal = cluster.layout().is_some_and(|it| !it.causal.shards.is_empty());
+    let found = store.attempt(waits, disk, |store, disk| {
+        strong
+            .has_keys(store, disk)
+            .map(|it| it || uses_causal && causal::stored::has_keys(store, disk))
+    });
+    // A store that has not been read may contain a key.
+    cluster.set_holds_keys(!matches!(found, Poll::Ready(Ok(false))));
+    found.map(drop)
 }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Env;
+use super::state::Effort;
 use crate::format::strong::Stepwise;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
 use crate::format::{self, Record};
@@ -81,8 +82,8 @@ impl Command {
         format::encode_exactly(self)
     }
 
-    /// Encodes it with a portion, if there is one and it can make a difference.
-    pub(super) fn encode_with(self, portion: Option<Portion>) -> Bytes {
+    /// Encodes it with its limits, if the cluster knows portions and the limits can make a difference.
+    pub(super) fn encode_with(self, portion: Option<Portion>, effort: Effort) -> Bytes {
         let needs_portion = match &self.change {
             Change::Transact { transaction, .. } => {
                 transaction.leases().next().is_some()
@@ -94,22 +95,24 @@ impl Command {
             Change::Lease { action, .. } => *action == LeaseAction::Revoke,
             change => matches!(change, Change::Tick { .. }),
         };
-        match portion.filter(|_| needs_portion) {
-            Some(portion) => format::encode_exactly(&Stepwise { portion, command: self }),
+        let keys_max = effort.keys_max();
+        match portion.filter(|_| needs_portion || effort != Effort::USUAL) {
+            Some(portion) => format::encode_exactly(&Stepwise { portion, keys_max, command: self }),
             None => self.encode(),
         }
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
-        Self::decode_with_portion(bytes).map(|(command, _)| command)
+        Self::decode_with_limits(bytes).map(|(command, ..)| command)
     }
 
-    pub(super) fn decode_with_portion(bytes: &[u8]) -> Result<(Self, Option<Portion>), ReadFault> {
+    pub(super) fn decode_with_limits(
+        bytes: &[u8],
+    ) -> Result<(Self, Option<Portion>, Effort), ReadFault> {
         let decoded = match bytes.first() {
-            Some(&Stepwise::TAG) => {
-                format::decode(bytes).map(|Stepwise { portion, command }| (command, Some(portion)))
-            }
-            _ => format::decode(bytes).map(|command| (command, None)),
+            Some(&Stepwise::TAG) => format::decode(bytes)
+                .map(|it: Stepwise| (it.command, Some(it.portion), Effort::new(it.keys_max))),
+            _ => format::decode(bytes).map(|command| (command, None, Effort::USUAL)),
         };
         decoded.map_err(|_| ReadFault::Undecodable("a command of a shard"))
     }

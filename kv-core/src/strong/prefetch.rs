@@ -33,6 +33,8 @@ pub(crate) struct EntryPrefetch {
     known: (Index, KnownRecords),
     /// The last entry whose blocks were asked for.
     asked_upto: Index,
+    /// How many removed keys an entry passes before it pauses.
+    passed_max: usize,
 }
 
 impl EntryPrefetch {
@@ -40,21 +42,28 @@ impl EntryPrefetch {
         self.is_waiting
     }
 
+    pub(super) fn pausing_after(&mut self, passed_max: usize) -> &mut Self {
+        self.passed_max = passed_max;
+        self
+    }
+
     pub(super) fn on_prefetched(&mut self, id: PrefetchId) {
         self.is_waiting &= self.waits.awaited() != Some(id);
     }
 
-    /// [Attempts](Store::attempt) what the entry that is due reads. `change` is what it does.
+    /// [Attempts](Store::attempt) what the entry that is due reads. `change` is what it does. The work returns
+    /// `None` if it has paused.
     pub(super) fn attempt<T>(
         &mut self,
         (shard, index, change): (ShardId, Index, &Change),
         store: &mut Store,
         disk: &dyn Disk,
-        mut work: impl FnMut(&mut Store, &dyn Disk, &mut KnownRecords) -> Result<T, ReadFault>,
-    ) -> Poll<Result<T, ReadFault>> {
+        mut work: impl FnMut(&mut Store, &dyn Disk, &mut KnownRecords) -> Result<Option<T>, ReadFault>,
+    ) -> Poll<Result<Option<T>, ReadFault>> {
         let (of_entry, known) = core::mem::take(&mut self.known);
         let mut known = if of_entry == index { known } else { KnownRecords::default() };
-        let known_before = known.len();
+        let known_before = known.progress();
+        known.scans().allow(self.passed_max);
         let result = store.attempt(&mut self.waits, disk, |store, disk| {
             let result = work(store, disk, &mut known);
             if has_missed(&result) {
@@ -63,10 +72,10 @@ impl EntryPrefetch {
             result
         });
         self.is_waiting = result.is_pending();
-        if self.is_waiting {
-            if known_before < known.len() {
-                self.waits.note_progress();
-            }
+        if self.is_waiting && known_before < known.progress() {
+            self.waits.note_progress();
+        }
+        if matches!(result, Poll::Pending | Poll::Ready(Ok(None))) {
             self.known = (index, known);
         }
         result

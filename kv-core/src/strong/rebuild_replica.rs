@@ -135,7 +135,7 @@ impl Strong {
 
     fn on_not_installed(&mut self, env: &mut Env<'_>, shard: ShardId, error: NotApplied) {
         match error {
-            NotApplied::Waiting => return,
+            NotApplied::Waiting | NotApplied::Paused => return,
             NotApplied::Unreadable(fault) => self.shards.damage.report(shard, &fault, env.out),
             NotApplied::Refused(_) => {}
         }

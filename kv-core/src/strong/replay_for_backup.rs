@@ -150,7 +150,7 @@ fn apply(
     state.apply(entry, None, store, disk).map(|_| state.end_batch(store)).map_err(|error| {
         match error {
             NotApplied::Unreadable(fault) => fault,
-            NotApplied::Refused(_) | NotApplied::Waiting => {
+            NotApplied::Refused(_) | NotApplied::Waiting | NotApplied::Paused => {
                 ReadFault::Undecodable("the log of a shard")
             }
         }

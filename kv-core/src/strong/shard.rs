@@ -35,6 +35,7 @@ use self::replica::{ShardReplica, Woken};
 use super::Env;
 use super::command::{Change, Command, first_portion};
 use super::full_disk::is_out_of_space;
+use super::state::Effort;
 use super::state::{NotApplied, State};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
@@ -219,8 +220,8 @@ impl Shards {
             {
                 let Some((change, size)) = change_of(correlation) else { continue };
                 bytes += size;
-                let command =
-                    Command { stamp, keeps_history, change }.encode_with(first_portion(env));
+                let command = Command { stamp, keeps_history, change }
+                    .encode_with(first_portion(env), Effort::of(env.settings));
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

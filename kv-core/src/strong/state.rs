@@ -12,10 +12,12 @@
 //! got, and the later entries are applied again.
 
 mod deletions;
+mod effort;
 mod history;
 mod key_and_lease_expiry;
 mod known_records;
 mod leases;
+mod paused_scans;
 mod pending_effects;
 mod read_at_revision;
 mod replaced;
@@ -30,6 +32,7 @@ use core::task::Poll;
 
 use self::pending_effects::Draft;
 
+pub(super) use self::effort::Effort;
 pub(super) use self::history::Bounds;
 pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
@@ -79,6 +82,8 @@ pub(crate) enum NotApplied {
     Unreadable(ReadFault),
     /// It waits for a block.
     Waiting,
+    /// It has passed many removed keys, and goes on in the next turn.
+    Paused,
 }
 
 /// Why a request has no reply.
@@ -88,6 +93,8 @@ pub(super) enum Failure {
     Refused(RequestError),
     /// This replica cannot read what it needs.
     Unreadable(ReadFault),
+    /// See [`NotApplied::Paused`].
+    Paused,
 }
 
 /// The result of an entry.
@@ -101,6 +108,8 @@ pub(super) struct Applied {
     pub(super) deferred: Vec<(Revision, KeyRange)>,
     /// By how many bytes the current values and the history have shrunk.
     pub(super) freed: u64,
+    /// Whether the entry has taken most of the [`Effort`] that it may.
+    pub(super) is_near_limit: bool,
 }
 
 impl State {
@@ -229,10 +238,12 @@ impl State {
         disk: &'a dyn Disk,
     ) -> View<'a> {
         let deletions = Arc::clone(&self.deletions);
-        View { shard: self.shard, info: self.info, deletions, now, store, disk, known: None }
+        let (shard, info, effort) = (self.shard, self.info, Effort::USUAL);
+        View { shard, info, deletions, now, store, disk, known: None, effort }
     }
 
-    /// Applies the next entry. Nothing has changed if it fails. Without `prefetch`, it waits for the disk if it must.
+    /// Applies the next entry. Nothing has changed if it fails. Without `prefetch`, it waits for the disk if it must,
+    /// and never pauses.
     /// Entries that are applied one after the other form a batch, which [`Self::end_batch`] must end.
     pub(super) fn apply(
         &mut self,
@@ -247,8 +258,8 @@ impl State {
             self.skip_to(index);
             return Ok(Applied::default());
         };
-        let (Command { stamp, keeps_history, change }, portion) =
-            Command::decode_with_portion(bytes)?;
+        let (Command { stamp, keeps_history, change }, portion, effort) =
+            Command::decode_with_limits(bytes)?;
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
         let new_draft = || {
             let mut draft = Draft::new(self.shard, info, &self.deletions, keeps_history);
@@ -257,19 +268,23 @@ impl State {
         };
         let work = |store: &mut Store, disk: &dyn Disk, known: &mut KnownRecords| {
             let mut draft = new_draft();
-            let mut view = View { known: Some(known), ..self.view(info.clock, store, disk) };
-            match self.carry_out(&change, &mut draft, &mut view) {
-                Ok(reply) => Ok((draft, reply.map(Ok))),
-                Err(Failure::Refused(error)) => Ok((new_draft(), Some(Err(error)))),
-                Err(Failure::Unreadable(fault)) => Err(fault),
-            }
+            let mut view =
+                View { known: Some(known), effort, ..self.view(info.clock, store, disk) };
+            let (draft, answer) = match self.carry_out(&change, &mut draft, &mut view) {
+                Ok(reply) => (draft, reply.map(Ok)),
+                Err(Failure::Refused(error)) => (new_draft(), Some(Err(error))),
+                Err(Failure::Unreadable(fault)) => return Err(fault),
+                Err(Failure::Paused) => return Ok(None),
+            };
+            Ok(Some((draft, answer, view.effort.is_near_limit())))
         };
         let result = match prefetch {
             Some(prefetch) => prefetch.attempt((self.shard, index, &change), store, disk, work),
             None => Poll::Ready(work(store, disk, &mut KnownRecords::default())),
         };
-        let Poll::Ready((draft, answer)) = result? else { return Err(NotApplied::Waiting) };
-        self.commit(draft, store).map(|applied| Applied { answer, ..applied })
+        let Poll::Ready(result) = result? else { return Err(NotApplied::Waiting) };
+        let (draft, answer, is_near_limit) = result.ok_or(NotApplied::Paused)?;
+        self.commit(draft, store).map(|applied| Applied { answer, is_near_limit, ..applied })
     }
 
     /// Writes the position of the shard, once for all entries since the last call.
@@ -385,7 +400,7 @@ impl State {
         }
         self.next_expiry =
             earliest(self.next_expiry.filter(|_| !draft.knows_all_expiries), draft.next_expiry);
-        Ok(Applied { answer: None, changes: draft.changes, deferred, freed })
+        Ok(Applied { changes: draft.changes, deferred, freed, ..Applied::default() })
     }
 }
 
@@ -402,6 +417,7 @@ impl Failure {
             Ok(value) => Ok(Ok(value)),
             Err(Self::Refused(error)) => Ok(Err(error)),
             Err(Self::Unreadable(fault)) => Err(fault),
+            Err(Self::Paused) => unreachable!("only entries pause"),
         }
     }
 }

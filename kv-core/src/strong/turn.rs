@@ -163,6 +163,7 @@ impl Strong {
                 Err(NotApplied::Unreadable(fault)) => {
                     return self.shards.damage.report(shard, &fault, env.out);
                 }
+                Err(NotApplied::Paused) => break,
                 Ok(false) | Err(_) => return,
             }
         }

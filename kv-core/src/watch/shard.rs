@@ -7,7 +7,8 @@
 //! come that far, it asks whether the replica at which it waits has. The open request stays meanwhile, because it has
 //! passed changes of other keys, which may be compacted by now.
 //!
-//! A revision that is too large for one answer is read in parts. The position stays before it until the last one.
+//! A revision that is too large for one answer is read in parts. The position stays before it until the last one. A
+//! watch that must first say how large such a revision is reads it twice.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -32,6 +33,8 @@ pub struct Subject {
     pub keys: KeyRange,
     /// Whether each change comes with the record that it has replaced.
     pub previous: bool,
+    /// Whether a revision in several parts is first read as a [`News::Preview`].
+    pub previews: bool,
     /// The most changes in one answer.
     pub limit: u32,
     /// How long a request waits for a change. The position advances this often even without one.
@@ -42,7 +45,7 @@ impl Subject {
     /// Without previous records, and with the usual limit.
     #[must_use]
     pub fn new(shard: ShardId, keys: KeyRange, wait: Micros) -> Self {
-        Self { shard, keys, previous: false, limit: 100, wait }
+        Self { shard, keys, previous: false, previews: false, limit: 100, wait }
     }
 
     /// The request for the next changes.
@@ -84,6 +87,9 @@ pub enum News {
     /// Some changes of a revision that is reported in several parts. Only the last may be empty.
     #[allow(missing_docs, reason = "the variant explains its fields")]
     Part { revision: Revision, changes: Vec<KeyChange>, is_last: bool },
+    /// The same, but only to be measured. After the last one, the revision begins again.
+    #[allow(missing_docs, reason = "the variant explains its fields")]
+    Preview { changes: Vec<KeyChange>, is_last: bool },
 }
 
 /// How far the revision after the position has been read.
@@ -91,6 +97,7 @@ pub enum News {
 struct Divided {
     from: u32,
     has_reported: bool,
+    is_preview: bool,
 }
 
 /// The watch of one shard. After each call that changes it, take its [steps](Self::steps).
@@ -220,7 +227,8 @@ impl ShardWatch {
             }
             (Slot::Changes(_), Ok(Reply::Strong(StrongReply::Divided(revision)))) => {
                 self.on_changes(Vec::new(), revision.previous());
-                self.divided = Some(Divided::default());
+                self.divided =
+                    Some(Divided { is_preview: self.subject.previews, ..Divided::default() });
                 self.ask_again(Micros(0));
                 News::Nothing
             }
@@ -257,9 +265,16 @@ impl ShardWatch {
     }
 
     fn on_part(&mut self, changes: Vec<KeyChange>, next: Option<u32>) -> Result<News, End> {
-        let Divided { from, has_reported } = self.divided.take().ok_or(End::UnexpectedReply)?;
+        let Divided { from, has_reported, is_preview } =
+            self.divided.take().ok_or(End::UnexpectedReply)?;
         let revision = self.position().next();
         let Some(next) = next else {
+            if is_preview && has_reported {
+                // It may be divided differently this time, but must end as a part.
+                self.divided = Some(Divided { has_reported: true, ..Divided::default() });
+                self.ask_again(Micros(0));
+                return Ok(News::Preview { changes, is_last: true });
+            }
             return Ok(match self.on_changes(changes, revision) {
                 News::Changes(changes) if has_reported => {
                     News::Part { revision, changes, is_last: true }
@@ -268,10 +283,12 @@ impl ShardWatch {
             });
         };
         let has_reported = has_reported || !changes.is_empty();
-        (self.divided, self.failing_since) = (Some(Divided { from: next, has_reported }), None);
+        (self.divided, self.failing_since) =
+            (Some(Divided { from: next, has_reported, is_preview }), None);
         self.ask_again(if next == from { RETRY } else { Micros(0) });
         Ok(match changes.is_empty() {
             true => News::Nothing,
+            false if is_preview => News::Preview { changes, is_last: false },
             false => News::Part { revision, changes, is_last: false },
         })
     }

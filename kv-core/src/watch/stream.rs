@@ -4,7 +4,7 @@
 //! compacted ends alone. Any other end is that of the whole stream, and the client continues at another node.
 //!
 //! A revision that is too large for one event comes in several. Clients join these only if nothing comes between them, so
-//! the rest of the stream waits meanwhile.
+//! the rest of the stream waits meanwhile. A client that cannot join them needs them as one message, whose size comes first.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -35,6 +35,8 @@ pub struct Creation {
     pub wants: fn(&KeyChange) -> bool,
     /// Whether it reports its progress while it is idle.
     pub notifies: bool,
+    /// The size of a change in a message, if the client needs each revision in one message.
+    pub measure: Option<fn(KeyChange) -> u64>,
 }
 
 /// What a stream reports.
@@ -47,6 +49,8 @@ pub enum StreamEvent {
     Refused(Refusal),
     /// The changes for a watch up to a revision. Without any, this is a sign of life.
     Changed { id: u64, changes: Vec<KeyChange>, upto: Revision },
+    /// The parts that follow for a watch with a measure have this size together, including the `Changed` that ends them.
+    Measured { id: u64, bytes: u64 },
     /// Some changes of the revision after `upto`. The next event for this watch continues them.
     Part { id: u64, changes: Vec<KeyChange>, upto: Revision },
     /// A watch has ended, because only the changes from `oldest` on are kept.
@@ -91,6 +95,8 @@ struct Watch {
     creation: Creation,
     /// When it last reported anything. `None` while it confirms a sign of life.
     reported_at: Option<Mono>,
+    /// The size of the previews of the next revision so far.
+    measured: u64,
 }
 
 impl WatchStream {
@@ -103,11 +109,15 @@ impl WatchStream {
     /// Begins to create a watch. That outlasts an election, because a failure ends the whole stream.
     pub fn create(&mut self, creation: Creation, settings: &Settings) {
         let subject = Subject::new(ShardId(0), creation.keys.clone(), IDLE);
-        let subject = Subject { previous: creation.previous, ..subject };
+        let subject = Subject {
+            previous: creation.previous,
+            previews: creation.measure.is_some(),
+            ..subject
+        };
         let mut shard = ShardWatch::open(subject, creation.after, Some(settings.watch_patience()));
         let unused = (self.next_id..u64::MAX).find(|id| !self.all.contains_key(id)).unwrap_or(0);
         shard.steps(unused, &mut self.steps);
-        self.new = Some((unused, Watch { shard, creation, reported_at: None }));
+        self.new = Some((unused, Watch { shard, creation, reported_at: None, measured: 0 }));
     }
 
     /// Ends a watch. Returns its position, if it has existed.
@@ -186,12 +196,21 @@ impl WatchStream {
     }
 
     fn go_on(&mut self, now: Mono, id: u64, news: Result<News, End>) -> Result<(), End> {
-        let Some(Watch { shard, creation, reported_at }) = self.all.get_mut(&id) else {
+        let Some(Watch { shard, creation, reported_at, measured }) = self.all.get_mut(&id) else {
             return Ok(());
         };
         let (mut changes, was_unfinished) = (Vec::new(), self.unfinished == Some(id));
         match news {
             Ok(News::Nothing | News::Begun) => {}
+            Ok(News::Preview { changes, is_last }) => {
+                let wanted = changes.into_iter().filter(creation.wants);
+                *measured += wanted.flat_map(|it| Some(creation.measure?(it))).sum::<u64>();
+                if is_last && *measured > 0 {
+                    let bytes = core::mem::take(measured);
+                    self.steps.push_back(Step::Report(StreamEvent::Measured { id, bytes }));
+                    self.unfinished = Some(id);
+                }
+            }
             Ok(News::Part { revision, changes: all, is_last }) => {
                 (self.delivered, changes) = (self.delivered.max(revision), all);
                 changes.retain(creation.wants);

@@ -107,7 +107,7 @@ impl Follower for StrongWatch {
             News::Begun if watch.is_early() => return Err(End::InvalidPosition),
             // It asks for changes once all have begun.
             News::Begun => {}
-            News::Nothing => watch.steps(number, &mut self.steps),
+            News::Nothing | News::Preview { .. } => watch.steps(number, &mut self.steps),
             News::Part { revision, changes, is_last } => {
                 let part =
                     Changes { shard: ShardId(number as u32), revision, changes, more: !is_last };

@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use kv_core::model::auth::KeyRange;
-use kv_core::model::id::{RequestId, Revision};
+use kv_core::model::id::{RequestId, Revision, ShardId};
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::{KeyChange, StrongReply};
 use kv_core::model::settings::Settings;
-use kv_core::model::time::Mono;
+use kv_core::model::time::{Micros, Mono};
 use kv_core::watch::{
-    Creation, End, Env, Follower, Refusal, Slot, Step, StreamEvent, StrongWatch, WatchStream,
+    Creation, End, Env, Follower, News, Refusal, ShardWatch, Slot, Step, StreamEvent, StrongWatch,
+    Subject, WatchStream,
 };
 
 use super::net::Net;
@@ -65,7 +68,15 @@ fn a_stream_chooses_unused_ids_and_reports_no_progress_while_a_watch_is_early() 
         (Some(2), None, StreamEvent::Refused(Refusal::DuplicateId)),
     ] {
         let keys = KeyRange::of_key(b"idle");
-        let new = Creation { id, keys, after, previous: false, wants: |_| true, notifies: false };
+        let new = Creation {
+            id,
+            keys,
+            after,
+            previous: false,
+            wants: |_| true,
+            notifies: false,
+            measure: None,
+        };
         shell.0.create(new, &Settings::default());
         assert_eq!(shell.next(net), Ok(Some(expected)));
         assert_eq!(shell.next(net), Ok(None));
@@ -76,4 +87,28 @@ fn a_stream_chooses_unused_ids_and_reports_no_progress_while_a_watch_is_early() 
     let latest = Revision(written(net, 0, put("k", "w")));
     shell.0.request_progress();
     assert_eq!(shell.next(net), Ok(Some(StreamEvent::Progress(latest))));
+}
+
+#[test]
+fn a_measured_revision_ends_even_if_its_second_reading_has_only_one_part() {
+    let (shard, revision, slot) = (ShardId(0), Revision(2), Slot::Changes(0));
+    let subject = Subject { previews: true, ..Subject::new(shard, KeyRange::ALL, Micros(1)) };
+    let mut watch = ShardWatch::following(subject, revision.previous());
+    let mut answer = |reply| {
+        watch.on_answer(Mono(0), &Settings::default(), slot, Ok(Reply::Strong(reply))).unwrap()
+    };
+    let part = |keys: &[&'static str], next| {
+        let change = |key: &&'static str| KeyChange {
+            revision,
+            key: (*key).into(),
+            record: None,
+            previous: None,
+        };
+        StrongReply::ChangesOf { changes: keys.iter().map(change).collect(), next }
+    };
+    answer(StrongReply::Divided(revision));
+    assert!(matches!(answer(part(&["a"], Some(1))), News::Preview { is_last: false, .. }));
+    assert!(matches!(answer(part(&["b"], None)), News::Preview { is_last: true, .. }));
+    assert!(matches!(answer(part(&["a", "b"], None)), News::Part { is_last: true, .. }));
+    assert_eq!(watch.position(), revision);
 }

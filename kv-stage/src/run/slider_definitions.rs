@@ -35,7 +35,7 @@ const SHARE: (&str, &[u64]) = ("%", &[0, 10, 25, 50, 75, 90, 100]);
 
 const SWITCH: (&str, &[u64]) = ("switch", &[0, 1]);
 
-pub(super) static KNOBS: [Knob; 42] = [
+pub(super) static KNOBS: [Knob; 44] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
@@ -116,6 +116,8 @@ pub(super) static KNOBS: [Knob; 42] = [
     setting("Raft", "election_timeout_ms", "Election timeout"),
     setting("Raft", "raft_heartbeat_ms", "Heartbeat"),
     setting("Storage", "value_bytes_max", "Largest value"),
+    setting("Storage", "key_bytes_max", "Longest key"),
+    setting("Storage", "transaction_keys_max", "Keys per transaction"),
     setting("Storage", "compaction_tables", "Tables per compaction"),
     setting("Storage", "history_ms", "History length"),
     setting("Storage", "history_bytes", "History size"),

@@ -95,18 +95,33 @@ fn saturation(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Findin
 
 fn near_limit(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
     let limits = Some(&vitals.as_ref()?.near_limits).filter(|limits| !limits.is_empty())?;
-    let evidence = limits.iter().map(|limit| match limit {
-        NearLimit::Streams => "One client keeps most of the streams open that it may.".into(),
-        NearLimit::Answer => {
-            "An answer in the last hour took most of the memory that it may.".into()
-        }
-    });
+    let (evidence, advice): (Vec<_>, Vec<_>) = limits
+        .iter()
+        .map(|limit| match limit {
+            NearLimit::Streams => (
+                "One client keeps most of the streams open that it may.",
+                "For more streams, restart the member with a larger --memory and ulimit -n.",
+            ),
+            NearLimit::Answer => (
+                "An answer in the last hour took most of the memory that it may.",
+                "For larger answers, restart the member with a larger --memory.",
+            ),
+            NearLimit::Key => (
+                "A key in the last hour was nearly too long, or too long.",
+                "Raise the setting key_bytes_max.",
+            ),
+            NearLimit::Transaction => (
+                "A transaction or a list of a lease's keys in the last hour was nearly too large, or too large.",
+                "Raise the setting transaction_keys_max.",
+            ),
+        })
+        .unzip();
     Some(finding(
         Problem::NearLimit,
         format!("Clients of {name} are close to a limit."),
         "Beyond it, their requests are refused.",
-        "Restart the member with a larger --memory. For more streams, also check ulimit -n.",
-        evidence.collect::<Vec<String>>(),
+        &advice.join(" "),
+        Vec::from_iter(evidence.into_iter().map(String::from)),
     ))
 }
 

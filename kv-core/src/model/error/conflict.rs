@@ -45,9 +45,10 @@ pub enum Conflict {
     )]
     NothingToKeep,
     #[error(
-        "the request would examine more than 20,000 keys, or replace or return more than 16 MiB \
-         (8 KiB in a session); nothing was changed. Use smaller ranges, or delete without asking \
-         for the deleted records. Such a delete may have any size once the cluster has version 3"
+        "the request would examine more keys than transaction_keys_max allows, or replace or return \
+         too many bytes (16 MiB by default, 8 KiB in a session); nothing was changed. Raise that \
+         setting, use smaller ranges, or delete without asking for the deleted records. Such a \
+         delete may have any size once the cluster has version 3"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]

@@ -70,6 +70,7 @@ impl EventKind {
             | Self::Answered { .. }
             | Self::Stored { .. }
             | Self::Hedged { .. }
+            | Self::LargeTransaction
             | Self::ClockPruned { .. } => self.describe_request(),
             Self::Opened { .. }
             | Self::LogCut { .. }
@@ -171,6 +172,9 @@ impl EventKind {
                 format!("stored write {}:{} in partition {}", dot.actor, dot.counter, partition.0)
             }
             Self::Hedged { .. } => "asked more replicas, because a read lacked answers".into(),
+            Self::LargeTransaction => {
+                "a request is close to transaction_keys_max, or beyond".into()
+            }
             Self::ClockPruned { pairs, .. } => {
                 format!("dropped the {pairs} oldest pairs of a version vector")
             }

@@ -32,6 +32,12 @@ pub enum SettingError {
          suspected; nothing was changed"
     )]
     GossipAllowed,
+    #[error(
+        "{} needs cluster version {}; nothing was changed. Finish the upgrade of all members first",
+        setting.spec().name,
+        setting.since()
+    )]
+    TooNew { setting: Setting },
 }
 
 fn expected(setting: Setting, value: u64) -> String {

@@ -66,7 +66,7 @@ pub const PASSED_MAX: Limit = Limit { usual: 20_000, lowest: 16 };
 pub enum Step<'a, T = Item<'a>> {
     /// To a key that exists.
     Found(T),
-    /// Nothing more exists up to and including this key.
+    /// Nothing more exists, in the direction of the scan, up to and including this key.
     Passed(&'a [u8]),
 }
 
@@ -198,7 +198,7 @@ impl Scan<'_> {
         })
     }
 
-    /// Like [`Self::next`], but a forward scan pauses in a long run of removed keys. Each version that it passes is
+    /// Like [`Self::next`], but pauses in a long run of removed keys. Each version that it passes is
     /// subtracted from `scan_budget`, and it pauses when none is left.
     pub fn step(
         &mut self,
@@ -210,7 +210,7 @@ impl Scan<'_> {
         }
         let reached = match self.direction {
             Direction::Forward => self.find_forward(disk, scan_budget),
-            Direction::Backward => self.find_backward(disk).map(|found| found.map(Reached::Found)),
+            Direction::Backward => self.find_backward(disk, scan_budget),
         };
         let reached = reached.and_then(|it| self.check_suspects(it.is_some()).map(|()| it));
         if !matches!(reached, Ok(Some(_))) {
@@ -297,7 +297,11 @@ impl Scan<'_> {
     }
 
     /// Versions come oldest first, so the last one of each key that is visible at `upto` decides.
-    fn find_backward(&mut self, disk: &dyn Disk) -> Result<Option<u64>, Unreadable> {
+    fn find_backward(
+        &mut self,
+        disk: &dyn Disk,
+        scan_budget: &mut usize,
+    ) -> Result<Option<Reached>, Unreadable> {
         if self.state == State::Fresh {
             self.move_on(disk, Merge::settle)?;
             self.state = State::Started;
@@ -319,8 +323,10 @@ impl Scan<'_> {
                 && !self.is_removed(serial)
             {
                 self.value = Some(value);
-                return Ok(Some(serial));
+                return Ok(Some(Reached::Found(serial)));
             }
+            let Some(left) = scan_budget.checked_sub(1) else { return Ok(Some(Reached::Pause)) };
+            *scan_budget = left;
         }
         Ok(None)
     }

@@ -30,6 +30,7 @@ use crate::strong::Env;
 use crate::strong::command::{Change, Command};
 use crate::strong::requests::Operations;
 use crate::strong::shard::Shards;
+use crate::strong::state::Effort;
 
 impl Placement {
     /// Drops the messages of past eras. One of the current era replaces an outdated replica.
@@ -132,7 +133,7 @@ fn has_state(shards: &Shards, shard: ShardId, group: &Group) -> bool {
 pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
     let doubtful = survivor.into_iter().flat_map(Group::uncommitted);
     let (mut keys, mut portion) = (BTreeSet::new(), None);
-    for (command, its_portion) in doubtful.flat_map(|it| Command::decode_with_portion(it)) {
+    for (command, its_portion, _) in doubtful.flat_map(|it| Command::decode_with_limits(it)) {
         keys.extend(command.into_written_keys());
         // Without one, the key of a large lease could not be written.
         portion = portion.or(its_portion);
@@ -140,8 +141,10 @@ pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> 
     let resume = Some(Change::Resume(now)).filter(|_| !is_injected(Bug::RevisionsReused));
     let rewrites =
         keys.into_iter().filter(|_| !is_injected(Bug::DoubtfulRevisionsKept)).map(rewrite);
-    let encode =
-        |change| Command { stamp: LogTime(0), keeps_history: true, change }.encode_with(portion);
+    let encode = |change| {
+        Command { stamp: LogTime(0), keeps_history: true, change }
+            .encode_with(portion, Effort::USUAL)
+    };
     resume.into_iter().chain(rewrites).map(encode).collect()
 }
 

@@ -7,6 +7,7 @@ use super::Operations;
 use super::operation::{Need, Operation, Phase, change_of};
 use super::reader::Reader;
 use crate::model::error::{Conflict, Invalid, ReadFault, RequestError, Unavailable};
+use crate::model::event::EventKind;
 use crate::model::id::{Index, LogPosition, NodeId, Revision, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::EntryId;
@@ -22,6 +23,7 @@ use crate::strong::shard::Shards;
 use crate::strong::shard::leader_balancing::transfer_leadership;
 use crate::strong::shard::proposals::NotProposed;
 use crate::strong::shard::replica::{ShardReplica, Woken};
+use crate::strong::state::Effort;
 use crate::strong::state::fitting;
 use crate::strong::{Env, store_key};
 
@@ -117,11 +119,15 @@ impl Operations {
             let (state, may_defer) = (replica.state(), first_portion(env).is_some());
             let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
                 let mut view = state.view(state.clock(), store, disk);
-                Ok::<_, ReadFault>(view.check_effort(transaction, may_defer))
+                view.effort = Effort::of(env.settings);
+                Ok::<_, ReadFault>((view.check_effort(transaction, may_defer), view.effort))
             });
+            if matches!(checked, Poll::Ready(Ok((_, effort))) if effort.is_near_limit()) {
+                env.out.event(EventKind::LargeTransaction);
+            }
             match checked {
                 Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
-                Poll::Ready(Ok(Err(error))) => return self.fail(env, id, error.into()),
+                Poll::Ready(Ok((Err(error), _))) => return self.fail(env, id, error.into()),
                 Poll::Ready(_) => {}
             }
         }

@@ -5,6 +5,7 @@ use core::task::Poll;
 
 use crate::model::auth::KeyRange;
 use crate::model::error::{ReadFault, RequestError};
+use crate::model::event::EventKind;
 use crate::model::id::Revision;
 use crate::model::limit::Limit;
 use crate::model::request::strong::{KeyChange, LeaseAction, Range, StrongReply, StrongRequest};
@@ -15,7 +16,7 @@ use crate::strong::command::first_portion;
 use crate::strong::prefetch::{has_missed, keys_of_read};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
-use crate::strong::state::{Bounds, Failure, State, View};
+use crate::strong::state::{Bounds, Effort, Failure, State, View};
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
@@ -46,15 +47,22 @@ impl<'a> Reader<'a> {
             events: waits.step_size(env.settings.limit(PASSED_MAX)),
             whole: first_portion(env),
         };
-        env.store.attempt(waits, &*env.disk, |store, disk| {
+        let mut effort = Effort::of(env.settings);
+        let result = env.store.attempt(waits, &*env.disk, |store, disk| {
             let (view, feed) = (state.view(replica.log_time(now), store, disk), &replica.feed);
             let mut reader = Reader { view, feed, state, bounds };
+            reader.view.effort = effort;
             let result = Failure::split(reader.answer(request));
+            effort = reader.view.effort;
             if has_missed(&result) {
                 store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
             }
             result
-        })
+        });
+        if effort.is_near_limit() {
+            env.out.event(EventKind::LargeTransaction);
+        }
+        result
     }
 
     fn answer(&mut self, request: &StrongRequest) -> Result<StrongReply, Failure> {

@@ -68,7 +68,7 @@ fn common(mut shards: impl Iterator<Item = Option<ShardId>>) -> Result<Option<Sh
 /// Rejects a request that is invalid whatever the shard contains.
 pub(super) fn check(env: &Env<'_>, request: &StrongRequest) -> Result<(), RequestError> {
     match request {
-        StrongRequest::Get { key, .. } => check_key(key),
+        StrongRequest::Get { key, .. } => check_key(env, key, false),
         StrongRequest::Write { operations, session } => {
             if !(1..=OPERATIONS_MAX).contains(&operations.len()) {
                 return Err(Invalid::BatchLength {
@@ -115,7 +115,7 @@ fn check_transaction(env: &Env<'_>, transaction: &Transaction) -> Result<(), Req
     for step in &transaction.0 {
         if let Step::Put { key, value, lifetime, .. } = step {
             let ttl = if let Lifetime::Ttl(ttl) = lifetime { Some(*ttl) } else { None };
-            check_key(key)?;
+            check_key(env, key, true)?;
             check_value(env, value.as_deref().unwrap_or_default(), ttl)?;
         }
     }
@@ -141,7 +141,7 @@ fn check_total(env: &Env<'_>, bytes: u64) -> Result<(), RequestError> {
 fn check_operations(env: &Env<'_>, operations: &[WriteOperation]) -> Result<(), RequestError> {
     let mut bytes = 0_u64;
     for operation in operations {
-        check_key(&operation.key)?;
+        check_key(env, &operation.key, matches!(operation.action, Action::Put { .. }))?;
         bytes += operation.key.len() as u64;
         let Action::Put { value, ttl } = &operation.action else { continue };
         bytes += value.len() as u64;
@@ -162,9 +162,9 @@ fn check_operations(env: &Env<'_>, operations: &[WriteOperation]) -> Result<(), 
 /// How many bytes a batch may have beyond one value of the maximum size, mainly for its keys.
 const BATCH_EXTRA: u64 = 64 << 10;
 
-fn check_key(key: &[u8]) -> Result<(), RequestError> {
-    if KEY_BYTES.contains(&key.len()) {
-        return Ok(());
-    }
-    Err(Invalid::KeySize { bytes: key.len() as u64, max: *KEY_BYTES.end() as u64 }.into())
+/// A setting below the default refuses only writes, so that the existing keys can still be read and deleted.
+fn check_key(env: &Env<'_>, key: &[u8], is_put: bool) -> Result<(), RequestError> {
+    let least = if is_put { 0 } else { *KEY_BYTES.end() as u64 };
+    let (bytes, max) = (key.len() as u64, env.settings.get(Setting::KeyBytesMax).max(least));
+    if (1..=max).contains(&bytes) { Ok(()) } else { Err(Invalid::KeySize { bytes, max }.into()) }
 }

@@ -17,12 +17,13 @@ use super::watch_feed::Feed;
 use super::watches::Watches;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{ReadFault, RequestError};
+use crate::model::event::EventKind;
 use crate::model::id::{Index, NodeId, Revision, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::Entry;
 use crate::model::request::strong::StrongReply;
 use crate::model::time::{LogTime, Micros, Mono, Now};
-use crate::storage::Store;
+use crate::storage::{PASSED_MAX, Store};
 use crate::strong::Env;
 use crate::strong::prefetch::EntryPrefetch;
 use crate::strong::state::{NotApplied, State};
@@ -144,13 +145,17 @@ impl ShardReplica {
         feed_bytes: u64,
     ) -> Result<Woken, NotApplied> {
         let (before, resumed_at) = (self.state.revision(), self.state.resumed_at());
-        let applied = self.state.apply(entry, Some(&mut self.prefetch), env.store, &*env.disk);
+        let prefetch = self.prefetch.pausing_after(env.settings.limit(PASSED_MAX));
+        let applied = self.state.apply(entry, Some(prefetch), env.store, &*env.disk);
         let applied = applied.inspect_err(|error| {
             if let NotApplied::Unreadable(fault) = error {
                 self.blocked_by = Some(fault.clone());
             }
         })?;
         self.blocked_by = None;
+        if applied.is_near_limit {
+            env.out.event(EventKind::LargeTransaction);
+        }
         self.clock.follow(self.state.clock(), env.now.mono, self.leader() == Some(env.me.node));
         self.ticks.on_applied(entry.id.index, &applied, &self.state);
         self.compaction.note_freed(applied.freed);

@@ -174,7 +174,7 @@ impl View<'_> {
                 break;
             }
             let is_watched = keys.contains(&event.key);
-            left.spend(if is_watched { event.old_bytes } else { 0 });
+            left.spend(if is_watched { event.key.len() as u64 + event.old_bytes } else { 0 });
             bounds.events = bounds.events.saturating_sub(1);
             found.extend(is_watched.then_some((revision, event)));
         }

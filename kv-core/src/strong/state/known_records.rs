@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::paused_scans::PausedScans;
 use crate::model::request::strong::REVISION_BYTES_MAX;
 use crate::storage::disk::Disk;
 use crate::storage::{Key, Store, Unreadable};
@@ -17,11 +18,17 @@ use crate::storage::{Key, Store, Unreadable};
 pub(in crate::strong) struct KnownRecords {
     records: BTreeMap<Key, Option<Bytes>>,
     bytes: u64,
+    scans: PausedScans,
 }
 
 impl KnownRecords {
-    pub(in crate::strong) fn len(&self) -> usize {
-        self.records.len()
+    /// A number that grows with all that is learned.
+    pub(in crate::strong) fn progress(&self) -> usize {
+        self.records.len() + self.scans.steps()
+    }
+
+    pub(in crate::strong) fn scans(&mut self) -> &mut PausedScans {
+        &mut self.scans
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {

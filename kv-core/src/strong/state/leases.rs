@@ -21,10 +21,11 @@ use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
 use crate::model::time::LogTime;
+use crate::storage::Direction;
 use crate::strong::store_key::{self, Expiring};
 
 /// The most keys of a lease that are listed, because that is done in one step.
-const LISTED_MAX: usize = 250_000;
+const LISTED_MAX: u64 = 250_000;
 
 const UNDECODABLE: ReadFault = ReadFault::Undecodable("a lease of a shard");
 
@@ -202,23 +203,25 @@ impl View<'_> {
 
     /// At most `most` keys of a lease from one on, including hidden ones.
     pub(super) fn keys_of(
-        &self,
+        &mut self,
         id: LeaseId,
-        from: &[u8],
+        from: &Bytes,
         most: usize,
-    ) -> Result<Vec<Bytes>, ReadFault> {
-        let [prefix, start] = [&[][..], from].map(|key| store_key::leased(self.shard, id, key));
-        let (mut scan, mut keys) = (self.store.scan_prefix(&prefix, &start), Vec::new());
-        while keys.len() < most
-            && let Some(item) = scan.next(self.disk)?
-        {
-            keys.push(leased_key(item.key)?);
-        }
+    ) -> Result<Vec<Bytes>, Failure> {
+        let (range, mut keys) = (KeyRange { from: from.clone(), to: None }, Vec::new());
+        self.scan(
+            (&store_key::leased(self.shard, id, &[]), &range),
+            Direction::Forward,
+            |key, _| {
+                keys.push(key);
+                keys.len() < most
+            },
+        )?;
         Ok(keys)
     }
 
     fn list_keys(&mut self, id: LeaseId, lease: &StoredLease) -> Result<Vec<Bytes>, Failure> {
-        if (LISTED_MAX as u64) < lease.keys {
+        if !self.effort.allows(lease.keys, LISTED_MAX) {
             return Err(Conflict::TooMuchData.into());
         }
         let (mut keys, mut bytes, mut examined) = (Vec::new(), 0, 0);
@@ -230,7 +233,7 @@ impl View<'_> {
             for key in page {
                 bytes += key.len() as u64;
                 examined += u64::from(self.may_be_hidden(&key));
-                if REVISION_BYTES_MAX + (key.len() as u64) < bytes {
+                if !self.effort.allows(bytes - key.len() as u64, REVISION_BYTES_MAX) {
                     return Err(Conflict::TooMuchData.into());
                 } else if REVISION_KEYS_MAX < examined {
                     return Err(RequestError::Busy.into());
@@ -248,10 +251,6 @@ impl View<'_> {
     fn is_hidden(&mut self, key: &[u8]) -> Result<bool, ReadFault> {
         Ok(self.may_be_hidden(key) && self.get(key)?.is_none())
     }
-}
-
-fn leased_key(store_key: &[u8]) -> Result<Bytes, ReadFault> {
-    Ok(Bytes::copy_from_slice(store_key::parse_numbered(store_key).ok_or(UNDECODABLE)?.1))
 }
 
 impl StoredLease {

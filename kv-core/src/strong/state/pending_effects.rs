@@ -11,7 +11,6 @@ use super::selection::Selection;
 use super::{Failure, Info, View};
 use crate::format::strong::{Deletion, Deletions, Event, Portion, Session, StoredLease};
 use crate::injected_bugs::{Bug, is_injected};
-use crate::model::error::ReadFault;
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
@@ -147,7 +146,7 @@ impl Draft {
     }
 
     /// Hides some records from the revision that is being made on, and leaves their removal to later entries.
-    pub(super) fn defer(&mut self, view: &View<'_>, rest: Selection) -> Result<(), ReadFault> {
+    pub(super) fn defer(&mut self, view: &mut View<'_>, rest: Selection) -> Result<(), Failure> {
         // It must not chase a client that appends keys, nor hold up the watches of later ones.
         let (keys, lease) = rest.narrowed(view)?;
         let (revision, at) = (self.info.revision.next(), self.info.clock);

@@ -8,8 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use super::paused_scans::PausedScans;
 use super::replaced::Replaced;
-use super::{Failure, Info, KnownRecords};
+use super::{Effort, Failure, Info, KnownRecords};
 use crate::format::strong::Deletions;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
@@ -39,6 +40,7 @@ pub(in crate::strong) struct View<'a> {
     pub(super) disk: &'a dyn Disk,
     /// Only while an entry is applied.
     pub(super) known: Option<&'a mut KnownRecords>,
+    pub(in crate::strong) effort: Effort,
 }
 
 /// Gets a key with its encoded record, and returns whether to go on.
@@ -95,6 +97,22 @@ impl View<'_> {
             Some(known) => known.expect(keys, self.store, self.disk),
             None => self.store.expect_lookups(keys, self.disk),
         }?)
+    }
+
+    /// Visits a range of the keys that follow a prefix in the store, without that prefix. An entry may [pause](PausedScans).
+    pub(super) fn scan(
+        &mut self,
+        (prefix, keys): (&[u8], &KeyRange),
+        direction: Direction,
+        mut visit: impl FnMut(Bytes, &Bytes) -> bool,
+    ) -> Result<(), Failure> {
+        let stored = |key: &[u8]| Bytes::from([prefix, key].concat());
+        let to = keys.to.as_deref().map(stored).or_else(|| KeyRange::of_prefix(prefix).to);
+        let (keys, mut own) = (KeyRange { from: stored(&keys.from), to }, PausedScans::default());
+        let scans = self.known.as_mut().map_or(&mut own, |known| known.scans());
+        scans.scan((self.store, self.disk), (keys, direction), &mut |key, value| {
+            visit(key.slice(prefix.len()..), value)
+        })
     }
 
     /// The encoded record under a key at a revision, even if it is [hidden](super::deletions).

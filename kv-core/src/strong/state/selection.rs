@@ -33,26 +33,28 @@ impl Selection {
     pub(super) fn take(self, view: &mut View<'_>, portion: &mut Portion) -> Result<Taken, Failure> {
         let (mut records, mut next, current) = (Vec::new(), None, view.info.revision);
         let most = (portion.keys as usize).saturating_add(1);
-        let mut visit = |key: &[u8], encoded: &[u8]| {
-            let key = Bytes::copy_from_slice(key);
+        let mut visit = |key: Bytes, encoded: &Bytes| {
             if portion.is_used_up() {
                 next = Some(key);
             } else {
-                portion.spend(encoded.len() as u64);
-                records.push((key, Bytes::copy_from_slice(encoded)));
+                portion.spend((key.len() + encoded.len()) as u64);
+                records.push((key, encoded.clone()));
             }
-            Ok(next.is_none())
+            next.is_none()
         };
         if let Some(lease) = self.lease {
             let keys = view.keys_of(lease, &self.keys.from, most)?;
             view.expect(keys.iter().map(Bytes::as_ref))?;
             for key in keys {
-                if !visit(&key, &view.stored(&key, current)?.ok_or(MISSING)?)? {
+                let encoded = view.stored(&key, current)?.ok_or(MISSING)?;
+                if !visit(key, &encoded) {
                     break;
                 }
             }
-        } else {
-            view.walk(&self.keys, current, &mut { usize::MAX }, &mut visit)?;
+        } else if let Some(key) = self.keys.only_key() {
+            view.stored(key, current)?.map(|encoded| visit(key.clone(), &encoded));
+        } else if !self.keys.is_empty() {
+            view.scan((&store_key::data(view.shard, &[]), &self.keys), Direction::Forward, visit)?;
         }
         Ok((records, next.map(|from| Self { keys: KeyRange { from, ..self.keys }, ..self })))
     }
@@ -64,17 +66,17 @@ impl Selection {
     /// Its range up to the last record, and its lease. There must be a record.
     pub(super) fn narrowed(
         self,
-        view: &View<'_>,
-    ) -> Result<(KeyRange, Option<LeaseId>), ReadFault> {
-        let Self { keys: KeyRange { from, to }, lease } = self;
+        view: &mut View<'_>,
+    ) -> Result<(KeyRange, Option<LeaseId>), Failure> {
+        let (Self { keys, lease }, mut last) = (self, None);
         let prefix = match lease {
             Some(lease) => store_key::leased(view.shard, lease, &[]),
             None => store_key::data(view.shard, &[]),
         };
-        let stored = |key: &[u8]| Bytes::from([&prefix[..], key].concat());
-        let end = to.as_deref().map(stored).or_else(|| KeyRange::of_prefix(&prefix).to);
-        let mut scan = view.store.scan(&stored(&from), end.as_deref(), Direction::Backward);
-        let last = scan.next(view.disk)?.ok_or(MISSING)?;
-        Ok((KeyRange { from, ..KeyRange::of_key(&last.key[prefix.len()..]) }, lease))
+        view.scan((&prefix, &keys), Direction::Backward, |key, _| {
+            last = Some(key);
+            false
+        })?;
+        Ok((KeyRange { from: keys.from, ..KeyRange::of_key(&last.ok_or(MISSING)?) }, lease))
     }
 }

@@ -32,6 +32,9 @@ struct Machine {
     now: LogTime,
     keeps_history: bool,
     portion: Option<Portion>,
+    effort: Effort,
+    /// How often entries have paused.
+    pauses: u32,
 }
 
 impl Machine {
@@ -45,17 +48,30 @@ impl Machine {
             now: LogTime(0),
             keeps_history: true,
             portion: None,
+            effort: Effort::USUAL,
+            pauses: 0,
         }
     }
 
     fn apply(&mut self, change: Change) -> Applied {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change }
-            .encode_with(self.portion);
+            .encode_with(self.portion, self.effort);
         let entry = Entry {
             id: EntryId { term: Term(1), index: self.state.applied().next() },
             payload: Payload::Command(command),
         };
-        let applied = self.state.apply(&entry, None, &mut self.store, &self.disk).unwrap();
+        let mut prefetch = EntryPrefetch::default();
+        let applied = loop {
+            match self.state.apply(
+                &entry,
+                Some(prefetch.pausing_after(50)),
+                &mut self.store,
+                &self.disk,
+            ) {
+                Err(NotApplied::Paused) => self.pauses += 1,
+                result => break result.unwrap(),
+            }
+        };
         self.state.end_batch(&mut self.store);
         self.store.synced(self.store.end());
         while let Some((id, job)) = self.store.next_job() {
@@ -110,7 +126,7 @@ impl Machine {
             let (part, next) = match self.view().part(&range, 200, 16) {
                 Ok(part) => part,
                 Err(Failure::Refused(error)) => return Err(error),
-                Err(Failure::Unreadable(fault)) => panic!("{fault:?}"),
+                Err(other) => panic!("{other:?}"),
             };
             all.append(&range, part);
             let Some(next) = next else { return Ok(all) };

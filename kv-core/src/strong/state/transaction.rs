@@ -11,15 +11,15 @@ use super::deletions::OPEN_MAX;
 use super::pending_effects::Draft;
 use super::read_at_revision::list;
 use super::selection::Selection;
-use super::{Failure, View};
+use super::{Effort, Failure, View};
 use crate::format::strong::Portion;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Revision;
 use crate::model::request::strong::{
-    Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, REVISION_KEYS_MAX,
-    Range, Scope, Step, Transaction,
+    Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, Range, Scope, Step,
+    Transaction,
 };
 use crate::strong::store_key::{End, Stored};
 
@@ -27,7 +27,7 @@ use crate::strong::store_key::{End, Stored};
 const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
 
 /// The most entries of the store that the ranges of a transaction may pass, including deleted and later keys.
-const PASSED_MAX: usize = 500_000;
+const PASSED_MAX: u64 = 500_000;
 
 /// A transaction in progress.
 struct Run<'a, 'v> {
@@ -40,8 +40,9 @@ struct Run<'a, 'v> {
     deferred: usize,
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy)]
 struct Cost {
+    effort: Effort,
     examined_keys: u64,
     examined_bytes: u64,
     replaced_bytes: u64,
@@ -65,17 +66,14 @@ impl Draft {
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);
         self.is_read_again = earlier_steps.iter().any(Step::writes);
-        let portion = self.portion;
-        let mut run = Run {
-            draft: self,
-            view,
-            effects: Vec::new(),
-            cost: Cost::default(),
-            portion,
-            deferred: 0,
-        };
-        run.steps(&transaction.0)?;
-        let Run { effects, deferred, .. } = run;
+        let (portion, cost) = (self.portion, Cost::new(view.effort));
+        let mut run = Run { draft: self, view, effects: Vec::new(), cost, portion, deferred: 0 };
+        let result = run.steps(&transaction.0);
+        let Run { effects, deferred, cost, .. } = run;
+        if !cost.will_shrink {
+            view.effort = cost.effort;
+        }
+        result?;
         // If it has only met hidden records, it cannot tell whether there will be a revision.
         if deferred > 0 && (OPEN_MAX < self.deletions.open.len() || !self.has_changes()) {
             return Err(RequestError::Busy.into());
@@ -92,10 +90,19 @@ impl View<'_> {
         transaction: &Transaction,
     ) -> Result<Outcome, Failure> {
         assert!(!transaction.writes(), "writes pass through the log");
-        self.check_effort(transaction, false)?;
-        let mut draft = Draft::new(self.shard, self.info, &self.deletions, true);
-        draft.transact(self, transaction, &Scope::ALL).map_err(|failure| match failure {
-            // It need not wait for a deletion, because its ranges can be read in parts.
+        let (mut draft, before) =
+            (Draft::new(self.shard, self.info, &self.deletions, true), self.effort);
+        let checked = self.check_effort(transaction, false).map_err(Failure::from);
+        let result = checked.and_then(|()| draft.transact(self, transaction, &Scope::ALL));
+        // Its ranges can be read in parts. So they are near no limit, and need not wait for a deletion.
+        if transaction
+            .0
+            .iter()
+            .any(|it| matches!(it, Step::Read(it) if it.keys.only_key().is_none()))
+        {
+            self.effort = before;
+        }
+        result.map_err(|failure| match failure {
             Failure::Refused(RequestError::Busy) => Conflict::TooMuchData.into(),
             failure => failure,
         })
@@ -104,18 +111,19 @@ impl View<'_> {
     /// Refuses a transaction that would keep a node busy for long, although it may find few keys.
     ///
     /// Replicas drop deleted keys at different times, so this must be decided before the transaction is in the log.
-    /// If deletes `may_defer`, one of them is free. Otherwise, a large delete could not be repeated for some time.
+    /// If deletes `may_defer`, one of them is free, because it [pauses](super::paused_scans) instead.
     pub(in crate::strong) fn check_effort(
         &mut self,
         transaction: &Transaction,
         mut may_defer: bool,
     ) -> Result<(), Conflict> {
-        let (mut scan_budget, current) = (PASSED_MAX, self.info.revision);
+        let (passed_max, current) = (self.effort.limit(PASSED_MAX), self.info.revision);
+        let mut scan_budget = passed_max as usize;
         let mut pass = |keys: &KeyRange, revision: Option<Revision>| {
             if keys.only_key().is_some() || scan_budget == 0 {
                 return;
             }
-            let (at, mut cost) = (revision.unwrap_or(current), Cost::default());
+            let (at, mut cost) = (revision.unwrap_or(current), Cost::new(self.effort));
             // Other faults show when the transaction is carried out, if it takes this branch.
             let _ = self.walk(keys, at, &mut scan_budget, &mut |_, encoded| {
                 cost.examine(encoded);
@@ -135,7 +143,9 @@ impl View<'_> {
                 Step::Put { .. } => {}
             }
         }
-        if scan_budget == 0 { Err(Conflict::TooMuchData) } else { Ok(()) }
+        let fits =
+            self.effort.allows(passed_max - scan_budget as u64, PASSED_MAX) && scan_budget > 0;
+        if fits { Ok(()) } else { Err(Conflict::TooMuchData) }
     }
 }
 
@@ -225,7 +235,8 @@ impl Run<'_, '_> {
         self.each(keys, None, &mut |key, encoded, cost| {
             bytes += encoded.len() as u64;
             found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(encoded)));
-            Cost { replaced_bytes: cost.replaced_bytes + bytes, ..*cost }.check()
+            let mut later = Cost { replaced_bytes: cost.replaced_bytes + bytes, ..*cost };
+            later.check().inspect_err(|_| *cost = later)
         })?;
         let mut listing = Listing::default();
         for (key, old) in found {
@@ -319,17 +330,33 @@ impl Run<'_, '_> {
 type Visitor<'a> = dyn FnMut(&[u8], &[u8], &mut Cost) -> Result<(), Failure> + 'a;
 
 impl Cost {
+    fn new(effort: Effort) -> Self {
+        let (examined_keys, examined_bytes, replaced_bytes, returned_bytes, largest_record) =
+            Default::default();
+        Self {
+            effort,
+            examined_keys,
+            examined_bytes,
+            replaced_bytes,
+            returned_bytes,
+            largest_record,
+            will_shrink: false,
+        }
+    }
+
     fn examine(&mut self, encoded: &[u8]) {
         self.examined_keys += 1;
         self.largest_record = self.largest_record.max(encoded.len() as u64);
         self.examined_bytes += encoded.len() as u64;
     }
 
-    fn check(&self) -> Result<(), Failure> {
-        let fits = self.examined_keys <= REVISION_KEYS_MAX
-            && self.examined_bytes <= EXAMINED_BYTES_MAX + 4 * self.largest_record
-            && self.replaced_bytes.max(self.returned_bytes)
-                <= REVISION_BYTES_MAX + self.largest_record;
+    fn check(&mut self) -> Result<(), Failure> {
+        let examined = self.examined_bytes.saturating_sub(4 * self.largest_record);
+        let changed =
+            self.replaced_bytes.max(self.returned_bytes).saturating_sub(self.largest_record);
+        let fits = self.effort.allows_keys(self.examined_keys)
+            && self.effort.allows(examined, EXAMINED_BYTES_MAX)
+            && self.effort.allows(changed, REVISION_BYTES_MAX);
         match (fits, self.will_shrink) {
             (true, _) => Ok(()),
             (false, true) => Err(RequestError::Busy.into()),

@@ -162,7 +162,7 @@ impl<'a> Replay<'a> {
         // What a large delete leaves for later comes last in its revision, in any order.
         let may_defer = |step: &Step| matches!(step, Step::Delete { previous: Detail::Count, .. });
         let are_same = |expected: &[KeyChange]| match transaction.0.iter().any(may_defer) {
-            true => by_key(expected) == by_key(changes),
+            true => by_key(expected) == by_key(changes) && only_deletes_are_late(expected, changes),
             false => expected == changes,
         };
         changes.iter().any(|it| it.key == AUTHOR)
@@ -212,6 +212,15 @@ impl<'a> Replay<'a> {
         let setter = author.filter(|call| lifetimes(call, key).all(|it| it != Lifetime::Unchanged));
         record.ttl.is_some() && setter.map_or_else(|| self.calls.iter().any(is_over), is_over)
     }
+}
+
+/// Whether changes come in the expected order, apart from some deletes at the end.
+fn only_deletes_are_late(expected: &[KeyChange], changes: &[KeyChange]) -> bool {
+    let mut expected = expected.iter();
+    changes
+        .iter()
+        .skip_while(|change| expected.any(|it| it == *change))
+        .all(|it| it.record.is_none())
 }
 
 fn by_key(changes: &[KeyChange]) -> Vec<&KeyChange> {

@@ -64,7 +64,8 @@ impl Client for Watcher {
         self.seen = others.rev().find_map(|it| it.revision());
         let (shard, keys) = (shard(world.testbed), KeyRange::of_prefix(TAG.as_bytes()));
         let wait = Micros(400_000 + 8 * world.testbed.config().network.latency_max.0);
-        let subject = Subject { shard, keys, previous: self.is_complete, limit: 20, wait };
+        let subject =
+            Subject { previous: self.is_complete, limit: 20, ..Subject::new(shard, keys, wait) };
         let mut watch = match self.follow(world, subject.clone()) {
             Some(watch) => watch,
             None if self.is_complete => {

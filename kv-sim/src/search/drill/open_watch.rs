@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cell::{Cell, RefCell};
 
 use bytes::Bytes;
 use kv_core::model::auth::KeyRange;
@@ -56,14 +57,41 @@ impl Position {
             &Self::Etcd(after) => {
                 let (mut stream, all) = (WatchStream::default(), KeyRange::ALL);
                 let (id, previous, notifies) = (None, false, true);
-                let new = Creation { id, keys: all, after, previous, wants: |_| true, notifies };
+                let (wants, measure): (fn(&_) -> _, fn(_) -> _) = (|_| true, |_| 1);
+                let new = Creation {
+                    id,
+                    keys: all,
+                    after,
+                    previous,
+                    wants,
+                    notifies,
+                    measure: Some(measure),
+                };
+                // Like a client of etcd, it sees a revision only once all that was announced has arrived.
+                let (message, position) = (RefCell::new((None, Vec::new())), Cell::new(after));
                 stream.create(new, env.settings);
                 Shell::boxed(node, stream, move |_, _, event| match event {
                     StreamEvent::Created { head, .. } => {
-                        Ok((Vec::new(), Self::Etcd(after.or(Some(head)))))
+                        position.set(after.or(Some(head)));
+                        Ok((Vec::new(), Self::Etcd(position.get())))
+                    }
+                    StreamEvent::Measured { bytes, .. } => {
+                        message.replace((Some(bytes), Vec::new()));
+                        Ok((Vec::new(), Self::Etcd(position.get())))
+                    }
+                    StreamEvent::Part { changes, .. } => {
+                        message.borrow_mut().1.extend(changes);
+                        Ok((Vec::new(), Self::Etcd(position.get())))
                     }
                     StreamEvent::Changed { changes, upto, .. } => {
-                        Ok((keys(changes), Self::Etcd(Some(upto))))
+                        let (announced, mut all) = message.take();
+                        let expected = announced.unwrap_or(changes.len() as u64);
+                        all.extend(changes);
+                        if expected != all.len() as u64 {
+                            return Err(End::UnexpectedReply);
+                        }
+                        position.set(Some(upto));
+                        Ok((keys(all), Self::Etcd(Some(upto))))
                     }
                     _ => Err(End::Missed),
                 })

@@ -23,7 +23,7 @@ use crate::model::time::Micros;
 pub const STEPS_MAX: usize = 4_096;
 /// The most conditions that may be nested in each other.
 pub const DEPTH_MAX: usize = 64;
-/// The most keys that a transaction may examine. Those of deletes that are only counted have no limit.
+/// The most keys that a transaction may examine by default. Those of deletes that are only counted have no limit.
 pub const REVISION_KEYS_MAX: u64 = 20_000;
 /// The most bytes of records that a transaction may replace or return, with the same exception. The largest record does
 /// not count, so that any value can be replaced.
@@ -49,7 +49,7 @@ pub enum Step {
     Read(Range),
     /// Writes a key.
     Put {
-        /// 1 to 1,024 arbitrary bytes.
+        /// Arbitrary bytes, at least one and at most `key_bytes_max`.
         key: Bytes,
         /// `None` keeps the value of the key, which must exist.
         value: Option<Bytes>,

@@ -196,3 +196,46 @@ fn a_step_that_only_passes_newer_keys_is_progress() {
     assert_eq!(machine.counts(3), None);
     assert_ne!(machine.state.deletion(Revision(3)), before);
 }
+
+#[test]
+fn a_delete_pauses_among_removed_keys_and_has_the_same_result() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    let all = machine.keys_at(2);
+    // They lie before the first key, among those that are left for later, and after the last one.
+    for prefix in ["k-", "k6-", "kz"] {
+        let put = |number| put(&format!("{prefix}{number}"), Lifetime::Unlimited);
+        machine.transact((0..60).map(put)).unwrap();
+        machine.transact([delete(prefix)]).unwrap();
+        machine.finish_deletions();
+    }
+    machine.pauses = 0;
+    machine.transact([delete("k")]).unwrap();
+    let (pauses, revision) = (machine.pauses, machine.state.revision().0);
+    machine.finish_deletions();
+    assert!(2 <= pauses && pauses < machine.pauses, "{pauses}, then {}", machine.pauses);
+    assert_eq!(
+        (machine.changed_at(revision), machine.counts(revision)),
+        (Some(all), Some([7].into()))
+    );
+}
+
+#[test]
+fn a_command_brings_its_own_limit_and_says_when_that_is_near() {
+    let mut machine = Machine::with_ten_keys(Lifetime::Unlimited);
+    let steps = [Step::Read(Range::of(KeyRange::of_prefix(b"k"))), put("x", Lifetime::Unlimited)];
+    for (keys_max, is_refused, is_near) in [(9, true, true), (10, false, true), (14, false, false)]
+    {
+        machine.effort = Effort::new(keys_max);
+        let (transaction, reply_limit) = (Transaction(steps.to_vec()), ReplyLimit::ANY);
+        let applied = machine.apply(Change::Transact {
+            transaction,
+            scope: Scope::ALL,
+            reply_limit,
+            id: None,
+        });
+        assert_eq!(
+            (applied.answer.unwrap().is_err(), applied.is_near_limit),
+            (is_refused, is_near)
+        );
+    }
+}
