@@ -1,21 +1,31 @@
 #!/bin/sh
-# Saves a backup in a new folder, verifies it, and deletes all but the latest ones.
+# Saves a backup in a new file, verifies it, and deletes all but the latest ones.
 #
 #   backup.sh FOLDER [HOW_MANY_TO_KEEP]
 #
-# KV_ADDR names the nodes, and KV_TOKEN_FILE the token of an administrator if the cluster has users.
+# KV_ADDR names the nodes. If the cluster has users, KV_ADMIN_PASSWORD_FILE has the password of the user admin, which
+# unlike a token never expires. Or else KV_TOKEN_FILE has the token of an administrator.
 set -eu
+umask 077
 
-cd "$1"
+folder=$(cd "$1" && pwd)
 keep=${2:-7}
 [ "$keep" -ge 1 ] || { echo "keep at least one backup; nothing was changed" >&2; exit 2; }
-exec 9>.lock
+exec 9>"$folder/.lock"
 flock -n 9 || { echo "another backup is running in $1; nothing was changed" >&2; exit 1; }
+rm -rf "$folder/unfinished"
+trap 'rm -f "$folder/.token" "$folder/unfinished"' EXIT
+
+if [ -n "${KV_ADMIN_PASSWORD_FILE-}" ]; then
+    export KV_TOKEN_FILE="$folder/.token"
+    kv auth login admin "$KV_TOKEN_FILE" <"$KV_ADMIN_PASSWORD_FILE"
+fi
 
 # Only a verified backup gets a name with a date, so a failure never pushes a good one out.
-rm -rf unfinished
-kv backup unfinished
-kv backup --verify unfinished
+kv backup - >"$folder/unfinished"
+cd "$folder"
+TMPDIR=. kv backup --verify unfinished
 mv -T unfinished "kv-$(date -u +%Y-%m-%dT%H%M%SZ)"
+sync .
 
 printf '%s\n' kv-????-??-??T??????Z | sort -r | tail -n "+$((keep + 1))" | xargs -r rm -r

@@ -6,7 +6,9 @@ mod backup;
 mod check;
 mod client;
 mod help;
+mod init;
 mod mgmt;
+mod open_node;
 mod outdated_restart;
 mod output;
 mod play;
@@ -34,7 +36,7 @@ use crate::cli::client::args::{
     AtArgs, AuthCommand, KeyArgs, MembersCommand, PutArgs, ScanArgs, WatchArgs,
 };
 use crate::exit;
-use crate::server::config::NodeArgs;
+use crate::server::config::{NodeArgs, backup_path};
 use crate::server::secure;
 use client::{HistoryCommand, LeaseCommand, UpgradeCommand};
 use mgmt::MgmtArgs;
@@ -127,7 +129,7 @@ enum Command {
         #[command(subcommand)]
         command: Option<HistoryCommand>,
     },
-    /// Save the keys, leases, settings, users and roles of the cluster in a folder
+    /// Save the keys, leases, settings, users and roles of the cluster in a folder, or as one stream
     ///
     /// The backup reflects every write and delete that was acknowledged before it began, so it needs all
     /// members. Clients can keep writing: each shard of strong and causal is saved as it was at one instant.
@@ -141,10 +143,12 @@ enum Command {
         /// Save what this data folder of a stopped node has, without a cluster; the folder is not changed
         #[arg(long, value_name = "DATA")]
         from: Option<PathBuf>,
-        /// Check the backup in the folder instead, without a cluster
+        /// Check the backup instead, without a cluster
         #[arg(long, conflicts_with_all = ["stale", "from"])]
         verify: bool,
-        /// Folder for the backup; it must be empty or new
+        /// Folder for the backup, which must be empty or new, or - for standard output. With --verify, also a
+        /// file, or - for standard input
+        #[arg(value_parser = backup_path())]
         dir: PathBuf,
     },
     /// Import the keys of a backup into a running cluster
@@ -157,7 +161,8 @@ enum Command {
     Restore {
         #[command(flatten)]
         at: AtArgs,
-        /// Folder containing the backup
+        /// Folder or file with the backup, or - for standard input
+        #[arg(value_parser = backup_path())]
         dir: PathBuf,
     },
     /// List the live settings, show one, or change one
@@ -169,6 +174,19 @@ enum Command {
         /// New value, for the whole cluster
         #[arg(allow_negative_numbers = true)]
         value: Option<String>,
+    },
+    /// Prepare a secure cluster on several hosts: secret, certificates, password and systemd units
+    ///
+    /// Each host gets a folder. Copy it there, and run its install.sh as root. A second run keeps the secret, the
+    /// authority and the password, and issues new certificates.
+    Init(init::InitArgs),
+    /// Check that all nodes in --addr are ready; this needs no token
+    Ready {
+        #[command(flatten)]
+        at: AtArgs,
+        /// Wait up to this many seconds
+        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+        wait: u32,
     },
     /// Print a new cluster secret, or write it to a file
     Secret {
@@ -334,7 +352,7 @@ fn parse(arguments: &[OsString]) -> Result<Command, Exit> {
 fn definition() -> clap::Command {
     fn with_exit_codes(command: clap::Command) -> clap::Command {
         match command.get_name() {
-            "play" | "sandbox" | "node" | "proxy" | "mgmt" | "secret" | "completions" => {
+            "play" | "sandbox" | "node" | "proxy" | "mgmt" | "secret" | "init" | "completions" => {
                 command.after_help("Exit codes: 0 done, 1 failed, 2 bad usage")
             }
             _ => command.after_long_help(exit::help()).mut_subcommands(with_exit_codes),
@@ -358,9 +376,15 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Sandbox(sandbox) => sandbox.run(),
         Command::Node(args) => run_node::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
-        Command::Get { key, stale, revision } => client::get(&key, stale, revision),
-        Command::Put { key, value, options } => client::put(&key, value.as_deref(), &options),
-        Command::Delete { key, if_match } => client::delete(&key, if_match),
+        Command::Get { key, stale, revision } => {
+            client::get(&key, stale, revision).map_err(key.refused("read"))
+        }
+        Command::Put { key, value, options } => {
+            client::put(&key, value.as_deref(), &options).map_err(key.refused("write"))
+        }
+        Command::Delete { key, if_match } => {
+            client::delete(&key, if_match).map_err(key.refused("write"))
+        }
         Command::Scan(args) => client::scan(&args),
         Command::Watch(args) => client::watch(&args),
         Command::Txn { at, file } => client::txn(&at, &file),
@@ -376,6 +400,8 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
             client::settings(&at, name.as_deref(), value.as_deref())
         }
         Command::Secret { file } => secret(file.as_deref()),
+        Command::Init(args) => init::run(&args),
+        Command::Ready { at, wait } => client::ready(&at, wait),
         Command::Status(at) => client::status(&at),
         Command::Report { at, file } => client::save_report(&at, &file),
         Command::Mgmt(args) => mgmt::run(&args),

@@ -26,12 +26,14 @@ pub(crate) mod eventual;
 mod exposure;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
+mod readiness;
 pub(crate) mod status;
 pub(crate) mod strong;
 pub(crate) mod users;
 pub(crate) mod watch;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use kv_core::model::error::RequestError;
@@ -41,6 +43,7 @@ use kv_core::model::settings::Setting;
 use kv_core::node::NodeView;
 use tokio::sync::watch::{Receiver, Sender};
 
+use crate::server::auth::ExpiringTokens;
 use crate::server::driver::{Caller, Handle, PublishedState};
 use crate::server::limits::Reservation;
 use crate::server::secure::Security;
@@ -73,6 +76,9 @@ pub(crate) struct Shared {
     /// The numbers of keys that paged reads of `strong` have left.
     pub(crate) counts: strong::Counts,
     pub(crate) monitor: monitor::MonitorState,
+    pub(crate) expiring_tokens: ExpiringTokens,
+    /// Whether the node has yet to make sure that its cluster requires tokens.
+    pub(crate) must_secure: AtomicBool,
 }
 
 /// How far a change of the cluster has come when its call returns.
@@ -143,6 +149,11 @@ impl Service {
     /// The calls for users, roles and tokens.
     pub(crate) fn users(&self) -> users::Users<'_> {
         users::Users(self)
+    }
+
+    /// Whether this node should get clients.
+    pub(crate) fn readiness(&self) -> readiness::Readiness<'_> {
+        readiness::Readiness(self)
     }
 
     /// Asks the node for its current state, if the caller may see it.

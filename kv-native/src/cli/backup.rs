@@ -5,7 +5,7 @@
 //! | `pages.bin` | the [pages](kv_core::format::backup) of the cluster, each compressed |
 //! | `manifest.json` | where and when they were saved, what they contain, and their checksum |
 //!
-//! The manifest is written last, so a folder without one contains no complete backup.
+//! The manifest is written last, so a folder without one contains no complete backup. Both can also be one [stream].
 
 mod create;
 mod import;
@@ -14,10 +14,11 @@ mod manifest;
 mod pages;
 mod restore;
 mod revisions;
+mod stream;
 
 pub(super) use create::{create, create_from};
 pub(super) use import::import;
-pub(super) use restore::{not_empty, restore};
+pub(super) use restore::Restore;
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -26,8 +27,12 @@ use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use self::manifest::{Counts, Manifest};
+use self::manifest::Counts;
+use self::pages::Backup;
 use super::{Exit, Kind, report};
+
+/// The name of standard input and output.
+const STANDARD: &str = "-";
 
 /// Runs `kv backup --verify`.
 pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
@@ -36,10 +41,10 @@ pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
         Ok(json) => json["format"] == manifest::FORMAT,
         Err(_) => File::open(manifest::path_in(folder)).is_ok(),
     };
-    let manifest = Manifest::read(folder)
+    let backup = Backup::open(folder, &std::env::temp_dir())
         .map_err(|exit| if is_ours { exit.into_kind(Kind::Violation) } else { exit })?;
-    let mut found = Counts::default();
-    let read = pages::read_items(folder, &manifest, Some("checked"), |items| {
+    let (manifest, mut found) = (backup.manifest(), Counts::default());
+    let read = backup.read_items(Some("checked"), |items| {
         found.add(&items);
         Ok(())
     });
@@ -58,7 +63,7 @@ pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
         description.auth.users.len(),
         description.auth.roles.len(),
     );
-    report(&manifest, &text)
+    report(manifest, &text)
 }
 
 /// The failure for a file that cannot be restored.

@@ -19,7 +19,7 @@ mod watch;
 pub(crate) use auth::auth;
 pub(crate) use compact::compact;
 pub(crate) use get_put_delete::{delete, get, put};
-pub(crate) use health::save_report;
+pub(crate) use health::{ready, save_report};
 pub(crate) use members::members;
 pub(crate) use scan::{each_page, scan};
 pub(crate) use settings::settings;

@@ -31,7 +31,7 @@ use super::{Exit, say};
 use crate::api::http::page_files::PageFiles;
 use crate::client::probe;
 use crate::local::retry;
-use crate::server::secure::Reach;
+use crate::server::secure::Sources;
 
 const NODES: u16 = 3;
 /// How long the nodes may take to form a cluster.
@@ -63,8 +63,8 @@ pub(crate) struct PlayArgs {
     #[arg(long, env = "KV_PLAY_ALL_ADDRESSES", value_parser = FalseyValueParser::new())]
     all_addresses: bool,
     /// Clients that may use the console. The nodes read the same variable.
-    #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_enum, default_value = "loopback", hide = true)]
-    plain_http_from: Reach,
+    #[arg(long, env = "KV_PLAIN_HTTP_FROM", default_value = "loopback", hide = true)]
+    plain_http_from: Sources,
     /// The number of nodes, if this process runs them for `kv sandbox`.
     #[arg(long, hide = true, value_parser = value_parser!(u16).range(1..=5))]
     sandbox: Option<u16>,

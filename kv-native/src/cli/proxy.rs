@@ -95,7 +95,7 @@ async fn run_until_stopped(
     let listeners = run_node::listen(std::slice::from_ref(listen)).await?;
     let files =
         SecurityFiles { certificate: args.clients.certificate(), ..SecurityFiles::default() };
-    let plain_from = args.clients.plain_http_from.unwrap_or(Reach::Loopback);
+    let plain_from = args.clients.plain_http_from.clone().unwrap_or_else(|| Reach::Loopback.into());
     let audit_log = Arc::new(AuditLog::default());
     let security = Security::open(&files, plain_from, Reach::Loopback, Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);

@@ -10,13 +10,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::OptionFuture;
 use kv_core::AccessRules;
-use kv_core::io::{Boot, Founding};
-use kv_core::links::LINKED_WITHIN;
+use kv_core::io::Boot;
 use kv_core::model::auth::Hidden;
 use kv_core::model::error::JoinConflict;
 use kv_core::model::limit::Scale;
 use kv_core::model::release::Release;
-use kv_core::node::{Node, OpenError};
+use kv_core::node::Node;
 use kv_core::storage::StoreOptions;
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit, umask};
@@ -26,19 +25,21 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use super::{Exit, backup, outdated_restart};
+use super::open_node::Opening;
+use super::{Exit, outdated_restart};
 use crate::api;
 use crate::api::http::app::App;
 use crate::api::http::page_files::PageFiles;
+use crate::server::auth::{ExpiringTokens, Password};
 use crate::server::clock::SystemClock;
 use crate::server::config::{Access, Address, LimitArgs, NodeArgs, NodeConfig};
 use crate::server::connections::{self, Connections, Handler};
-use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
+use crate::server::disk::FileDisk;
 use crate::server::driver::{Control, Ending, Handle};
 use crate::server::limits::{Budget, Limits, Program};
 use crate::server::log::AuditLog;
 use crate::server::recorder::Recorder;
-use crate::server::secure::{Reach, Security, is_local_name};
+use crate::server::secure::{Reach, Security, is_local_name, read_private};
 use crate::server::transport::{Transport, keep_checking_addresses, keep_dialling};
 use crate::server::{config, driver, log};
 use crate::service::monitor::MonitorState;
@@ -110,8 +111,12 @@ fn check_clock(now: SystemTime) -> Result<(), Exit> {
 /// Loads the secret and the certificate.
 fn load_security(access: &Access) -> Result<(Arc<Security>, Arc<AuditLog>), Exit> {
     let audit_log = Arc::new(AuditLog::default());
-    let security =
-        Security::open(&access.files, access.plain_from, access.links_from, Arc::clone(&audit_log));
+    let security = Security::open(
+        &access.files,
+        access.plain_from.clone(),
+        access.links_from,
+        Arc::clone(&audit_log),
+    );
     Ok((Arc::new(security.map_err(Exit::misuse)?), audit_log))
 }
 
@@ -123,16 +128,17 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let limits = config.limits.of_process(Program::Node, allow_many_files());
     let limits = limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?;
     let listeners = listen(&config.listen).await?;
-    let setup = NodeSetup::of(&config, &listeners)?;
+    let mut setup = NodeSetup::of(&config, &listeners)?;
     let (security, audit_log) = load_security(&config.access)?;
     let clock = SystemClock::new();
     let process = (clock.now().wall.0, u64::from_le_bytes(random()?));
     let boot = boot(&config, &setup, limits.budget, access_rules(args, &security))?;
-    let peers = config.seeds.iter().filter(|seed| !setup.own_addresses.contains(seed));
-    let (data, backup, peers) =
-        (setup.data.clone(), args.restore.clone(), Vec::from_iter(peers.cloned()));
-    let opening = move || open(boot, &data, (backup.as_deref(), &peers), &clock);
-    let (node, disk) = unless_stopped(opening, args.restore.as_ref().map(|_| &mut stop)).await?;
+    let password = args.access.admin_password_file.as_deref().map(read_password).transpose()?;
+    let opening =
+        Opening::new(boot, &config, &setup.data, &setup.own_addresses, args.restore.clone());
+    let stop_of_restore = args.restore.as_ref().map(|_| &mut stop);
+    let (node, disk) = unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
+    setup.name.clone_from(&node.hello().name);
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
     let recorder = Recorder::start(setup.data.clone()).map_err(threads)?;
     let (handle, mut ended) =
@@ -156,8 +162,10 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         stopping: close.clone(),
         counts: Counts::default(),
         monitor: MonitorState::new(recorder, setup.data.clone()),
+        expiring_tokens: ExpiringTokens::default(),
+        must_secure: password.is_some().into(),
     };
-    let service = start_service(&handle, shared);
+    let service = start_service(&handle, shared, password);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
     let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
     let handler = api::handler(app.clone(), page);
@@ -175,21 +183,32 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     closing.send_replace(true);
     servers.wait().await;
     handle.control(Control::Stop);
-    let is_asked_to_stop = ending.is_none();
-    match if let Some(ending) = ending { ending } else { ended.await } {
-        Ok(Ending::Outdated(reason)) if !is_asked_to_stop => {
-            Err(outdated_restart::renew(&setup.data, &reason))
-        }
-        ending => finish(ending, &setup.data),
+    match ending {
+        Some(Ok(Ending::Outdated(reason))) => Err(outdated_restart::renew(&setup.data, &reason)),
+        Some(ending) => finish(ending, &setup.data),
+        None => finish(ended.await, &setup.data),
     }
 }
 
+/// Reads the file of `--admin-password-file`.
+fn read_password(path: &Path) -> Result<Password, Exit> {
+    let text = read_private(path, "password").map_err(Exit::misuse)?;
+    Password::new(text.lines().next().unwrap_or_default().into())
+        .map_err(|problem| Exit::misuse(format!("{} cannot be used: {problem}", path.display())))
+}
+
 /// Starts the tasks that use the service on behalf of the node itself.
-fn start_service(handle: &Handle, shared: Shared) -> Service {
+fn start_service(handle: &Handle, shared: Shared, password: Option<Password>) -> Service {
     let service = Service::new(handle.clone(), shared);
     let node = service.as_node();
     tokio::spawn(async move {
-        tokio::join!(node.monitor().run(), node.causal().choose_first_shards(), node.log_exposure())
+        tokio::join!(
+            node.monitor().run(),
+            node.causal().choose_first_shards(),
+            node.log_exposure(),
+            node.readiness().secure_cluster(password),
+            node.readiness().log()
+        )
     });
     service
 }
@@ -214,50 +233,6 @@ async fn unless_stopped(
             Err(Exit::failed("stopped before the backup was restored; start the node with --restore again"))
         }
     }
-}
-
-/// Opens the node on its data folder, after loading a backup if there is one.
-fn open(
-    mut boot: Boot,
-    data: &Path,
-    (backup, peers): (Option<&Path>, &[String]),
-    clock: &SystemClock,
-) -> Result<(Node, FileDisk), Exit> {
-    let mut disk = FileDisk::open(data).map_err(|error| unusable_folder(&error))?;
-    let restorer = match &boot.founding {
-        Founding::Listed { nodes } if backup.is_some() => {
-            nodes.first().filter(|first| **first != boot.name).cloned()
-        }
-        _ => None,
-    };
-    if restorer.is_some() {
-        // Together with others, this node could found an empty cluster meanwhile.
-        boot.founding = Founding::Join;
-    } else if let Some(backup) = backup {
-        backup::restore(backup, (&boot, peers), clock.now().wall, (data, &mut disk))?;
-    }
-    let outdated = OutdatedFiles::latest(data);
-    if outdated.is_some() {
-        // This node's cluster exists. With other such nodes, it could found an empty one beside it.
-        boot.founding = Founding::Rejoin;
-    }
-    let mut node = Node::open(boot, clock.now(), &mut disk).map_err(|error| match error {
-        OpenError::Outdated(reason) => outdated_restart::renew(data, &reason),
-        // The error names a segment by its number, which is also the name of its file.
-        _ => Exit::failed(format!("the data folder {} cannot be used: {error}", data.display())),
-    })?;
-    node.expect_links_within(clock.now(), LINKED_WITHIN);
-    if let Some(files) = outdated.filter(|_| node.layout().is_none()) {
-        outdated_restart::explain(&files);
-    }
-    if let Some(restorer) = restorer {
-        // With its old data, this node would keep the old cluster alive.
-        if node.layout().is_some() {
-            return Err(backup::not_empty(data));
-        }
-        info!("waiting for {restorer} to restore the backup");
-    }
-    Ok((node, disk))
 }
 
 fn access_rules(args: &NodeArgs, security: &Security) -> AccessRules {
@@ -285,13 +260,6 @@ fn boot(
         storage: StoreOptions::within(mib),
         access,
     })
-}
-
-fn unusable_folder(error: &FolderError) -> Exit {
-    match error {
-        FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
-        _ => Exit::failed(error.to_string()),
-    }
 }
 
 /// Compares the options with the cluster, as soon as the node is in one.
@@ -396,7 +364,7 @@ impl NodeSetup {
         };
         let is_plain = access.files.certificate.is_none();
         if let (true, Reach::Loopback, Some(listening)) =
-            (is_plain, access.plain_from, self.listening.iter().find(open))
+            (is_plain, access.plain_from.reach(), self.listening.iter().find(open))
         {
             info!(
                 "{listening} is open to other machines, but their clients are refused without TLS: give the node a certificate (--tls-cert, --tls-key), or allow plain HTTP with --plain-http-from private"

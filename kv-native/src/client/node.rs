@@ -139,9 +139,14 @@ impl Node {
         if let Error::Io(error) = error
             && let Some(error) = tls_error(error)
         {
-            let message = format!(
-                "no trusted connection to {address}: {error}; nothing was sent. If no public authority has signed the node's certificate, pass the signer's certificate with --ca-file. If the node does not use TLS, use http://"
-            );
+            let message = match format!("{error:?}").contains("CaUsedAsEndEntity") {
+                true => format!(
+                    "no trusted connection to {address}: its certificate is that of an authority, which cannot be a server's as well; nothing was sent. Create one with kv init, or give openssl req -addext basicConstraints=CA:FALSE"
+                ),
+                false => format!(
+                    "no trusted connection to {address}: {error}; nothing was sent. If no public authority has signed the node's certificate, pass the signer's certificate with --ca-file. If the node does not use TLS, use http://"
+                ),
+            };
             return Exit::new(Kind::Denied, message).with("code", "untrusted");
         }
         let message = format!("{address} is not responding ({error}); nothing was sent");

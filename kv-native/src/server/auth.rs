@@ -2,9 +2,11 @@
 //!
 //! [`kv_core::model::auth`] decides what a user may do; this module only finds out who the user is.
 
+mod expiring;
 mod password;
 mod token;
 
+pub(crate) use expiring::ExpiringTokens;
 pub(crate) use kv_core::Identity;
 pub(crate) use password::{Password, matches};
 pub(crate) use token::{Lifetime, certified, seal, sign, unseal, user_of};

@@ -7,11 +7,13 @@
 //! start. The default name consists of the host name and the port, and the default folder is `kv-data/NAME`
 //! in the working directory, so nodes on different ports never clash.
 
+mod backup_path;
 mod causal;
 mod limits;
 mod unused;
 mod who_may_connect;
 
+pub(crate) use backup_path::backup_path;
 pub use causal::{CausalArgs, CausalConfig, ShardFormat};
 pub use limits::LimitArgs;
 pub use who_may_connect::{Access, AccessArgs, ClientArgs};
@@ -80,7 +82,8 @@ fn log_level(level: &str) -> Result<String, &'static str> {
 /// The options of `kv node`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct NodeArgs {
-    /// Name of the node, unique in its cluster and the same at every start [default: HOSTNAME-PORT]
+    /// Name of the node, unique in its cluster and the same at every start [default: the one in the data folder,
+    /// else HOSTNAME-PORT]
     #[arg(long, env = "KV_NAME", value_name = "NAME")]
     pub name: Option<String>,
     /// Address to listen on, for clients and nodes alike; repeatable [default: this node's address in
@@ -105,10 +108,11 @@ pub struct NodeArgs {
         conflicts_with = "join"
     )]
     pub cluster: Vec<String>,
-    /// Found a new cluster from the backup in this folder; the data folder must be empty. With --cluster, give it
+    /// Found a new cluster from this backup: a folder, a file, or - for standard input. The data folder must be empty,
+    /// or restored from the same backup. With --cluster, give it
     /// to all nodes: the first of the list loads the backup, and the others wait for it. To import keys into a
     /// running cluster instead, use kv restore
-    #[arg(long, env = "KV_RESTORE", value_name = "DIR", conflicts_with = "join")]
+    #[arg(long, env = "KV_RESTORE", value_name = "BACKUP", value_parser = backup_path(), conflicts_with = "join")]
     pub restore: Option<PathBuf>,
     /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose
     /// at least four for each member that you expect [default: 64]

@@ -10,6 +10,7 @@
 mod deleted_files;
 mod file;
 mod folder;
+mod next_segment;
 mod set_aside;
 mod slow_reads;
 
@@ -189,6 +190,11 @@ struct LastSync {
 impl LogSync {
     /// The longest time that a sync waits for further writes.
     const WAIT_MAX: Duration = Duration::from_millis(1);
+
+    /// Prepares the file of the next segment, if the log has come this far and will soon need it.
+    pub fn prepare_next_segment(&self, end: LogPosition) {
+        self.folder.prepare_next_segment(end.offset);
+    }
 
     /// Makes everything durable that was written to the log up to a position before this call. Returns up
     /// to where the log is durable, which may be further. After an error it is unknown what is durable, so
@@ -391,7 +397,34 @@ mod tests {
     }
 
     #[test]
-    fn log_writes_are_buffered_until_a_read_a_sync_or_a_full_buffer() {
+    fn a_prepared_segment_gets_its_name_from_the_first_sync() {
+        let (_folder, path, mut disk) = disk();
+        let (mut sync, bytes) =
+            (disk.log_sync(), kv_core::storage::StoreOptions::SERVER.segment_bytes);
+        let prepared = path.join("next.log");
+        for is_synced in [true, false] {
+            let segment = FileId::log(2 - u64::from(is_synced));
+            sync.prepare_next_segment(LogPosition { segment, offset: 0 });
+            assert!(!prepared.exists(), "an idle node needs none");
+            sync.prepare_next_segment(LogPosition { segment, offset: bytes });
+            disk.create(segment, bytes).unwrap();
+            disk.write_at(segment, 0, b"record").unwrap();
+            assert_eq!(disk.create(segment, bytes), Err(DiskError::Exists));
+            assert!(prepared.exists() && !path.join(segment.name()).exists());
+            if is_synced {
+                WAITED.take();
+                sync.sync(upto(segment)).unwrap();
+                assert_waited_for(&[&path.join(segment.name()), &path]);
+            }
+        }
+        drop((disk, sync));
+        let disk = FileDisk::open(&path).unwrap();
+        assert_eq!((disk.list(), prepared.exists()), (Ok(vec![LOG]), false));
+        assert_eq!(disk.read_at(LOG, 0, 6), Ok(b"record".to_vec()));
+    }
+
+    #[test]
+    fn log_writes_are_buffered_until_a_read_or_a_sync() {
         let (_folder, path, mut disk) = disk();
         disk.create(LOG, ROOM).unwrap();
         let mut sync = disk.log_sync();
@@ -414,12 +447,11 @@ mod tests {
 
         put(&mut disk, 13, &[4; 60_000]);
         let written = put(&mut disk, 60_013, &[5; 60_000]);
-        assert!(seen_by_others(&path) == written, "the buffer was full");
+        assert!(seen_by_others(&path) != written, "the node's own thread writes nothing");
         put(&mut disk, 120_013, &[6; 10]);
         let written = put(&mut disk, 120_015, b"elsewhere");
         assert!(seen_by_others(&path) == written, "a write elsewhere flushes the buffer first");
         let written = put(&mut disk, 300_000, &[7; 200_000]);
-        assert!(seen_by_others(&path) == written, "a large write is not buffered");
         disk.append(LOG, b"beyond the room").unwrap();
         assert!(seen_by_others(&path).ends_with(b"beyond the room"));
         assert!(disk.read_at(LOG, 0, ROOM) == Ok(written));

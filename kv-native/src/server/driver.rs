@@ -41,6 +41,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kv_core::health::NearLimit;
 use kv_core::io::{Input, Output};
 use kv_core::links::{BacklogLimits, CloseReason, ConnectionId, FirstDials, Parcel, Verdict};
 use kv_core::model::error::Unavailable;
@@ -129,6 +130,7 @@ pub(crate) struct Driver {
     /// When the sync in progress was requested.
     syncing: Option<Mono>,
     meter: Arc<Meter>,
+    limits: Arc<Limits>,
     recorder: Recorder,
     taps: Vec<Tap>,
     status: watch::Sender<Arc<PublishedState>>,
@@ -170,6 +172,7 @@ pub(crate) fn start(
         readers,
         syncing: None,
         meter: Arc::clone(handle.meter()),
+        limits: Arc::clone(limits),
         recorder,
         taps: Vec::new(),
         status,
@@ -420,7 +423,7 @@ impl Driver {
         {
             warn!(
                 peer = peer.name,
-                "the node at {} belongs to another cluster ({theirs}; this one is {own}), so the two share no keys. Merge the clusters with `kv members add`, or restart one of the nodes with an empty data folder",
+                "the node at {} belongs to another cluster ({theirs}; this one is {own}), so the two share no keys. Delete no data folder before you have run `kv status`, which says whether one of them has older data. `kv members add` merges two clusters",
                 peer.address
             );
         }
@@ -485,6 +488,9 @@ impl Driver {
                 Output::Prefetch { id, read } => self.readers.read(id, read),
                 Output::Event(event) => {
                     self.status_stale |= changes_status(&event.kind);
+                    if event.kind == EventKind::LargeTransaction {
+                        self.limits.note_near(NearLimit::Transaction);
+                    }
                     events::log(&event, &self.status.borrow(), &self.recorder);
                 }
             }

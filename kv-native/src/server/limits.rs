@@ -20,6 +20,7 @@ mod reservation;
 mod waiting;
 mod windows;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -36,8 +37,8 @@ pub(crate) use reservation::{Reservation, Shortage, with_copies};
 pub(crate) use waiting::now;
 pub(crate) use windows::{Admitted, Windows};
 
-/// For how long a large answer is reported.
-const LARGE_ANSWER_AGE: Duration = Duration::from_secs(3_600);
+/// For how long a request that was near a limit is reported.
+const NEAR_LIMIT_AGE: Duration = Duration::from_secs(3_600);
 
 /// The limits of a process, and what is in use of them.
 #[derive(Debug)]
@@ -57,8 +58,8 @@ pub(crate) struct Limits {
     memory: Arc<Pool>,
     /// How many of the slots for data may go to lasting streams. The others stay for the short calls of the same clients.
     lasting: Arc<Pool>,
-    /// When an answer last took most of the memory that it may.
-    large_answer_at: Mutex<Option<Instant>>,
+    /// When a request was last near each limit.
+    near_at: Mutex<BTreeMap<NearLimit, Instant>>,
 }
 
 /// Who sends a request, and which slots it may use.
@@ -97,7 +98,7 @@ impl Limits {
             slots: slots.map(|slots| Pool::new(slots.max(1))),
             memory: Pool::new(budget.requests()),
             lasting: Pool::new((slots[0] * 3 / 4).max(1)),
-            large_answer_at: Mutex::default(),
+            near_at: Mutex::default(),
         })
     }
 
@@ -121,15 +122,19 @@ impl Limits {
         self.lasting.try_take(client, 1, 0)
     }
 
+    /// Notes that a request has come near a limit.
+    pub(crate) fn note_near(&self, limit: NearLimit) {
+        lock(&self.near_at).insert(limit, Instant::now());
+    }
+
     /// The limits that clients are about to reach.
     pub(crate) fn near(&self) -> Vec<NearLimit> {
-        let has_large_answer =
-            lock(&self.large_answer_at).is_some_and(|at| at.elapsed() < LARGE_ANSWER_AGE);
         // A single client then has about three quarters of what one connection may have.
         let (most, free) = self.lasting.largest_share_and_rest();
-        let limits =
-            [(NearLimit::Streams, 2 * free < 5 * most), (NearLimit::Answer, has_large_answer)];
-        limits.into_iter().filter_map(|(limit, is_near)| is_near.then_some(limit)).collect()
+        let (streams, near_at) =
+            ((2 * free < 5 * most).then_some(NearLimit::Streams), lock(&self.near_at));
+        let recent = near_at.iter().filter(|(_, at)| at.elapsed() < NEAR_LIMIT_AGE);
+        streams.into_iter().chain(recent.map(|(limit, _)| *limit)).collect()
     }
 
     /// The most open calls on a connection with HTTP/2. A client queues further ones, so a burst on one connection never

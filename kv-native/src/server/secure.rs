@@ -17,9 +17,9 @@ mod certificate;
 mod secret;
 
 pub(crate) use accept::{Channel, Wire};
-pub use address_class::Reach;
-pub(crate) use address_class::is_local_name;
-pub(crate) use secret::{Key, KeyRing, create as create_secret};
+pub use address_class::{Reach, Sources};
+pub(crate) use address_class::{is_internal_name, is_local_name};
+pub(crate) use secret::{Key, KeyRing, create as create_secret, read_private};
 
 use std::io;
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct Security {
     /// Where clients without TLS may come from.
-    pub(crate) plain_from: Reach,
+    pub(crate) plain_from: Sources,
     /// Where other nodes may come from, if there is no cluster secret.
     pub(crate) links_from: Reach,
     /// The keys of the cluster's secrets; `None` without a secret.
@@ -67,7 +67,7 @@ impl Security {
     /// Reads the files, and reads them again whenever they change. The error says what is wrong with them.
     pub(crate) fn open(
         files: &SecurityFiles,
-        plain_from: Reach,
+        plain_from: Sources,
         links_from: Reach,
         audit_log: Arc<AuditLog>,
     ) -> Result<Self, String> {
@@ -94,7 +94,7 @@ impl Security {
         let clients = match self.certificate {
             _ if self.has_client_authorities => Reach::Loopback,
             Some(_) => Reach::Any,
-            None => self.plain_from,
+            None => self.plain_from.reach(),
         };
         if self.key_ring.is_some() { clients } else { clients.max(self.links_from) }
     }
@@ -112,6 +112,11 @@ impl Security {
             return;
         }
         std::future::pending().await
+    }
+
+    /// Whether clients can use TLS.
+    pub(crate) fn has_certificate(&self) -> bool {
+        self.certificate.is_some()
     }
 
     /// When the certificate for clients expires, in seconds since 1970.

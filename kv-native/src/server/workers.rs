@@ -42,6 +42,7 @@ impl Workers {
                 if !report_sync(Input::Synced { upto, result: synced.map(drop) }) {
                     break;
                 }
+                log.prepare_next_segment(upto);
             }
         })?;
         let short_jobs = worker("kv-jobs", disk.another(), report.clone())?;

@@ -4,7 +4,7 @@ mod plan;
 
 use std::collections::BTreeMap;
 
-use kv_core::model::error::{Code, RequestError};
+use kv_core::model::error::RequestError;
 use kv_core::model::id::{GroupId, NodeId, ShardId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::admin::{AdminRequest, LostShard};
@@ -96,12 +96,6 @@ impl Cluster<'_> {
     /// Lets a Raft group whose replicas disagree go on with the state of this node.
     pub(crate) async fn trust_replica(self, group: GroupId) -> Result<(), Error> {
         self.request(AdminRequest::TrustReplica(group)).await.map(drop)
-    }
-
-    /// Why this node should not get clients, if it should not. Anybody may ask, because load balancers have no token.
-    pub(crate) async fn not_ready_reason(self) -> Result<Option<(Code, String)>, Error> {
-        let view = self.0.as_node().view().await?;
-        Ok(view.not_ready.map(|reason| (reason.code(), reason.to_string())))
     }
 
     /// Waits until this node is in a cluster, but no longer than a call may take.

@@ -30,6 +30,7 @@ pub(crate) use self::report::ClusterReport;
 use self::trace::Taps;
 pub(crate) use self::trace::{Trace, Tracer};
 use super::{Error, Service};
+use crate::server::clock::SystemClock;
 use crate::server::disk::OutdatedFiles;
 use crate::server::driver::{Inquiry, Target};
 use crate::server::meter::Totals;
@@ -164,6 +165,7 @@ impl<'a> Monitor<'a> {
             disk_free_bytes,
             certificate_left_s: expires
                 .map(|at| at as i64 - (now_ms(report.clock_error_ms) / 1_000) as i64),
+            tokens_left_s: self.0.shared.expiring_tokens.left_s(SystemClock::wall()),
             open_to: self.0.exposure(),
             near_limits: self.0.reservation().limits().near(),
         };

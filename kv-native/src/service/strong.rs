@@ -15,13 +15,15 @@ mod watch;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use kv_core::health::NearLimit;
 use kv_core::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{
-    Action, Freshness, Outcome, Record, Scope, SessionSeq, StrongReply, StrongRequest, Transaction,
-    WriteOperation,
+    Action, Freshness, Outcome, Record, Scope, SessionSeq, Step, StrongReply, StrongRequest,
+    Transaction, WriteOperation,
 };
 use kv_core::model::request::{Reply, Request};
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 
@@ -32,6 +34,8 @@ pub(crate) use scan::Scan;
 
 /// The most shards that one call asks at once.
 const SHARDS_AT_ONCE: usize = 16;
+
+const SHORT_KEY_BYTES: u64 = 256;
 
 /// How long another node may take to say who leads a shard.
 const LEADER_WAIT: Micros = Micros::from_millis(1_000);
@@ -79,6 +83,8 @@ impl Strong<'_> {
         timeout: Option<Micros>,
     ) -> Result<Written, Error> {
         self.0.check_value_bytes(operations.iter().map(value_bytes).sum())?;
+        let is_put = |it: &&WriteOperation| matches!(it.action, Action::Put { .. });
+        self.note_keys(operations.iter().filter(is_put).map(|it| &it.key));
         Written::of(self.request(StrongRequest::Write { operations, session }, timeout).await?)
     }
 
@@ -90,6 +96,10 @@ impl Strong<'_> {
         freshness: Freshness,
         timeout: Option<Micros>,
     ) -> Result<Outcome, Error> {
+        self.note_keys(transaction.0.iter().filter_map(|step| match step {
+            Step::Put { key, .. } => Some(key),
+            _ => None,
+        }));
         let reads = (!transaction.writes()).then(|| transaction.clone());
         match (self.transact_at_once(transaction, session, freshness, timeout).await, reads) {
             (Err(Error::Request(RequestError::Conflict(Conflict::TooMuchData))), Some(reads)) => {
@@ -162,6 +172,16 @@ impl Strong<'_> {
             return Err(Unavailable::NoMajority { shard }.into());
         }
         node.strong().request(StrongRequest::Leader { shard }, Some(LEADER_WAIT)).await.map(drop)
+    }
+
+    /// Lets operators learn of long keys before these are refused. Short ones are not worth a look at the setting.
+    fn note_keys<'k>(self, keys: impl Iterator<Item = &'k Bytes>) {
+        let longest = keys.map(Bytes::len).max().unwrap_or(0) as u64;
+        if SHORT_KEY_BYTES < longest
+            && 3 * self.0.status().settings.get(Setting::KeyBytesMax) < 4 * longest
+        {
+            self.0.reservation().limits().note_near(NearLimit::Key);
+        }
     }
 
     async fn change_history(self, request: StrongRequest) -> Result<Revision, Error> {

@@ -8,15 +8,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use kv_core::model::auth::{Auth, AuthChange, Grant};
+use kv_core::model::auth::{Auth, AuthChange, Grant, Identity};
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::admin::{AdminRequest, Certainty};
 use tracing::warn;
 
 use super::{Error, Service};
 use crate::server::auth::{Lifetime, Password, matches, new_key, sign};
+use crate::server::clock::SystemClock;
 use crate::server::limits::Cause;
 use crate::server::secure::Key;
+
+/// The user whom `--admin-password-file` creates.
+const ADMINISTRATOR: &str = "admin";
 
 /// The calls for users, roles and tokens. A change returns when it is in effect on all members.
 #[derive(Clone, Copy)]
@@ -38,6 +42,25 @@ impl Users<'_> {
         self.0.check_administrator()?;
         self.confirm().await?;
         self.0.check_administrator()
+    }
+
+    /// Notes that a user has sent a request, so that operators learn in time when their token expires.
+    pub(crate) fn note_use(self, user: &Identity) {
+        self.0.shared.expiring_tokens.note(user, SystemClock::wall());
+    }
+
+    /// Makes the cluster require tokens, unless it does. It first gets the user [`ADMINISTRATOR`], unless it has that.
+    pub(crate) async fn secure(self, password: Password) -> Result<(), Error> {
+        self.confirm().await?;
+        let auth = self.list()?;
+        if !auth.enabled {
+            if !auth.users.contains_key(ADMINISTRATOR) {
+                self.put_user(ADMINISTRATOR.into(), Some(password), Some(vec!["root".into()]))
+                    .await?;
+            }
+            self.require_tokens(true).await?;
+        }
+        Ok(())
     }
 
     /// Exchanges a password for a token that lasts for [`Lifetime::LOGIN`].

@@ -13,6 +13,7 @@ mod keys;
 mod leases;
 mod listing;
 mod locks;
+mod pieces;
 mod probes;
 mod range;
 mod transport;
@@ -77,7 +78,11 @@ fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
         ("etcdserverpb.Watch/Watch", "watch", streams(watch::serve)),
         ("etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(leases::grant)),
         ("etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(leases::revoke)),
-        ("etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive", streams(leases::keep_alive)),
+        (
+            "etcdserverpb.Lease/LeaseKeepAlive",
+            "lease/keepalive",
+            streams(|client, all| pieces::whole(leases::keep_alive(client, all))),
+        ),
         ("etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive", unary(leases::time_to_live)),
         ("etcdserverpb.Lease/LeaseLeases", "lease/leases", unary(leases::list)),
         ("v3lockpb.Lock/Lock", "lock/lock", unary(locks::lock)),
@@ -85,7 +90,11 @@ fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
         ("v3electionpb.Election/Campaign", "election/campaign", unary(locks::campaign)),
         ("v3electionpb.Election/Proclaim", "election/proclaim", unary(locks::proclaim)),
         ("v3electionpb.Election/Leader", "election/leader", unary(locks::leader)),
-        ("v3electionpb.Election/Observe", "election/observe", streams(locks::observe)),
+        (
+            "v3electionpb.Election/Observe",
+            "election/observe",
+            streams(|client, all| pieces::whole(locks::observe(client, all))),
+        ),
         ("v3electionpb.Election/Resign", "election/resign", unary(locks::resign)),
         ("etcdserverpb.Cluster/MemberList", "cluster/member/list", unary(cluster::members)),
         ("etcdserverpb.Maintenance/Status", "maintenance/status", unary(cluster::status)),

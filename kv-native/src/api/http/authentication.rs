@@ -139,7 +139,10 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
     let is_early = !app.service.users().are_current() || cannot_check(app, peer, request.headers());
     let caller = caller(app, peer, request.headers());
     let claim = match &caller {
-        Ok(Caller::User(user)) => Claim { client: Client::User(Arc::clone(&user.name)), ..claim },
+        Ok(Caller::User(user)) => {
+            app.service.users().note_use(user);
+            Claim { client: Client::User(Arc::clone(&user.name)), ..claim }
+        }
         // The token may be that of a user whom this node does not know yet.
         Err(_) if !is_early || token(request.headers()).is_none() => {
             Claim { class: outsider, is_known: false, ..claim }
@@ -198,7 +201,7 @@ fn is_from_open_proxy(headers: &HeaderMap) -> bool {
 
 /// The refusal of a node that is no member. It says no more than `/ready`.
 async fn not_member(app: &App) -> Failure {
-    let Ok(Some((_, reason))) = app.service.cluster().not_ready_reason().await else {
+    let Ok(Some((_, reason))) = app.service.readiness().obstacle().await else {
         return RequestError::from(Unavailable::NotMember).into();
     };
     let message = format!(

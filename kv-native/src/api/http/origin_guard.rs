@@ -9,7 +9,7 @@
 //! | this node's page, the user | `Sec-Fetch-Site: same-origin` or `none`, or `Origin` is `Host` | served |
 //! | a link that the user follows | a navigation to a document, with GET | served |
 //! | another page | anything else | 403 |
-//! | a page whose host name was redirected to this node | `Host` is not a name of this node | 403 |
+//! | a page whose host name was redirected to this node | no TLS, and `Host` is not a name of this node | 403 |
 //!
 //! This module also refuses clients without TLS that are further away than allowed ([`crate::server::secure`]), and
 //! nodes that have not proved that they know the cluster secret.
@@ -28,7 +28,7 @@ use crate::server::connections::Peer;
 use crate::server::limits::Claim;
 use crate::server::link::LINK;
 use crate::server::log::AuditLog;
-use crate::server::secure::{Channel, Reach, Security, is_local_name};
+use crate::server::secure::{Channel, Reach, Security, is_internal_name, is_local_name};
 use crate::server::truncate;
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -64,10 +64,12 @@ pub(crate) trait Guarded: Send + Sync + 'static {
 
 /// Refuses a request whose sender may not use this program.
 pub(crate) fn check(guarded: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
-    let path = request.uri().path();
+    // With TLS, the client has checked the name against the certificate.
+    let (path, has_tls) =
+        (request.uri().path(), matches!(peer.connection.channel(), Channel::Client(_)));
     check_distance(guarded, peer, path)
         .and_then(|()| check_origin(request.method(), path, request.headers()))
-        .and_then(|()| check_host(request, |host| guarded.is_known_host(host)))
+        .and_then(|()| check_host(request, |host| has_tls || guarded.is_known_host(host)))
         .inspect_err(|failure| guarded.audit_log().refused(peer.address.ip(), failure.message()))
 }
 
@@ -108,7 +110,7 @@ impl Guarded for App {
 
     /// All members are known.
     fn is_known_host(&self, host: &str) -> bool {
-        let is = |name: &str| name.eq_ignore_ascii_case(host);
+        let is = |name: &str| name.trim_end_matches('.').eq_ignore_ascii_case(host);
         let of = |address: &str| address.rsplit_once(':').is_some_and(|(name, _)| is(name));
         let status = self.service.status();
         self.hosts.iter().any(|name| is(name))
@@ -124,7 +126,7 @@ impl Guarded for App {
 /// Refuses clients without TLS that are too far away, and links without the proof they need.
 fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Failure> {
     let refused = |message: &str| Err(Failure::new(Code::InsecureConnection, message));
-    let (channel, plain_from) = (peer.connection.channel(), guarded.security().plain_from);
+    let (channel, plain_from) = (peer.connection.channel(), &guarded.security().plain_from);
     match channel {
         Channel::Link(_) if path == LINK || path == PASSWORD_RESET => Ok(()),
         Channel::Link(_) => refused(
@@ -142,13 +144,16 @@ fn check_distance(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(),
         ),
         Channel::Client(_) => Ok(()),
         // They take no credentials, and `kv recover` must see who is running.
-        Channel::Plain if matches!(path, "/health" | "/livez" | "/readyz") => Ok(()),
-        Channel::Plain if peer.reach <= plain_from => Ok(()),
-        Channel::Plain if plain_from == Reach::Loopback => refused(
+        Channel::Plain if matches!(path, "/health" | "/livez" | "/ready" | "/readyz") => Ok(()),
+        Channel::Plain if plain_from.contains(peer.address.ip(), peer.reach) => Ok(()),
+        Channel::Plain if guarded.security().has_certificate() => refused(
+            "this node serves your machine only with TLS; nothing was changed. Write https:// before its address",
+        ),
+        Channel::Plain if plain_from.reach() == Reach::Loopback => refused(
             "without TLS, this node serves only programs on its own machine; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or with --plain-http-from private",
         ),
         Channel::Plain => refused(
-            "without TLS, this node serves only machines with private addresses; nothing was changed. Start it with --tls-cert and --tls-key and use https://",
+            "without TLS, this node serves only the machines in --plain-http-from; nothing was changed. Start it with --tls-cert and --tls-key and use https://, or add your range of addresses to that option",
         ),
     }
 }
@@ -204,8 +209,8 @@ fn check_host(request: &Request, is_own: impl Fn(&str) -> bool) -> Result<(), Fa
         return Ok(());
     }
     for authority in header.iter().chain(request.uri().authority()) {
-        let host = authority.host();
-        if !(is_ip_address(host) || is_local_name(host) || is_own(host)) {
+        let host = authority.host().trim_end_matches('.');
+        if !(is_ip_address(host) || is_local_name(host) || is_internal_name(host) || is_own(host)) {
             let host = truncate::input(host);
             return Err(Failure::new(
                 Code::UnknownHost,

@@ -86,7 +86,7 @@ pub(super) async fn health(app: App, call: Call) -> Result<impl IntoResponse, Fa
 )]
 pub(super) async fn ready(app: App) -> Answer<Healthy> {
     let name = &app.service.status().hello.name;
-    match app.service.cluster().not_ready_reason().await? {
+    match app.service.readiness().obstacle().await? {
         None => Ok(Json(Healthy { status: "ready".into(), node: name.clone(), health: None })),
         Some((code, message)) => Err(Failure::new(code, message)),
     }

@@ -1,5 +1,6 @@
 //! `kv backup`: saves the pages of a cluster or of a stopped node. One thread fetches them, and another compresses and writes them.
 
+use std::io::IsTerminal;
 use std::path::Path;
 use std::sync::mpsc::{self, SyncSender};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -15,14 +16,14 @@ use serde_json::json;
 
 use super::manifest::{Counts, FORMAT, Manifest, Origin};
 use super::pages::{End, PageWriter};
-use super::styled;
+use super::{STANDARD, styled};
 use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
 use crate::cli::run_node::allow_many_files;
-use crate::cli::{Exit, Kind, confirm};
+use crate::cli::{Exit, Kind, confirm, tell};
 use crate::client::{Client, Request};
 use crate::server::clock::SystemClock;
-use crate::server::disk::{FileDisk, FolderError, make_folder, sync_folder};
+use crate::server::disk::{FileDisk, FolderError, make_folder};
 
 /// How often one shard may start over before the backup is given up.
 const RESTARTS_MAX: u32 = 10;
@@ -77,13 +78,16 @@ fn create_with(
     origin: Origin,
     fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
 ) -> Result<(), Exit> {
+    let (stale, is_stream) = (origin.stale, folder == STANDARD);
     prepare(folder)?;
-    let stale = origin.stale;
     let manifest = save(folder, origin, fetch).map_err(|exit| {
         let exit = match exit.kind() {
             Kind::Unavailable if !stale => exit.also("--stale saves what can be reached"),
             _ => exit,
         };
+        if is_stream {
+            return exit.also("the stream is incomplete, and cannot be restored");
+        }
         match clear(folder) {
             Ok(()) => exit.also("nothing was saved"),
             Err(_) => exit.into_kind(Kind::Partial).also(&format!(
@@ -93,12 +97,21 @@ fn create_with(
         }
     })?;
     let (name, keys) = (folder.to_string_lossy(), manifest.counts);
+    if is_stream {
+        // Standard output has the backup, so the result cannot go there.
+        tell(&format!("wrote {} to standard output{}", keys.keys(), manifest.warning()));
+        return Ok(());
+    }
     let message = format!("saved {} in {name}{}", keys.keys(), manifest.warning());
     confirm(&json!({ "folder": name, "keys": keys.by_keyspace(), "stale": stale }), &message)
 }
 
 /// Creates the folder if necessary, and checks that it is empty.
 fn prepare(folder: &Path) -> Result<(), Exit> {
+    if folder == STANDARD {
+        let message = "a backup is not text; nothing was saved. Send it to a file with > FILE, or to a program";
+        return if io::stdout().is_terminal() { Err(Exit::misuse(message)) } else { Ok(()) };
+    }
     let entries = make_folder(folder).and_then(|()| fs::read_dir(folder));
     match entries.map_err(|error| cannot_write(folder, &error))?.next() {
         None => Ok(()),
@@ -153,12 +166,18 @@ fn save(
     })?;
     let Saving { file, reader, counts, .. } = saving;
     let cluster = reader.finish().map_err(not_understood)?.cluster.to_string();
-    let (bytes, sha256) = file.finish().map_err(failed)?;
     let (release, started_s) = (env!("CARGO_PKG_VERSION").into(), started.as_secs());
-    let manifest =
-        Manifest { format: FORMAT, release, cluster, started_s, origin, counts, bytes, sha256 };
-    manifest.write(folder).and_then(|()| sync_folder(folder)).map_err(failed)?;
-    Ok(manifest)
+    file.finish(|bytes, sha256| Manifest {
+        format: FORMAT,
+        release,
+        cluster,
+        started_s,
+        origin,
+        counts,
+        bytes,
+        sha256,
+    })
+    .map_err(failed)
 }
 
 /// Requests the pages, until the last one, the first failure, or the end of the receiver.
@@ -230,7 +249,11 @@ fn cannot_write(folder: &Path, error: &io::Error) -> Exit {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             "; free some space, or choose another disk"
         }
+        io::ErrorKind::AlreadyExists => {
+            "; name a new folder, or write one file with kv backup - > FILE"
+        }
         _ => "",
     };
-    Exit::misuse(format!("{} cannot be written: {error}{advice}", folder.display()))
+    let name = if folder == STANDARD { Path::new("standard output") } else { folder };
+    Exit::misuse(format!("{} cannot be written: {error}{advice}", name.display()))
 }

@@ -10,20 +10,22 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::mpsc::{self, SyncSender};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread;
+use std::{env, thread};
 
 use bytes::Bytes;
 use indicatif::{HumanCount, ProgressBar};
 use kv_core::backup::Item;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
+use kv_core::model::request::KEY_BYTES;
 use kv_core::model::request::strong::TTL_MAX;
 use kv_core::model::time::{LogTime, Micros};
 use kv_core::model::version::Context;
 use serde_json::{Value, json};
 use ureq::http::Method;
 
-use super::manifest::{self, Counts, Manifest};
-use super::{json_lines, pages, revisions, styled};
+use super::manifest::{self, Counts};
+use super::pages::{Backup, is_stream};
+use super::{json_lines, revisions, styled};
 use crate::api::http::names::CONTEXT;
 use crate::api::http::query::encoded;
 use crate::cli::client::args::AtArgs;
@@ -55,6 +57,8 @@ pub(super) struct Summary {
     pub(super) revision: Revision,
     /// The size of the largest value, and its key.
     largest: (u64, String),
+    /// The size of the longest key in `strong`.
+    longest_key: u64,
     clocks: BTreeMap<ShardId, LogTime>,
     leases: BTreeMap<LeaseId, LogTime>,
 }
@@ -62,37 +66,38 @@ pub(super) struct Summary {
 /// Runs `kv restore`.
 pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
     at.run(|client| {
-        let manifest = match manifest::format_of(folder)? {
-            json_lines::FORMAT => None,
-            _ => Some(Manifest::read(folder)?),
-        };
-        let summary = match &manifest {
-            Some(manifest) => summarize(folder, manifest)?,
+        let is_old = !is_stream(folder) && manifest::format_of(folder)? == json_lines::FORMAT;
+        let backup = (!is_old).then(|| Backup::open(folder, &env::temp_dir())).transpose()?;
+        let summary = match &backup {
+            Some(backup) => summarize(backup)?,
             None => json_lines::summarize(folder)?,
         };
         check_limit(client, &summary)?;
         skip_revisions(client, &summary)?;
-        write_all(client, &summary, |send| match &manifest {
-            Some(manifest) => {
+        write_all(client, &summary, |send| match &backup {
+            Some(backup) => {
                 let visit = |items: Vec<Item<'_>>| {
                     items.into_iter().filter_map(|item| summary.write_of(item)).try_for_each(send)
                 };
-                pages::read_items(folder, manifest, None, visit).map(drop)
+                backup.read_items(None, visit).map(drop)
             }
             None => json_lines::read(folder, send),
         })?;
-        let warning =
-            manifest.map_or_else(|| manifest::warning(summary.stale).into(), |it| it.warning());
+        let warning = backup
+            .map_or_else(|| manifest::warning(summary.stale).into(), |it| it.manifest().warning());
         let message = format!("restored {}{warning}", summary.counts.keys());
         confirm(&json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }), &message)
     })
 }
 
-fn summarize(folder: &Path, manifest: &Manifest) -> Result<Summary, Exit> {
-    let mut summary = Summary { stale: manifest.origin.stale, ..Summary::default() };
-    let description = pages::read_items(folder, manifest, Some("checked"), |items| {
+fn summarize(backup: &Backup) -> Result<Summary, Exit> {
+    let mut summary = Summary { stale: backup.manifest().origin.stale, ..Summary::default() };
+    let description = backup.read_items(Some("checked"), |items| {
         summary.counts.add(&items);
         for item in items {
+            if let Item::Strong { key, .. } = &item {
+                summary.longest_key = summary.longest_key.max(key.len() as u64);
+            }
             match item {
                 Item::Shard { shard, revision, clock } => {
                     summary.revision = summary.revision.max(revision);
@@ -139,9 +144,16 @@ impl Summary {
 
 fn check_limit(
     client: &Client,
-    Summary { largest: (bytes, key), .. }: &Summary,
+    Summary { largest: (bytes, key), longest_key, .. }: &Summary,
 ) -> Result<(), Exit> {
     let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
+    // Earlier releases lack this setting.
+    let max = settings["key_bytes_max"].as_u64().unwrap_or_else(|| *KEY_BYTES.end() as u64);
+    if max < *longest_key {
+        return Err(Exit::misuse(format!(
+            "a key has {longest_key} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings key_bytes_max {longest_key}"
+        )));
+    }
     match settings["value_bytes_max"].as_u64().filter(|max| max < bytes) {
         None => Ok(()),
         Some(max) => Err(Exit::misuse(format!(

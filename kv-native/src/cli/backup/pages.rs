@@ -5,7 +5,8 @@
 //! ```
 
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufReader, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
 use std::thread;
@@ -15,9 +16,11 @@ use kv_core::backup::{Item, Reader};
 use kv_core::format::backup::Description;
 use ring::digest::{self, SHA256};
 
-use super::manifest::Manifest;
-use super::{create_private, hexadecimal, styled, unusable};
-use crate::cli::Exit;
+use super::manifest::{FORMAT, Manifest};
+use super::stream::{self, NotCopied};
+use super::{STANDARD, create_private, hexadecimal, styled, unusable};
+use crate::cli::{Exit, Kind};
+use crate::server::disk::sync_folder;
 
 /// No page is larger than this, even with the largest value.
 const PAGE_BYTES_MAX: usize = 256 << 20;
@@ -30,9 +33,11 @@ pub(super) fn path_in(folder: &Path) -> PathBuf {
     folder.join("pages.bin")
 }
 
-/// The file while it is written.
+/// The pages while they are written, to their file or to a [stream].
 pub(super) struct PageWriter {
     file: File,
+    /// `None` for a stream.
+    folder: Option<PathBuf>,
     end: End,
 }
 
@@ -44,9 +49,19 @@ pub(super) struct End {
 }
 
 impl PageWriter {
-    pub(super) fn create(folder: &Path) -> io::Result<Self> {
+    /// Begins a backup in an empty folder, or on standard output.
+    pub(super) fn create(place: &Path) -> io::Result<Self> {
         let end = End { bytes: 0, digest: digest::Context::new(&SHA256) };
-        Ok(Self { file: create_private(&path_in(folder))?, end })
+        if place != STANDARD {
+            return Ok(Self {
+                file: create_private(&path_in(place))?,
+                folder: Some(place.into()),
+                end,
+            });
+        }
+        let mut file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
+        stream::begin(&mut file)?;
+        Ok(Self { file, folder: None, end })
     }
 
     pub(super) fn add(&mut self, page: &[u8]) -> io::Result<()> {
@@ -66,71 +81,160 @@ impl PageWriter {
 
     /// Discards the pages after an earlier end.
     pub(super) fn return_to(&mut self, end: End) -> io::Result<()> {
-        self.file.set_len(end.bytes)?;
-        self.file.seek(SeekFrom::Start(end.bytes))?;
+        if self.folder.is_some() {
+            self.file.set_len(end.bytes)?;
+            self.file.seek(SeekFrom::Start(end.bytes))?;
+        } else {
+            stream::return_to(&mut self.file, end.bytes)?;
+        }
         self.end = end;
         Ok(())
     }
 
-    /// Makes the file durable. Returns its size and its digest.
-    pub(super) fn finish(self) -> io::Result<(u64, String)> {
-        self.file.sync_all()?;
-        Ok((self.end.bytes, hexadecimal(self.end.digest)))
-    }
-}
-
-/// Checks the size and the digest of the file, without decoding it.
-pub(super) fn check(folder: &Path, manifest: &Manifest) -> Result<(), Exit> {
-    let (path, bar) = (path_in(folder), bar(manifest, Some("checked")));
-    let digest_of = || {
-        let mut file = bar.wrap_read(File::open(&path)?);
-        let (mut digest, mut buffer) = (digest::Context::new(&SHA256), vec![0; 1 << 20]);
-        loop {
-            match file.read(&mut buffer)? {
-                0 => return io::Result::Ok(hexadecimal(digest)),
-                length => digest.update(&buffer[..length]),
+    /// Adds the manifest, which `describe` makes of the size and the digest of the pages, and makes all durable.
+    pub(super) fn finish(
+        mut self,
+        describe: impl FnOnce(u64, String) -> Manifest,
+    ) -> io::Result<Manifest> {
+        let manifest = describe(self.end.bytes, hexadecimal(self.end.digest));
+        if let Some(folder) = &self.folder {
+            self.file.sync_all()?;
+            manifest.write(folder)?;
+            sync_folder(folder)?;
+        } else {
+            stream::end(&mut self.file, &serde_json::to_vec(&manifest)?)?;
+            if self.file.metadata()?.is_file() {
+                self.file.sync_all()?;
             }
         }
-    };
-    match digest_of().map_err(|error| unusable(&path, &error.to_string()))? == manifest.sha256 {
-        true => Ok(()),
-        false => Err(unusable(&path, "it is incomplete or damaged, or belongs to another backup")),
+        Ok(manifest)
     }
 }
 
-/// Checks the file, and passes the content of each page to `visit`. With a `verb` for that, it shows the
-/// progress.
-pub(super) fn read_items(
-    folder: &Path,
-    manifest: &Manifest,
-    verb: Option<&str>,
-    mut visit: impl FnMut(Vec<Item<'_>>) -> Result<(), Exit>,
-) -> Result<Description, Exit> {
-    check(folder, manifest)?;
-    let mut reader = Reader::default();
-    let malformed = |error| unusable(&path_in(folder), &format!("{error}"));
-    read(folder, manifest, verb, |page| visit(reader.read(page).map_err(malformed)?))?;
-    reader.finish().map_err(malformed)
+/// A backup that can be read any number of times.
+pub(super) struct Backup {
+    manifest: Manifest,
+    pages: File,
+    /// Where the pages have come from.
+    name: PathBuf,
 }
 
-/// Passes each page to `visit`. Another thread reads and decompresses the next ones meanwhile.
-pub(super) fn read(
-    folder: &Path,
-    manifest: &Manifest,
-    verb: Option<&str>,
-    mut visit: impl FnMut(&[u8]) -> Result<(), Exit>,
-) -> Result<(), Exit> {
-    let (path, bar) = (path_in(folder), bar(manifest, verb));
-    let failed = |error: io::Error| unusable(&path, &error.to_string());
-    let mut file = BufReader::new(bar.wrap_read(File::open(&path).map_err(failed)?));
-    thread::scope(|scope| {
-        let (sender, pages) = mpsc::sync_channel(PAGES_AHEAD);
-        scope.spawn(move || {
-            let mut left = manifest.bytes;
-            while left > 0 && sender.send(next_page(&mut file, &mut left)).is_ok() {}
-        });
-        pages.into_iter().try_for_each(|page| visit(&page.map_err(failed)?))
-    })
+impl Backup {
+    /// Opens a folder, or copies a stream to a file without a name in the folder `scratch`.
+    pub(super) fn open(place: &Path, scratch: &Path) -> Result<Self, Exit> {
+        if !is_stream(place) {
+            let (manifest, name) = (Manifest::read(place)?, path_in(place));
+            let pages = File::open(&name).map_err(|error| unusable(&name, &error.to_string()))?;
+            return Ok(Self { manifest, pages, name });
+        }
+        let name = if place == STANDARD { Path::new("standard input") } else { place };
+        let (pages, json) = Self::copy(place, scratch).map_err(|error| match error {
+            NotCopied::Foreign => unusable(
+                name,
+                "it is no backup that this release of kv can read, or is still encrypted",
+            ),
+            NotCopied::EndsEarly => damaged(name, "it ends early"),
+            NotCopied::Damaged => damaged(name, "it is damaged"),
+            NotCopied::Failed(error) => Exit::failed(format!(
+                "{} cannot be copied to {}: {error}; nothing was restored",
+                name.display(),
+                scratch.display()
+            )),
+        })?;
+        let manifest =
+            serde_json::from_slice(&json).ok().filter(|it: &Manifest| it.format == FORMAT);
+        Ok(Self {
+            manifest: manifest.ok_or_else(|| damaged(name, "it is damaged"))?,
+            pages,
+            name: name.into(),
+        })
+    }
+
+    fn copy(place: &Path, scratch: &Path) -> Result<(File, Vec<u8>), NotCopied> {
+        let source = match place == STANDARD {
+            true if io::stdin().is_terminal() => {
+                return Err(io::Error::other("it is a terminal").into());
+            }
+            true => File::from(io::stdin().as_fd().try_clone_to_owned()?),
+            false => File::open(place)?,
+        };
+        let pages = tempfile::tempfile_in(scratch)?;
+        stream::copy(&mut BufReader::new(source), &pages).map(|manifest| (pages, manifest))
+    }
+
+    pub(super) fn manifest(&self) -> &Manifest {
+        &self.manifest
+    }
+
+    /// The failure for a backup whose pages cannot be used.
+    pub(super) fn unusable(&self, reason: impl ToString) -> Exit {
+        unusable(&self.name, &reason.to_string())
+    }
+
+    /// Checks the digest of the pages, without decoding them.
+    pub(super) fn check(&self) -> Result<(), Exit> {
+        let digest_of = || {
+            let mut file = self.reader(Some("checked"))?;
+            let (mut digest, mut buffer) = (digest::Context::new(&SHA256), vec![0; 1 << 20]);
+            loop {
+                match file.read(&mut buffer)? {
+                    0 => return io::Result::Ok(hexadecimal(digest)),
+                    length => digest.update(&buffer[..length]),
+                }
+            }
+        };
+        match digest_of().map_err(|error| self.unusable(error))? == self.manifest.sha256 {
+            true => Ok(()),
+            false => {
+                Err(self.unusable("it is incomplete or damaged, or belongs to another backup"))
+            }
+        }
+    }
+
+    /// Checks the pages, and passes the content of each to `visit`. With a `verb` for that, it shows the progress.
+    pub(super) fn read_items(
+        &self,
+        verb: Option<&str>,
+        mut visit: impl FnMut(Vec<Item<'_>>) -> Result<(), Exit>,
+    ) -> Result<Description, Exit> {
+        self.check()?;
+        let mut reader = Reader::default();
+        self.read(verb, |page| visit(reader.read(page).map_err(|error| self.unusable(error))?))?;
+        reader.finish().map_err(|error| self.unusable(error))
+    }
+
+    /// Passes each page to `visit`. Another thread reads and decompresses the next ones meanwhile.
+    pub(super) fn read(
+        &self,
+        verb: Option<&str>,
+        mut visit: impl FnMut(&[u8]) -> Result<(), Exit>,
+    ) -> Result<(), Exit> {
+        let mut file = BufReader::new(self.reader(verb).map_err(|error| self.unusable(error))?);
+        thread::scope(|scope| {
+            let (sender, pages) = mpsc::sync_channel(PAGES_AHEAD);
+            scope.spawn(move || {
+                let mut left = self.manifest.bytes;
+                while left > 0 && sender.send(next_page(&mut file, &mut left)).is_ok() {}
+            });
+            pages
+                .into_iter()
+                .try_for_each(|page| visit(&page.map_err(|error| self.unusable(error))?))
+        })
+    }
+
+    fn reader(&self, verb: Option<&str>) -> io::Result<impl Read + Send> {
+        (&self.pages).rewind()?;
+        Ok(bar(&self.manifest, verb).wrap_read(&self.pages))
+    }
+}
+
+/// Whether a backup is a stream, and no folder.
+pub(super) fn is_stream(place: &Path) -> bool {
+    place == STANDARD || place.metadata().is_ok_and(|it| !it.is_dir())
+}
+
+fn damaged(name: &Path, reason: &str) -> Exit {
+    unusable(name, reason).into_kind(Kind::Violation)
 }
 
 /// Reads a page, and subtracts its size in the file from `left`.

@@ -1,67 +1,136 @@
 //! `kv node --restore`: loads a backup into the data folder, before the node listens.
+//!
+//! The folder then remembers that backup. So the option may stay for later starts. The first start without it ends that,
+//! so that a later restore refuses a folder that the operator has forgotten to empty.
 
-use std::path::Path;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
 
 use kv_core::backup::{LoadError, Loader};
 use kv_core::io::Boot;
 use kv_core::model::time::Wall;
+use kv_core::storage::disk::Disk;
 use tracing::{info, warn};
 
+use super::STANDARD;
 use super::manifest::Manifest;
-use super::{pages, unusable};
+use super::pages::Backup;
 use crate::cli::Exit;
 use crate::client::probe;
-use crate::server::disk::FileDisk;
+use crate::server::disk::{FileDisk, OutdatedFiles, sync_folder};
 
-/// Checks the backup in a folder, and loads it. The node then founds a new cluster when it is opened.
-pub(in crate::cli) fn restore(
-    folder: &Path,
-    (boot, peers): (&Boot, &[String]),
-    now: Wall,
-    (data, disk): (&Path, &mut FileDisk),
-) -> Result<(), Exit> {
-    let manifest = Manifest::read(folder)?;
-    if let Some(member) = probe::members_at(peers.iter().map(String::as_str)).first() {
-        return Err(Exit::misuse(format!(
-            "{} is a member of a running cluster, which a restore would split; nothing was restored. To join that cluster, start the node without --restore. To replace it, stop all its nodes first",
-            member.name
-        )));
-    }
-    let failed = |error| match error {
-        LoadError::NotEmpty | LoadError::Open(_) => not_empty(data),
-        LoadError::Malformed(error) => unusable(&pages::path_in(folder), &error.to_string()),
-        LoadError::Disk(error) => Exit::failed(format!(
-            "{} cannot be written: {error}. It contains only part of the backup; start the node with --restore again when that is solved",
-            data.display()
-        )),
-    };
-    info!(
-        "restoring {} from {}, saved at {}",
-        manifest.counts.keys(),
-        folder.display(),
-        manifest.started()
-    );
-    // From here on, the node cannot start on this folder until a restore has succeeded.
-    let mut loader = Loader::begin(boot.storage, now, !boot.entropy, disk).map_err(failed)?;
-    pages::check(folder, &manifest)?;
-    pages::read(folder, &manifest, Some("restored"), |page| {
-        loader.load(page, disk).map_err(failed)
-    })?;
-    let description = loader.finish(disk).map_err(failed)?;
-    info!(
-        "restored the backup of cluster {}; remove --restore before the next start",
-        description.cluster
-    );
-    if manifest.origin.stale {
-        warn!("the backup may be incomplete{}", manifest.warning());
-    }
-    Ok(())
+/// The file with the path of the backup and, on a second line, its fingerprint.
+const NOTE: &str = "restored-from";
+
+/// The request to restore a backup into a data folder.
+pub(in crate::cli) struct Restore {
+    backup: PathBuf,
+    data: PathBuf,
 }
 
-/// The refusal of `--restore` on a folder that has been used.
-pub(in crate::cli) fn not_empty(data: &Path) -> Exit {
-    Exit::misuse(format!(
-        "{} already contains the data of a node; nothing was restored. Choose an empty folder with --data. If the backup was restored before, start the node without --restore",
-        data.display()
-    ))
+impl Restore {
+    pub(in crate::cli) fn new(backup: PathBuf, data: &Path) -> Self {
+        Self { backup, data: data.to_owned() }
+    }
+
+    /// Whether an earlier start has carried it out. The backup may be gone by now, but must not have changed.
+    pub(in crate::cli) fn was_done(&self, disk: &FileDisk) -> bool {
+        let is_done = self.backup != Path::new(STANDARD)
+            // A node whose folder was outdated must rejoin its cluster.
+            && (disk.list().is_ok_and(|files| !files.is_empty()) || OutdatedFiles::latest(&self.data).is_some())
+            && fs::read_to_string(self.data.join(NOTE))
+                .is_ok_and(|note| note.starts_with(&self.note()));
+        if is_done {
+            info!(
+                "--restore has no effect: the data folder was already restored from {}",
+                self.backup.display()
+            );
+        }
+        is_done
+    }
+
+    /// Checks the backup, and loads it. The node then founds a new cluster when it is opened.
+    pub(in crate::cli) fn load(
+        &self,
+        (boot, peers): (&Boot, &[String]),
+        now: Wall,
+        disk: &mut FileDisk,
+    ) -> Result<(), Exit> {
+        if super::pages::is_stream(&self.backup) {
+            info!("reading a backup from {}", self.backup.display());
+        }
+        let backup = Backup::open(&self.backup, &self.data)?;
+        if let Some(member) = probe::members_at(peers.iter().map(String::as_str)).first() {
+            return Err(Exit::misuse(format!(
+                "{} is a member of a running cluster, which a restore would split; nothing was restored. To join that cluster, start the node without --restore. To replace it, stop all its nodes first",
+                member.name
+            )));
+        }
+        let failed = |error| match error {
+            LoadError::NotEmpty | LoadError::Open(_) => self.not_empty(),
+            LoadError::Malformed(error) => backup.unusable(error),
+            LoadError::Disk(error) => Exit::failed(format!(
+                "{} cannot be written: {error}. It contains only part of the backup; start the node with --restore again when that is solved",
+                self.data.display()
+            )),
+        };
+        let manifest = backup.manifest();
+        info!(
+            "restoring {} from {}, saved at {}",
+            manifest.counts.keys(),
+            self.backup.display(),
+            manifest.started()
+        );
+        // From here on, the node cannot start on this folder until a restore has succeeded.
+        let mut loader = Loader::begin(boot.storage, now, !boot.entropy, disk).map_err(failed)?;
+        Self::forget(&self.data);
+        backup.check()?;
+        backup.read(Some("restored"), |page| loader.load(page, disk).map_err(failed))?;
+        let description = loader.finish(disk).map_err(failed)?;
+        self.remember()?;
+        info!("restored the backup of cluster {}", description.cluster);
+        if manifest.origin.stale {
+            warn!("the backup may be incomplete{}", manifest.warning());
+        }
+        Ok(())
+    }
+
+    /// Notes in the data folder that it comes from this backup.
+    pub(in crate::cli) fn remember(&self) -> Result<(), Exit> {
+        let path = self.data.join(NOTE);
+        let written = File::create(&path).and_then(|mut file| {
+            file.write_all(self.note().as_bytes())?;
+            file.sync_all()?;
+            sync_folder(&self.data)
+        });
+        written
+            .map_err(|error| Exit::failed(format!("{} cannot be written: {error}", path.display())))
+    }
+
+    /// Undoes [`Self::remember`].
+    pub(in crate::cli) fn forget(data: &Path) {
+        // The note is rarely there. If it stays, it excuses only the same backup.
+        drop(fs::remove_file(data.join(NOTE)));
+    }
+
+    /// The refusal for a folder that has been used.
+    pub(in crate::cli) fn not_empty(&self) -> Exit {
+        Exit::misuse(format!(
+            "{} already contains the data of a node; nothing was restored. Choose an empty folder with --data. If the backup was restored before, start the node without --restore",
+            self.data.display()
+        ))
+    }
+
+    /// Without a fingerprint if the backup is absent, or a pipe.
+    fn note(&self) -> String {
+        let fingerprint = match self.backup.metadata() {
+            Ok(file) if file.is_file() => format!("{} {:?}\n", file.len(), file.modified().ok()),
+            Ok(folder) if folder.is_dir() => {
+                Manifest::read(&self.backup).map_or_else(|_| String::new(), |it| it.sha256 + "\n")
+            }
+            _ => String::new(),
+        };
+        format!("{}\n{fingerprint}", self.backup.display())
+    }
 }

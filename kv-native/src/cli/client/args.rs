@@ -259,6 +259,20 @@ pub(crate) enum AuthCommand {
     Disable,
 }
 
+impl KeyArgs {
+    /// Adds the right that a command needs to its refusal for lack of a role.
+    pub(crate) fn refused(&self, right: &str) -> impl Fn(Exit) -> Exit {
+        move |exit| match exit.kind() == Kind::Denied && exit.message().contains("has no role") {
+            true => exit.advise(&format!(
+                "This needs --{right} for {}/{}; --keyspace chooses another keyspace",
+                self.keyspace.name(),
+                self.key.display()
+            )),
+            false => exit,
+        }
+    }
+}
+
 impl AtArgs {
     /// Runs a command with the nodes that the options name.
     pub(crate) fn run(

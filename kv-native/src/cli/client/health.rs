@@ -1,4 +1,4 @@
-//! The commands that ask about the whole cluster: the findings of `kv status`, `kv members safe-to-stop` and `kv report`.
+//! The commands that ask about the whole cluster: the findings of `kv status`, `kv ready`, `kv members safe-to-stop` and `kv report`.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::args::AtArgs;
 use crate::cli::{Exit, Kind, confirm, tell, warn};
-use crate::client::{Client, Request};
+use crate::client::{Client, NodeAddress, Request};
 use crate::service::monitor::{ClusterReport, Recording};
 
 /// How long the members may take to report.
@@ -41,28 +41,48 @@ pub(super) fn diagnosis_text(Diagnosis { headline, findings, members, .. }: &Dia
     }
 }
 
+/// Runs `kv ready`.
+pub(crate) fn ready(at: &AtArgs, wait_s: u32) -> Result<(), Exit> {
+    let request = Request::get("/ready").wait(Duration::from_millis(WAIT_MS));
+    let check = |address: &NodeAddress| {
+        let client =
+            AtArgs { addr: vec![address.clone()], token_file: None, ..at.clone() }.client()?;
+        client.current().call(&request).map(drop).map_err(|exit| {
+            match exit.message().contains(&address.to_string()) {
+                true => exit,
+                false => exit.during(&format!("asking {address}")),
+            }
+        })
+    };
+    retry(wait_s, || at.addr.iter().try_for_each(check))?;
+    confirm(
+        &json!({ "ready": true }),
+        if at.addr.len() == 1 { "the node is ready" } else { "all nodes are ready" },
+    )
+}
+
 /// Runs `kv members safe-to-stop`.
 pub(super) fn safe_to_stop(client: &Client, name: &str, wait_s: u32) -> Result<(), Exit> {
+    retry(wait_s, || check(client, name))?;
+    confirm(&json!({ "safe_to_stop": name }), &format!("{name} is safe to stop"))
+}
+
+/// Repeats a check for up to this many seconds.
+fn retry(wait_s: u32, check: impl Fn() -> Result<(), Exit>) -> Result<(), Exit> {
     let (deadline, mut told) = (Instant::now() + Duration::from_secs(wait_s.into()), false);
     loop {
-        match check(client, name) {
-            Ok(()) => {
-                return confirm(
-                    &json!({ "safe_to_stop": name }),
-                    &format!("{name} is safe to stop"),
-                );
-            }
+        match check() {
             // The node that is asked may be the one that has just been restarted.
             Err(exit)
                 if Instant::now() < deadline
-                    && matches!(exit.kind(), Kind::Conflict | Kind::Unavailable) =>
+                    && matches!(exit.kind(), Kind::Conflict | Kind::Unavailable | Kind::Missed) =>
             {
                 if !std::mem::replace(&mut told, true) {
                     tell(&format!("waiting: {}", exit.message()));
                 }
                 thread::sleep(POLL_INTERVAL);
             }
-            Err(exit) => return Err(exit),
+            result => return result,
         }
     }
 }

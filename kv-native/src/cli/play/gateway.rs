@@ -52,7 +52,7 @@ pub(super) fn serve(
 ) -> Result<watch::Sender<bool>, Exit> {
     let limits = LimitArgs::default().of_process(Program::Proxy, run_node::allow_many_files());
     let connections = Connections::new(limits.map_err(|misuse| Exit::misuse(misuse.to_string()))?);
-    let (audit_log, plain_from) = (Arc::default(), playground.args.plain_http_from);
+    let (audit_log, plain_from) = (Arc::default(), playground.args.plain_http_from.clone());
     let security = Security::open(
         &SecurityFiles::default(),
         plain_from,

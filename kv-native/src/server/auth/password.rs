@@ -21,6 +21,7 @@ static DUMMY_HASH: LazyLock<Option<String>> =
     LazyLock::new(|| hash("not the password of any user").ok());
 
 /// A new password of allowed length.
+#[derive(Clone)]
 pub(crate) struct Password(String);
 
 impl Password {

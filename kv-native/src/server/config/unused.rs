@@ -43,7 +43,7 @@ impl NodeConfig {
                 "--causal-shards (SHARD_COUNT) has no effect without --cluster (VIEW)".into(),
             );
         }
-        if args.access.insecure && self.access.plain_from != Reach::Any {
+        if args.access.insecure && self.access.plain_from != Reach::Any.into() {
             warnings.push("--insecure does not open this node to all clients, because --plain-http-from takes precedence".into());
         }
         let mut entries = listed(&args.cluster).unwrap_or_default().into_iter();

@@ -7,7 +7,7 @@ use clap::Args;
 use clap::builder::FalseyValueParser;
 
 use super::{Address, Misuse};
-use crate::server::secure::{Reach, SecurityFiles, is_local_name};
+use crate::server::secure::{Reach, SecurityFiles, Sources, is_local_name};
 
 /// Options for access and encryption.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -26,22 +26,27 @@ pub struct AccessArgs {
     /// other machines then need a certificate or a token
     #[arg(long, env = "KV_TLS_CLIENT_CA", value_name = "FILE", requires = "tls_cert")]
     pub tls_client_ca: Option<PathBuf>,
+    /// File with a password. Unless the cluster requires tokens, this node creates the user admin with it, and
+    /// enables them; give it to one node, with --secret-file
+    #[arg(long, env = "KV_ADMIN_PASSWORD_FILE", value_name = "FILE", requires = "secret_file")]
+    pub admin_password_file: Option<PathBuf>,
 }
 
 /// Options for the connections of clients.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientArgs {
-    /// Clients that may use plain HTTP [default: loopback]
-    #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_name = "REACH", value_enum)]
-    pub plain_http_from: Option<Reach>,
+    /// Clients that may use plain HTTP: loopback, private (such as 10.0.0.0/8), any, or ranges such as
+    /// 100.64.0.0/10 [default: loopback]
+    #[arg(long, env = "KV_PLAIN_HTTP_FROM", value_name = "SOURCE,…")]
+    pub plain_http_from: Option<Sources>,
     /// PEM file with the certificate chain for clients; reloaded when it changes
     #[arg(long, env = "KV_TLS_CERT", value_name = "FILE", requires = "tls_key")]
     pub tls_cert: Option<PathBuf>,
     /// PEM file with the private key of the certificate
     #[arg(long, env = "KV_TLS_KEY", value_name = "FILE", requires = "tls_cert")]
     pub tls_key: Option<PathBuf>,
-    /// Host names by which browsers reach the node, besides IP addresses, localhost and the names of
-    /// members
+    /// Host names by which clients without TLS reach the node, besides IP addresses, localhost, the names of
+    /// members, and those that end in .internal, .svc or .svc.cluster.local
     #[arg(long, env = "KV_ALLOW_HOST", value_name = "NAME,…", value_delimiter = ',', value_parser = host_name)]
     pub allow_host: Vec<String>,
 }
@@ -52,7 +57,7 @@ impl ClientArgs {
         self.tls_cert.clone().zip(self.tls_key.clone())
     }
 
-    /// The host names by which browsers may reach this program.
+    /// The host names by which clients without TLS may reach this program.
     pub(crate) fn hosts(&self) -> Vec<String> {
         let machine = gethostname::gethostname().to_string_lossy().into_owned();
         self.allow_host.iter().cloned().chain([machine]).collect()
@@ -64,7 +69,7 @@ impl ClientArgs {
             let number = host.trim_matches(['[', ']']).parse::<IpAddr>();
             number.map_or_else(|_| is_local_name(host), |address| address.is_loopback())
         };
-        (self.plain_http_from > Some(Reach::Loopback) && listen.iter().all(is_local)).then(|| {
+        (self.plain_http_from.as_ref().is_some_and(|it| it.reach() > Reach::Loopback) && listen.iter().all(is_local)).then(|| {
             "--plain-http-from has no effect, because only this machine can connect; add --listen 0.0.0.0:PORT".into()
         })
     }
@@ -74,12 +79,12 @@ impl ClientArgs {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
     /// Where clients without TLS may come from.
-    pub plain_from: Reach,
+    pub plain_from: Sources,
     /// Where other nodes may come from, if there is no cluster secret.
     pub links_from: Reach,
     /// The files with the cluster secret and the certificate.
     pub files: SecurityFiles,
-    /// The host names by which browsers may reach the node.
+    /// The host names by which clients without TLS may reach the node.
     pub hosts: Vec<String>,
     /// A warning for the log, if the node is open to others.
     pub warning: Option<&'static str>,
@@ -129,7 +134,7 @@ impl AccessArgs {
             ));
         }
         Ok(Access {
-            plain_from: self.clients.plain_http_from.unwrap_or(default),
+            plain_from: self.clients.plain_http_from.clone().unwrap_or_else(|| default.into()),
             links_from,
             files: SecurityFiles {
                 secret: self.secret_file.clone(),
@@ -146,7 +151,7 @@ impl AccessArgs {
 fn host_name(text: &str) -> Result<String, &'static str> {
     match text.contains([':', '/', '*']) {
         true => Err("write only the host name, without a scheme, port or wildcard"),
-        false => Ok(text.trim().to_owned()),
+        false => Ok(text.trim().trim_end_matches('.').to_owned()),
     }
 }
 
@@ -158,7 +163,8 @@ mod tests {
     fn options_and_addresses_decide_who_may_connect() {
         let secret = AccessArgs { secret_file: Some("secret".into()), ..AccessArgs::default() };
         let insecure = AccessArgs { insecure: true, ..AccessArgs::default() };
-        let clients = ClientArgs { plain_http_from: Some(Reach::Private), ..ClientArgs::default() };
+        let clients =
+            ClientArgs { plain_http_from: Some(Reach::Private.into()), ..ClientArgs::default() };
         let image = AccessArgs { clients: clients.clone(), ..AccessArgs::default() };
         let image_with_secret = AccessArgs { clients, ..secret.clone() };
         let none = AccessArgs::default();
@@ -186,7 +192,7 @@ mod tests {
             let others: Vec<Address> =
                 others.iter().map(|text| Address::parse(text).unwrap()).collect();
             let access = args.resolved(&others.iter().collect::<Vec<_>>(), documented);
-            let reach = access.as_ref().ok().map(|access| access.plain_from);
+            let reach = access.as_ref().ok().map(|access| access.plain_from.reach());
             assert_eq!(reach, expected, "{args:?} {others:?} {documented}");
             if let Err(misuse) = access {
                 assert!(misuse.0.contains("--secret-file"), "{misuse}");

@@ -1,8 +1,8 @@
 //! An open file, and the write buffer of a log segment.
 //!
-//! A log grows by many small records. Consecutive ones are buffered in memory, and written when the buffer
-//! is full, when the file is read, and when it is synced. There are two locks: `pending` is held only while
-//! memory is copied, so an append does not wait while another thread writes to the file under `writing`.
+//! Consecutive records of a log are buffered in memory, and written by the thread that syncs or reads the file. Only a
+//! record that the buffer has no room for is written at once. There are two locks: `pending` is held only while memory is copied, so an
+//! append does not wait while another thread writes to the file under `writing`.
 //! Only bytes within the length that a file was created with are buffered. Their disk space is reserved, so
 //! a full disk cannot make them fail later.
 //!
@@ -23,8 +23,8 @@ use kv_core::storage::disk::DiskError;
 use super::folder::{disk_error, is_exhausted};
 use crate::server::mutex::lock;
 
-/// The buffer is written to the file when it holds this many bytes.
-const BUFFER_BYTES: usize = 64 * 1_024;
+/// The most bytes in the buffer. Copies of large values would exceed the memory budget.
+const BUFFER_BYTES: usize = 1 << 20;
 /// How many bytes ahead of the end of a log zeros are written.
 const ZEROS_AHEAD: u64 = 256 * 1_024;
 /// The largest sync, in bytes, for which zeros are written ahead.
@@ -132,15 +132,9 @@ impl OpenFile {
             return Ok(());
         }
         let end = offset.checked_add(bytes.len() as u64).ok_or(DiskError::OutOfBounds)?;
-        let buffered = match &self.buffer {
-            Some(buffer) if end <= self.len() => buffer.add(offset, bytes),
-            _ => Buffered::No,
-        };
-        let written = match buffered {
-            Buffered::Yes => Ok(()),
-            Buffered::YesAndFull => self.write_out().map(drop),
-            Buffered::No => self.write_through(offset, bytes),
-        };
+        let is_buffered =
+            end <= self.len() && self.buffer.as_ref().is_some_and(|it| it.add(offset, bytes));
+        let written = if is_buffered { Ok(()) } else { self.write_through(offset, bytes) };
         self.dirty.store(true, Ordering::Release);
         written
     }
@@ -300,28 +294,20 @@ impl OpenFile {
     }
 }
 
-/// Whether bytes were added to the buffer.
-enum Buffered {
-    Yes,
-    /// Yes, and now the buffer must be written to the file.
-    YesAndFull,
-    /// No: they do not follow the bytes in the buffer, or are too many for it.
-    No,
-}
-
 impl Buffer {
-    fn add(&self, offset: u64, bytes: &[u8]) -> Buffered {
+    /// Returns false if the bytes do not follow those in the buffer, or are too many for it.
+    fn add(&self, offset: u64, bytes: &[u8]) -> bool {
         let mut pending = lock(&self.pending);
         if pending.bytes.is_empty() {
             pending.offset = offset;
         }
         let end = pending.offset + pending.bytes.len() as u64;
-        if end != offset || bytes.len() >= BUFFER_BYTES {
-            return Buffered::No;
+        if end != offset || BUFFER_BYTES < pending.bytes.len() + bytes.len() {
+            return false;
         }
         pending.bytes.extend_from_slice(bytes);
         self.count_write(&mut pending, offset + bytes.len() as u64);
-        if pending.bytes.len() < BUFFER_BYTES { Buffered::Yes } else { Buffered::YesAndFull }
+        true
     }
 
     /// Counts a write that ended at `end`.

@@ -21,6 +21,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use super::OutdatedFiles;
 use super::file::{OpenFile, wait_for_device};
+use super::next_segment::NextSegment;
 use crate::server::mutex::lock;
 
 const LOCK_FILE: &str = "lock";
@@ -38,6 +39,7 @@ pub(super) struct Folder {
     creations: AtomicU64,
     /// How many of these creations are durable, or why the folder could not be synced.
     durable: Mutex<Result<u64, DiskError>>,
+    next_segment: Mutex<NextSegment>,
     /// The lock ends with the folder, or with the process. `None` in a copy that has no lock file.
     lock: Option<File>,
 }
@@ -55,6 +57,7 @@ impl Folder {
             .open(path.join(LOCK_FILE))
             .map_err(failed)?;
         check_lock(path, lock.try_lock())?;
+        NextSegment::discard(path);
         OutdatedFiles::finish(path).map_err(failed)?;
         let files = open_files(path, OpenOptions::new().read(true).write(true)).map_err(failed)?;
         Self::of(path, files, Some(lock)).map_err(failed)
@@ -90,6 +93,7 @@ impl Folder {
             files: RwLock::new(files),
             creations: AtomicU64::new(EXISTING),
             durable: Mutex::new(Ok(0)),
+            next_segment: Mutex::default(),
             lock,
         })
     }
@@ -120,6 +124,17 @@ impl Folder {
     /// exist.
     pub(super) fn create(&self, file: FileId, room: u64) -> Result<(), DiskError> {
         let path = self.path_of(file);
+        if self.file(file).is_ok() {
+            return Err(DiskError::Exists);
+        }
+        // The lock is held until the file is counted, so a sync that covers its creation also finds it taken.
+        if is_log(file)
+            && let Ok(mut next) = self.next_segment.try_lock()
+            && let Some(prepared) = next.take(&path, room)
+        {
+            self.add(file, prepared, room);
+            return Ok(());
+        }
         let created = OpenOptions::new().read(true).write(true).create_new(true).open(&path);
         let created = created.map_err(disk_error)?;
         if let Err(error) = allocate(&created, room) {
@@ -127,13 +142,29 @@ impl Folder {
             drop(fs::remove_file(&path));
             return Err(disk_error(error));
         }
-        let creation = self.creations.fetch_add(1, Ordering::AcqRel) + 1;
-        let opened = Arc::new(OpenFile::created(created, room, creation, is_log(file)));
-        self.files.write().unwrap_or_else(PoisonError::into_inner).insert(file, opened);
+        self.add(file, created, room);
         Ok(())
     }
 
+    fn add(&self, file: FileId, created: File, room: u64) {
+        let creation = self.creations.fetch_add(1, Ordering::AcqRel) + 1;
+        let opened = Arc::new(OpenFile::created(created, room, creation, is_log(file)));
+        self.files.write().unwrap_or_else(PoisonError::into_inner).insert(file, opened);
+    }
+
+    /// See [`NextSegment::prepare`].
+    pub(super) fn prepare_next_segment(&self, offset: u64) {
+        lock(&self.next_segment).prepare(&self.path, offset);
+    }
+
+    fn name_segment(&self) -> io::Result<()> {
+        lock(&self.next_segment).rename(&self.path)
+    }
+
     pub(super) fn remove(&self, file: FileId) -> Result<(), DiskError> {
+        if is_log(file) {
+            self.name_segment().map_err(disk_error)?;
+        }
         let files = || self.files.write().unwrap_or_else(PoisonError::into_inner);
         // It leaves the table first, so that it never counts as missing.
         let removed = files().remove(&file);
@@ -152,6 +183,8 @@ impl Folder {
     /// Whether a file is in use, but somebody else has deleted, moved or replaced it.
     pub(super) fn is_missing(&self, file: FileId) -> bool {
         let Ok(open) = self.file(file) else { return false };
+        // If this fails, the file is missing, and the next sync fails, too.
+        drop(self.name_segment());
         let is_gone = match fs::metadata(self.path_of(file)) {
             Ok(found) => open.differs_from(&found),
             Err(error) => is_absent(&error),
@@ -166,7 +199,8 @@ impl Folder {
         let mut durable = lock(&self.durable);
         if durable.clone()? < file.creation {
             let creations = self.creations.load(Ordering::Acquire);
-            let synced = wait_for_device(&self.handle, File::sync_all);
+            let synced =
+                self.name_segment().and_then(|()| wait_for_device(&self.handle, File::sync_all));
             *durable = synced.map(|()| creations).map_err(disk_error);
         }
         durable.clone().map(|_| end)
@@ -211,7 +245,7 @@ fn open_files(folder: &Path, options: &OpenOptions) -> io::Result<BTreeMap<FileI
 }
 
 /// Gives a new file its length, and reserves room for it on the device.
-fn allocate(file: &File, room: u64) -> io::Result<()> {
+pub(super) fn allocate(file: &File, room: u64) -> io::Result<()> {
     if room == 0 {
         return Ok(());
     }
@@ -340,6 +374,14 @@ impl fmt::Display for FolderError {
                 "{} is not a data folder: it contains no node files; specify the folder that kv node uses (--data)",
                 path.display()
             ),
+            Self::Unusable { path, error } if error.kind() == ErrorKind::PermissionDenied => {
+                write!(
+                    f,
+                    "the data folder {0} cannot be used: {error}; kv runs as user {1}, so make it writable with chown -R {1} {0}, or choose another with --data DIR",
+                    path.display(),
+                    rustix::process::geteuid().as_raw()
+                )
+            }
             Self::Unusable { path, error } => write!(
                 f,
                 "the data folder {} cannot be used: {error}; make it writable, or choose another with --data DIR",

@@ -1,6 +1,6 @@
 //! Writes the events of the core to the log and the recorder.
 
-use kv_core::model::event::{Cause, Event, Severity};
+use kv_core::model::event::{Cause, Event, EventKind, Severity};
 
 use super::PublishedState;
 use crate::server::recorder::Recorder;
@@ -8,7 +8,11 @@ use crate::server::recorder::Recorder;
 /// Logs an event. Nodes are shown by name if it is known.
 pub(super) fn log(event: &Event, status: &PublishedState, recorder: &Recorder) {
     // Most events are traces, which are rarely logged. Then nothing is formatted.
-    let severity = event.kind.severity();
+    let severity = match event.kind {
+        // There is one for each key. The status counts them.
+        EventKind::Repaired { .. } => Severity::Trace,
+        _ => event.kind.severity(),
+    };
     if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
         return;
     }

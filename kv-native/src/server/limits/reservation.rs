@@ -9,7 +9,9 @@
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use kv_core::health::NearLimit;
 
 use super::{Cause, Claim, Class, Client, Limits, Permit, Standing};
 use crate::server::mutex::lock;
@@ -188,7 +190,7 @@ impl Reservation {
     /// Notes that it holds an answer which grows with the stored data, so that operators learn of it in time.
     pub(crate) fn note_answer(&self) {
         if self.left() < self.most() / 4 {
-            *lock(&self.0.limits.large_answer_at) = Some(Instant::now());
+            self.0.limits.note_near(NearLimit::Answer);
         }
     }
 

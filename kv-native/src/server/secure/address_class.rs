@@ -1,8 +1,10 @@
 //! The distance of a client or host: this machine, a private network, or anywhere.
 
 use std::net::{IpAddr, UdpSocket};
+use std::str::FromStr;
 
 use clap::ValueEnum;
+use ipnet::IpNet;
 
 /// Where connections come from, or may come from.
 #[derive(ValueEnum, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -48,6 +50,62 @@ impl Reach {
     }
 }
 
+/// The clients that `--plain-http-from` lets in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sources {
+    reach: Reach,
+    ranges: Vec<IpNet>,
+}
+
+impl Sources {
+    /// Whether it has a client, which is this far away.
+    pub(crate) fn contains(&self, address: IpAddr, reach: Reach) -> bool {
+        reach <= self.reach
+            || self.ranges.iter().any(|range| range.contains(&address.to_canonical()))
+    }
+
+    /// How far away its clients may be.
+    pub(crate) fn reach(&self) -> Reach {
+        let ends = self.ranges.iter().flat_map(|range| [range.network(), range.broadcast()]);
+        ends.map(Reach::of).fold(self.reach, Ord::max)
+    }
+}
+
+impl From<Reach> for Sources {
+    fn from(reach: Reach) -> Self {
+        Self { reach, ranges: Vec::new() }
+    }
+}
+
+impl FromStr for Sources {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let mut sources = Self::from(Reach::Loopback);
+        for part in text.split(',').map(str::trim) {
+            match (
+                Reach::from_str(part, false),
+                part.parse().or_else(|_| part.parse::<IpAddr>().map(IpNet::from)),
+            ) {
+                (Ok(reach), _) => sources.reach = sources.reach.max(reach),
+                (_, Ok(range)) => sources.ranges.push(range),
+                _ => {
+                    return Err(
+                        "write loopback, private, any, or ranges such as 100.64.0.0/10, separated by commas",
+                    );
+                }
+            }
+        }
+        Ok(sources)
+    }
+}
+
+/// Whether a name ends in one that containers and Kubernetes use, and that nobody can register.
+pub(crate) fn is_internal_name(host: &str) -> bool {
+    let host = host.to_ascii_lowercase();
+    [".internal", ".svc", ".svc.cluster.local"].iter().any(|end| host.ends_with(end))
+}
+
 /// Whether a name always means this machine, wherever it is resolved.
 #[must_use]
 pub(crate) fn is_local_name(host: &str) -> bool {
@@ -58,6 +116,18 @@ pub(crate) fn is_local_name(host: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sources_have_classes_and_ranges() {
+        let sources: Sources = "private, 100.64.0.0/10".parse().unwrap();
+        let has = |text: &str| text.parse().is_ok_and(|it| sources.contains(it, Reach::of(it)));
+        assert_eq!(["10.0.0.1", "::ffff:100.100.0.1", "100.128.0.1"].map(has), [true, true, false]);
+        assert_eq!(
+            [sources.reach(), "10.1.0.0/16".parse::<Sources>().unwrap().reach()],
+            [Reach::Any, Reach::Private]
+        );
+        assert!("100.64.0/10".parse::<Sources>().is_err());
+    }
 
     #[test]
     fn addresses_are_loopback_private_or_neither() {

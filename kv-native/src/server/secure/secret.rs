@@ -9,7 +9,7 @@
 use std::fmt;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::digest::{SHA256, digest};
 use ring::hkdf::{HKDF_SHA256, Salt};
 use ring::hmac;
+use rustix::process::{getegid, geteuid};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::ring::sign::any_eddsa_type;
@@ -68,7 +69,7 @@ pub(crate) struct KeyRing {
 impl KeyRing {
     /// Reads a file of secrets.
     pub(super) fn read(path: &Path) -> Result<Loaded<Self>, String> {
-        let text = read_private(path)?;
+        let text = read_private(path, "secret")?;
         let secrets = parse_secrets(&text)
             .map_err(|problem| format!("the secret file {} {problem}", path.display()))?;
         let key_ring = Self::of(&secrets)
@@ -167,25 +168,33 @@ fn pair_of(secret: &str) -> Result<CertifiedKey, Error> {
     Ok(CertifiedKey::new(public.into_iter().collect(), key))
 }
 
-/// Reads the file; an error if other users of the machine can read it too.
-fn read_private(path: &Path) -> Result<String, String> {
+/// Reads a file with a secret or a password, as `what` says. Only its owner may change it, and only its group may read it as well.
+pub(crate) fn read_private(path: &Path, what: &str) -> Result<String, String> {
+    let name = path.display();
     let failed = |error: io::Error| {
-        let hint = match error.kind() {
-            ErrorKind::NotFound => {
+        let hint = match (error.kind(), fs::metadata(path)) {
+            (ErrorKind::NotFound, _) if what == "secret" => {
                 "; create one with kv secret FILE, and copy it to all machines in the cluster"
+                    .into()
             }
-            _ => "",
+            (ErrorKind::PermissionDenied, Ok(file)) => {
+                let (user, group) = (geteuid().as_raw(), getegid().as_raw());
+                format!(
+                    "; it belongs to user {}, but kv runs as user {user}. Run chgrp {group} {name} and chmod 640 {name}",
+                    file.uid()
+                )
+            }
+            _ => String::new(),
         };
-        format!("cannot read the secret file {}: {error}{hint}", path.display())
+        format!("cannot read the {what} file {name}: {error}{hint}")
     };
     let found = fs::metadata(path).map_err(failed)?;
     if !found.is_file() {
-        return Err(format!("the secret file {} is not a regular file", path.display()));
+        return Err(format!("the {what} file {name} is not a regular file"));
     }
-    if found.permissions().mode() & 0o077 != 0 {
+    if found.permissions().mode() & 0o037 != 0 {
         return Err(format!(
-            "other users of this machine can access the secret file {0}; run chmod 600 {0}",
-            path.display()
+            "other users of this machine can access the {what} file {name}; run chmod 600 {name}, or chmod 640 if kv reads it through its group"
         ));
     }
     fs::read_to_string(path).map_err(failed)
@@ -232,7 +241,7 @@ pub(crate) fn create(path: Option<&Path>) -> Result<(String, bool), String> {
     match written {
         Ok(()) => Ok((String::new(), true)),
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            parse_secrets(&read_private(path)?)
+            parse_secrets(&read_private(path, "secret")?)
                 .map_err(|problem| format!("the secret file {} {problem}", path.display()))?;
             Ok((String::new(), false))
         }

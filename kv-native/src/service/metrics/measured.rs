@@ -10,6 +10,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use rustix::process::{Resource, getrlimit};
 
 use super::Families;
+use crate::server::clock::SystemClock;
 use crate::server::disk::OutdatedFiles;
 use crate::server::meter::{BOUNDS_US, Histogram, KEYSPACES, OPERATIONS, OUTCOMES, Totals};
 use crate::service::Service;
@@ -22,6 +23,7 @@ pub(crate) struct NodeMetrics {
     totals: Totals,
     space: (u64, u64),
     certificate_expires: Option<u64>,
+    expiring_tokens: u64,
     started_s: u64,
     has_outdated_files: bool,
 }
@@ -35,6 +37,8 @@ impl NodeMetrics {
             totals: service.handle.meter().totals(),
             space: monitor.recorder.space(),
             certificate_expires: service.shared.security.certificate_expires(),
+            expiring_tokens: service.shared.expiring_tokens.left_s(SystemClock::wall()).len()
+                as u64,
             has_outdated_files: OutdatedFiles::latest(&monitor.data).is_some(),
             started_s: monitor.started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs(),
         }
@@ -60,6 +64,8 @@ impl Collector for NodeMetrics {
         let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
         let help = "When the certificate for clients expires.";
         out.gauge("kv_certificate_expiry_timestamp_seconds", help, expires)?;
+        let help = "Users whose token or client certificate is in use, and expires within 14 days.";
+        out.gauge("kv_expiring_tokens", help, self.expiring_tokens)?;
         out.gauge("process_start_time_seconds", "When the process started.", self.started_s)?;
         process(out)
     }

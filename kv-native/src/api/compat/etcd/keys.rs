@@ -6,9 +6,10 @@ use bytes::Bytes;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{
-    Compare, Detail, Effect, Freshness, Lifetime, Listing, Operand, Order, Outcome, Range,
-    Relation, Step, Transaction,
+    Compare, Detail, Effect, Freshness, Lifetime, Listing, Operand, Order, Outcome,
+    REVISION_KEYS_MAX, Range, Relation, Step, Transaction,
 };
+use kv_core::model::settings::Setting;
 use tonic::Status;
 
 use super::client::{Client, SHARD, key_value, keys, lease, number, revision};
@@ -23,8 +24,9 @@ use super::proto::{
     TxnResponse,
 };
 
-/// The most compares or operations in a list. Those of a nested transaction count together with those around it.
-const OPERATIONS_MAX: usize = 128;
+/// The most compares or operations in a list, as in etcd by default. Those of a nested transaction count together with
+/// those around it. It grows with the setting `transaction_keys_max`.
+const OPERATIONS_MAX: u64 = 128;
 
 /// The memory that a step or compare takes, with its copies and its result.
 const STEP_BYTES: u64 = 1_024;
@@ -37,7 +39,9 @@ pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutRespon
 }
 
 pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnResponse, Status> {
-    let transaction = transaction_of(request, OPERATIONS_MAX)?;
+    let keys_max = client.service.status().settings.get(Setting::TransactionKeysMax);
+    let operations_max = OPERATIONS_MAX * keys_max.max(REVISION_KEYS_MAX) / REVISION_KEYS_MAX;
+    let transaction = transaction_of(request, operations_max as usize)?;
     // Waiting for this memory would not help, because the steps already take a part of it.
     let reservation = client.service.reservation();
     if reservation.try_grow(STEP_BYTES * transaction.length() as u64).is_err() {

@@ -1,8 +1,4 @@
-//! Answers that list any number of records. Each is one message, which is made while the client reads it.
-//!
-//! gRPC states the length of a message first, so the records are measured before. Encoded messages that follow each other
-//! are one message whose lists are joined, so each part is encoded as a response of its own. If a part fails, the message
-//! stays incomplete, which every client reports as an error.
+//! Answers that list any number of records, as one message in [pieces].
 
 use std::sync::Mutex;
 
@@ -10,16 +6,16 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::post;
-use bytes::BufMut;
 use futures_util::{StreamExt, TryFutureExt, TryStreamExt, stream};
 use tonic::Status;
 
 use super::client::Client;
 use super::decoding::{Encoded, Payload};
 use super::error;
+use super::pieces::{self, Piece};
 use super::proto::{DeleteRangeResponse, KeyValue, RangeResponse};
 use super::transport::{Handlers, Messages, Proto, grpc_unary, json_response, read_json, to_json};
-use crate::api::http::{App, Failure, grpc};
+use crate::api::http::{App, Failure};
 use crate::server::mutex::lock;
 
 /// A response with one list of records.
@@ -67,7 +63,7 @@ async fn over_grpc<In: Proto, Out: Lists, F: Future<Output = Answer<Out>>>(
     let call = |client, request| async move {
         let (first, rest) = call(client, request).await?;
         let Some(rest) = rest else { return Ok(first) };
-        *lock(large) = Some(protobuf_body(&first, rest)?);
+        *lock(large) = Some(pieces::grpc_body(in_pieces(first, rest)));
         Ok(Out::default())
     };
     let response = grpc_unary(app, request, call).await?;
@@ -83,37 +79,15 @@ async fn as_json<In: Proto, Out: Lists, F: Future<Output = Answer<Out>>>(
     let (client, mut requests) = read_json(In::NAME, app, request).await?;
     let request = In::read(requests.pop().unwrap_or_default().0)?;
     Ok(json_response(match call(client, request).await? {
-        (whole, None) => Body::from(json(&whole)),
-        (first, Some(rest)) => json_body(&first, rest),
+        (whole, None) => Body::from(to_json(Out::NAME, Encoded::of(&whole))),
+        (first, Some(rest)) => Body::from_stream(pieces::json(in_pieces(first, rest), ["", ""])),
     }))
 }
 
-fn protobuf_body<Out: Lists>(first: &Out, rest: Rest) -> Result<Body, Status> {
-    let bytes = first.encoded_len() as u64 + rest.bytes;
-    let length = u32::try_from(bytes).map_err(|_| {
-        Status::resource_exhausted(format!(
-            "the answer has {bytes} bytes, but a message of gRPC may have only 4 GiB; read it in pages"
-        ))
-    })?;
-    // The zero says that the message is not compressed.
-    let mut start = vec![0];
-    start.put_u32(length);
-    first.encode(&mut start).expect("the buffer grows");
-    let rest = rest.parts.map_ok(|records| Encoded::of(&Out::of(records)).0);
-    Ok(grpc::body(stream::iter([Ok(start.into())]).chain(rest).boxed()))
-}
-
-/// Joins the lists of several JSON objects. Base64 has no brackets, so the only ones are those of the list.
-fn json_body<Out: Lists>(first: &Out, rest: Rest) -> Body {
-    let mut start = json(first);
-    let end = start.split_off(start.rfind(']').expect("the first response has records"));
-    let items = rest.parts.map_ok(|records| {
-        let text = json(&Out::of(records));
-        format!(",{}", text.split(['[', ']']).nth(1).expect("each part has records"))
-    });
-    Body::from_stream(stream::iter([Ok(start)]).chain(items).chain(stream::iter([Ok(end)])))
-}
-
-fn json<Out: Lists>(response: &Out) -> String {
-    to_json(Out::NAME, Encoded::of(response))
+fn in_pieces<Out: Lists>(first: Out, Rest { parts, bytes }: Rest) -> Messages<Piece<Out>> {
+    let more = parts.map_ok(|records| Piece::More(Out::of(records)));
+    stream::iter([Ok(Piece::First(first, bytes))])
+        .chain(more)
+        .chain(stream::iter([Ok(Piece::End)]))
+        .boxed()
 }

@@ -13,7 +13,7 @@ pub(super) async fn live(app: App) -> Response {
 /// Whether the node is ready, and knows a leader.
 pub(super) async fn ready(app: App) -> Response {
     let check = async {
-        if let Some((code, message)) = app.service.cluster().not_ready_reason().await? {
+        if let Some((code, message)) = app.service.readiness().obstacle().await? {
             return Err(Failure::new(code, message));
         }
         Ok(app.service.strong().check_leader().await?)

@@ -11,6 +11,7 @@ use axum::routing::{MethodRouter, post};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryFutureExt};
+use kv_core::model::settings::Setting;
 use prost::{Message, Name};
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
 use tonic::server::Grpc;
@@ -19,6 +20,7 @@ use tower::service_fn;
 
 use super::client::Client;
 use super::decoding::{self, Encoded, Payload, Protobuf};
+use super::pieces::{self, Piece};
 use super::{error, proto};
 use crate::api::http::grpc::{self, check_content_type};
 use crate::api::http::{App, Failure, body};
@@ -26,8 +28,8 @@ use crate::api::http::{App, Failure, body};
 /// How much larger than a value a request may be, in bytes. One that is a little too large then gets etcd's own error.
 const WRAPPING: u64 = 512 << 10;
 
-/// The most bytes of a message in a stream. None of them holds a value.
-const STREAMED_BYTES_MAX: usize = 8 << 10;
+/// The most bytes of a message in a stream, besides two keys. None of them holds a value.
+const STREAMED_BYTES_MAX: u64 = 6 << 10;
 
 static MESSAGES: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(proto::DESCRIPTORS).expect("the build has compiled them")
@@ -99,31 +101,34 @@ pub(super) async fn grpc_unary<
 
 /// Serves a call with a stream in each direction. The responses may go on after the last request.
 pub(super) fn streams<In: Proto, Out: Proto>(
-    call: fn(Client, Messages<In>) -> Messages<Out>,
+    call: fn(Client, Messages<In>) -> Messages<Piece<Out>>,
 ) -> Handlers {
     let grpc = move |app: App, request: Request| async move {
         check_content_type(request.headers())?;
-        let client = Client::of(app, &request);
+        let key_bytes = app.service.status().settings.get(Setting::KeyBytesMax);
+        let (client, mut body) = (Client::of(app, &request), None);
+        // tonic sends only whole messages. So it gets none, and the body of its response is replaced.
         let call = service_fn(|request: tonic::Request<Streaming<In>>| {
             let reservation = client.service.reservation().clone();
             reservation.set_stream();
             let requests = request.into_inner().inspect(move |_| reservation.resize(0));
             let responses = until_stop(&client, call(client.clone(), requests.boxed()));
-            std::future::ready(Ok(tonic::Response::new(responses)))
+            body = Some(pieces::grpc_body(responses));
+            std::future::ready(Ok(tonic::Response::new(stream::empty())))
         });
+        let limit = (STREAMED_BYTES_MAX + 2 * key_bytes) as usize;
         let mut grpc =
-            Grpc::new(Protobuf::<In, Out>::default()).max_decoding_message_size(STREAMED_BYTES_MAX);
-        Ok::<_, Failure>(grpc.streaming(call, request).await.map(Body::new))
+            Grpc::new(Protobuf::<In, Encoded>::default()).max_decoding_message_size(limit);
+        let response = grpc.streaming(call, request).await;
+        Ok::<_, Failure>(response.map(|refusal| body.unwrap_or_else(|| Body::new(refusal))))
     };
     let json = move |app: App, request: Request| async move {
         let (client, requests) = read_json(In::NAME, app, request).await?;
         let requests = stream::iter(requests).map(|Encoded(bytes)| In::read(bytes));
         let responses = until_stop(&client, call(client.clone(), requests.boxed()));
-        let line = |response: Result<Out, Status>| match response {
-            Ok(it) => format!("{{\"result\":{}}}\n", to_json(Out::NAME, Encoded::of(&it))),
-            Err(status) => error::json_line(&status),
-        };
-        Ok(json_response(Body::from_stream(responses.map(line).map(Ok::<_, Infallible>))))
+        let texts = pieces::json(responses, ["{\"result\":", "}\n"]);
+        let text = |text: Result<_, _>| text.unwrap_or_else(|status| error::json_line(&status));
+        Ok(json_response(Body::from_stream(texts.map(text).map(Ok::<_, Infallible>))))
     };
     let json = move |app, request| json(app, request).unwrap_or_else(error::json);
     Handlers { grpc: post(grpc), json: post(json) }

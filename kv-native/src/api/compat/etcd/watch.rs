@@ -13,6 +13,7 @@ use tonic::Status;
 
 use super::client::{Client, key_value, keys, number, revision};
 use super::error::failure;
+use super::pieces::Piece;
 use super::proto::event::EventType;
 use super::proto::watch_create_request::FilterType;
 use super::proto::watch_request::RequestUnion;
@@ -25,6 +26,9 @@ use crate::service::watch::{Polled, Running, reserve};
 /// The size at which a response is split, if the client allows that.
 const FRAGMENT_BYTES: usize = 2 << 20;
 
+/// The number of the field with the events.
+const EVENTS: u32 = 11;
+
 /// The id in a response that is about the whole stream, or about no watch: -1.
 const NO_WATCH: u64 = u64::MAX;
 
@@ -36,20 +40,34 @@ struct Watches {
     all: BTreeMap<u64, Watch>,
     /// The one that is being created.
     new: Option<Watch>,
+    large: Option<Large>,
 }
+
+/// A revision that is being sent as one response in pieces.
+struct Large {
+    /// The size of the events that have yet to come.
+    left: u64,
+    has_begun: bool,
+}
+
+type Responses = Vec<Piece<WatchResponse>>;
 
 struct Watch {
     response_bytes_max: usize,
     _memory: Standing,
 }
 
-pub(super) fn serve(client: Client, requests: Messages<WatchRequest>) -> Messages<WatchResponse> {
+pub(super) fn serve(
+    client: Client,
+    requests: Messages<WatchRequest>,
+) -> Messages<Piece<WatchResponse>> {
     if let Err(status) = client.strong() {
         return stream::iter([Err(status)]).boxed();
     }
     let (running, requests) =
         (Running::new(&client.service, WatchStream::default()), requests.fuse());
-    let watches = Watches { client, requests, running, all: BTreeMap::new(), new: None };
+    let watches =
+        Watches { client, requests, running, all: BTreeMap::new(), new: None, large: None };
     let batches = stream::try_unfold(watches, |mut watches| async {
         let responses = watches.next().await?;
         Ok::<_, Status>(responses.map(|it| (stream::iter(it).map(Ok), watches)))
@@ -59,15 +77,20 @@ pub(super) fn serve(client: Client, requests: Messages<WatchRequest>) -> Message
 
 impl Watches {
     /// The next responses, if any. `None` once the client has no watch, and can create none.
-    async fn next(&mut self) -> Result<Option<Vec<WatchResponse>>, Status> {
+    async fn next(&mut self) -> Result<Option<Responses>, Status> {
         let deadline = match self.running.step().map_err(|error| self.end(error))? {
-            Polled::Event(event) => return Ok(Some(self.translate(event).await)),
+            Polled::Event(event) => {
+                return Ok(Some(match self.large.take() {
+                    Some(large) => self.pieces(large, event)?,
+                    None => self.translate(event).await.into_iter().map(Piece::Whole).collect(),
+                }));
+            }
             Polled::Waits(deadline) => deadline,
         };
         let has_watches = self.new.is_some() || !self.all.is_empty();
         tokio::select! {
             Some(request) = self.requests.next(), if self.running.follower.is_ready() => {
-                Ok(Some(Vec::from_iter(self.handle(request?).await?)))
+                Ok(Some(Vec::from_iter(self.handle(request?).await?.map(Piece::Whole))))
             }
             waited = self.running.wait(deadline), if has_watches => {
                 waited.map(|()| Some(Vec::new())).map_err(|error| self.end(error))
@@ -109,9 +132,12 @@ impl Watches {
     async fn translate(&mut self, reported: StreamEvent) -> Vec<WatchResponse> {
         vec![match reported {
             StreamEvent::Changed { id, changes, upto } => return self.events(id, changes, upto),
-            // Go's client joins fragments even if it has not asked for them. Others see that the revision is not reached.
+            StreamEvent::Measured { bytes, .. } => {
+                self.large = Some(Large { left: bytes, has_begun: false });
+                return Vec::new();
+            }
             StreamEvent::Part { id, changes, upto } => {
-                let mut responses = self.events(id, changes, upto);
+                let mut responses = self.events(id, changes, upto.next());
                 responses.iter_mut().for_each(|response| response.fragment = true);
                 return responses;
             }
@@ -136,6 +162,29 @@ impl Watches {
             }
             StreamEvent::Progress(upto) => self.response(NO_WATCH, upto),
         }]
+    }
+
+    /// Continues a large response. If that fails, the client has seen none of its events, and asks for them again.
+    fn pieces(
+        &mut self,
+        Large { left, has_begun }: Large,
+        next: StreamEvent,
+    ) -> Result<Responses, Status> {
+        let compacted = || Status::unavailable("a revision was compacted while it was sent");
+        let (id, changes, revision, is_last) = match next {
+            StreamEvent::Part { id, changes, upto } => (id, changes, upto.next(), false),
+            StreamEvent::Changed { id, changes, upto } => (id, changes, upto, true),
+            _ => return Err(compacted()),
+        };
+        let events = Vec::from_iter(changes.into_iter().map(event));
+        let left = left.checked_sub(events.iter().map(encoded_bytes).sum());
+        let left = left.filter(|left| *left == 0 || !is_last).ok_or_else(compacted)?;
+        self.large = (!is_last).then_some(Large { left, has_begun: true });
+        let piece = (!events.is_empty()).then(|| match has_begun {
+            true => Piece::More(WatchResponse { events, ..WatchResponse::default() }),
+            false => Piece::First(WatchResponse { events, ..self.response(id, revision) }, left),
+        });
+        Ok(piece.into_iter().chain(is_last.then_some(Piece::End)).collect())
     }
 
     fn events(&self, id: u64, changes: Vec<KeyChange>, upto: Revision) -> Vec<WatchResponse> {
@@ -180,6 +229,7 @@ fn creation(request: WatchCreateRequest) -> Creation {
             (true, true) => |_| false,
         },
         notifies: request.progress_notify,
+        measure: (!request.fragment).then_some(|change| encoded_bytes(&event(change))),
         keys: keys(
             if request.key.is_empty() { vec![0].into() } else { request.key },
             request.range_end,
@@ -203,6 +253,10 @@ fn event(KeyChange { revision, key, record, previous }: KeyChange) -> Event {
         ),
     };
     Event { r#type: kind.into(), kv: Some(kv), prev_kv }
+}
+
+fn encoded_bytes(event: &Event) -> u64 {
+    prost::encoding::message::encoded_len(EVENTS, event) as u64
 }
 
 /// Puts events into responses of at most about this size. All but the last are marked as fragments.

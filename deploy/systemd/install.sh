@@ -1,0 +1,27 @@
+#!/bin/sh
+# Installs and starts a node. Run it as root, from the folder that `kv init` has written for this host.
+#
+# A second run replaces the program and the certificates. It keeps the other files in /etc/kv, and restarts nothing.
+set -eu
+cd "$(dirname "$0")"
+
+./kv --version >/dev/null || {
+    echo "install: this kv was built for another kind of machine; nothing was changed. Put the right one into $PWD" >&2
+    exit 1
+}
+id kv >/dev/null 2>&1 || useradd --system --user-group --shell /usr/sbin/nologin kv
+install -m 755 kv /usr/local/bin/kv
+install -m 755 backup.sh /usr/local/bin/kv-backup
+install -m 644 ./*.service ./*.timer /etc/systemd/system
+install -m 750 -g kv -d /etc/kv
+for file in etc/*; do
+    case $file in
+    *.pem | *.key) ;;
+    *) [ ! -e "/etc/kv/${file#etc/}" ] || continue ;;
+    esac
+    install -m 640 -g kv "$file" /etc/kv
+done
+
+systemctl daemon-reload
+systemctl enable --now kv
+[ ! -e /etc/kv/backup.env ] || systemctl enable --now kv-backup.timer

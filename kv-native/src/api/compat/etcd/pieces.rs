@@ -1,0 +1,78 @@
+//! Messages that are made while the client reads them, so that they may have any size.
+//!
+//! gRPC states the length of a message first, so it must be measured before. Encoded messages that follow each other are
+//! one message whose lists are joined, so each piece is encoded as a message of its own. If a piece fails, the message
+//! stays incomplete, which every client reports as an error.
+
+use axum::body::Body;
+use bytes::{BufMut, Bytes};
+use futures_util::{StreamExt, TryStreamExt};
+use tonic::Status;
+
+use super::decoding::Encoded;
+use super::transport::{Messages, Proto, to_json};
+use crate::api::http::grpc;
+
+/// A message, or a piece of one that has a single list.
+pub(super) enum Piece<T> {
+    Whole(T),
+    /// All other fields and at least one item, with the encoded size of the items that follow.
+    First(T, u64),
+    /// At least one further item, and nothing else.
+    More(T),
+    End,
+}
+
+pub(super) fn whole<T: 'static>(messages: Messages<T>) -> Messages<Piece<T>> {
+    messages.map_ok(Piece::Whole).boxed()
+}
+
+pub(super) fn grpc_body<T: Proto>(pieces: Messages<Piece<T>>) -> Body {
+    let encode = |piece: Result<Piece<T>, Status>| match piece? {
+        Piece::Whole(message) => start(&message, 0),
+        Piece::First(first, following) => start(&first, following),
+        Piece::More(items) => Ok(Encoded::of(&items).0),
+        Piece::End => Ok(Bytes::new()),
+    };
+    let has_bytes = |bytes: &Bytes| std::future::ready(!bytes.is_empty());
+    grpc::body(pieces.map(encode).try_filter(has_bytes).boxed())
+}
+
+fn start(first: &impl Proto, following: u64) -> Result<Bytes, Status> {
+    let own = first.encoded_len();
+    let bytes = own as u64 + following;
+    let length = u32::try_from(bytes).map_err(|_| {
+        Status::resource_exhausted(format!(
+            "the answer has {bytes} bytes, but a message of gRPC may have only 4 GiB; read it in pages or fragments"
+        ))
+    })?;
+    let mut start = Vec::with_capacity(5 + own);
+    // The zero says that the message is not compressed.
+    start.put_u8(0);
+    start.put_u32(length);
+    first.encode(&mut start).expect("the buffer grows");
+    Ok(start.into())
+}
+
+/// The messages as JSON, each between two texts. Base64 has no brackets, so the only ones are those of the list.
+pub(super) fn json<T: Proto>(
+    pieces: Messages<Piece<T>>,
+    [before, after]: [&'static str; 2],
+) -> Messages<String> {
+    let (text, mut end) = (|message: &T| to_json(T::NAME, Encoded::of(message)), String::new());
+    let texts = pieces.map_ok(move |piece| match piece {
+        Piece::Whole(message) => format!("{before}{}{after}", text(&message)),
+        Piece::First(first, _) => {
+            let mut start = format!("{before}{}{after}", text(&first));
+            end = start.split_off(start.rfind(']').expect("the first piece has items"));
+            start
+        }
+        Piece::More(items) => {
+            let text = text(&items);
+            let list = text.split_once('[').and_then(|(_, rest)| rest.rsplit_once(']'));
+            format!(",{}", list.expect("each piece has items").0)
+        }
+        Piece::End => std::mem::take(&mut end),
+    });
+    texts.boxed()
+}

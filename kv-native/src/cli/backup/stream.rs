@@ -1,0 +1,122 @@
+//! A backup as one stream, which other programs can encrypt and upload.
+//!
+//! ```text
+//! stream = "kv backup stream 1\n" (page | return)* end
+//! return = 0 u32 | 1 u32 | length u64            discards what follows this many bytes of pages
+//! end    = 0 u32 | 2 u32 | length u64 | manifest
+//! ```
+//!
+//! A [page](super::pages) never begins with a zero. The manifest comes last, so a stream that ends early lacks it. A
+//! reader first copies the pages to a file, and uses none of them before that is complete.
+
+use std::fs::File;
+use std::io::{self, BufRead, ErrorKind, Read, Seek, SeekFrom, Write};
+
+const MAGIC: &[u8; 19] = b"kv backup stream 1\n";
+const RETURN: u32 = 1;
+const END: u32 = 2;
+
+/// No manifest is larger than this.
+const MANIFEST_BYTES_MAX: u64 = 16 << 20;
+
+pub(super) fn begin(stream: &mut impl Write) -> io::Result<()> {
+    stream.write_all(MAGIC)
+}
+
+/// Discards the pages after this many bytes.
+pub(super) fn return_to(stream: &mut impl Write, bytes: u64) -> io::Result<()> {
+    mark(stream, RETURN, bytes)
+}
+
+pub(super) fn end(stream: &mut impl Write, manifest: &[u8]) -> io::Result<()> {
+    mark(stream, END, manifest.len() as u64)?;
+    stream.write_all(manifest)
+}
+
+fn mark(stream: &mut impl Write, kind: u32, length: u64) -> io::Result<()> {
+    stream.write_all(&[&[0; 4][..], &kind.to_le_bytes(), &length.to_le_bytes()].concat())
+}
+
+/// Why a stream was not copied.
+#[derive(Debug)]
+pub(super) enum NotCopied {
+    /// It is something else, or from a later release.
+    Foreign,
+    EndsEarly,
+    Damaged,
+    /// It cannot be read, or the copy cannot be written.
+    Failed(io::Error),
+}
+
+impl From<io::Error> for NotCopied {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == ErrorKind::UnexpectedEof { Self::EndsEarly } else { Self::Failed(error) }
+    }
+}
+
+/// Copies the pages of a stream to an empty file, and returns its manifest.
+pub(super) fn copy(stream: &mut impl BufRead, mut pages: &File) -> Result<Vec<u8>, NotCopied> {
+    if next(stream)? != *MAGIC {
+        return Err(NotCopied::Foreign);
+    }
+    loop {
+        let (first, second) = (next(stream)?, next(stream)?);
+        if first != [0; 4] {
+            pages.write_all([first, second].as_flattened())?;
+            copy_exactly(stream, u32::from_le_bytes(first).into(), &mut pages)?;
+            continue;
+        }
+        match (u32::from_le_bytes(second), u64::from_le_bytes(next(stream)?)) {
+            (RETURN, length) if length <= pages.stream_position()? => {
+                pages.set_len(length)?;
+                pages.seek(SeekFrom::Start(length))?;
+            }
+            (END, length @ ..=MANIFEST_BYTES_MAX) => {
+                let mut manifest = Vec::new();
+                copy_exactly(stream, length, &mut manifest)?;
+                return if stream.fill_buf()?.is_empty() {
+                    Ok(manifest)
+                } else {
+                    Err(NotCopied::Damaged)
+                };
+            }
+            _ => return Err(NotCopied::Damaged),
+        }
+    }
+}
+
+fn next<const BYTES: usize>(stream: &mut impl Read) -> io::Result<[u8; BYTES]> {
+    let mut bytes = [0; BYTES];
+    stream.read_exact(&mut bytes).map(|()| bytes)
+}
+
+fn copy_exactly(stream: &mut impl Read, bytes: u64, to: &mut impl Write) -> Result<(), NotCopied> {
+    if io::copy(&mut stream.take(bytes), to)? == bytes { Ok(()) } else { Err(NotCopied::EndsEarly) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_lacks_discarded_pages_and_needs_the_whole_stream() {
+        let page = |content: u8| [1, 0, 0, 0, 9, 0, 0, 0, content];
+        let mut stream = Vec::new();
+        begin(&mut stream).unwrap();
+        stream.extend([page(1), page(2), page(3)].concat());
+        return_to(&mut stream, 9).unwrap();
+        stream.extend(page(4));
+        end(&mut stream, b"manifest").unwrap();
+        let copied = |mut stream: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            copy(&mut stream, file.as_file())
+                .map(|manifest| (std::fs::read(&file).unwrap(), manifest))
+        };
+        assert_eq!(copied(&stream).unwrap(), ([page(1), page(4)].concat(), b"manifest".to_vec()));
+        for length in 0..stream.len() {
+            assert!(matches!(copied(&stream[..length]), Err(NotCopied::EndsEarly)), "{length}");
+        }
+        assert!(matches!(copied(&stream.repeat(2)), Err(NotCopied::Damaged)));
+        assert!(matches!(copied(&stream[1..]), Err(NotCopied::Foreign)));
+    }
+}

@@ -1,0 +1,187 @@
+//! `kv init`: writes all that a secure cluster needs into a folder, with one folder for each host.
+//!
+//! The files in `init/` that hosts get unchanged are links to `deploy/`.
+
+mod authority;
+
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use serde_json::json;
+
+use self::authority::Authority;
+use super::{Exit, confirm};
+use crate::server::config::check_name;
+use crate::server::secure::{create_secret, read_private};
+
+const PORT: u16 = 7101;
+const SECRET: &str = "cluster.secret";
+const PASSWORD: &str = "admin.password";
+const ALSO: &str = "also.txt";
+
+/// The files that are the same on every host.
+const COMMON: [(&str, &str); 5] = [
+    ("install.sh", include_str!("init/install.sh")),
+    ("backup.sh", include_str!("init/backup.sh")),
+    ("kv.service", include_str!("init/kv.service")),
+    ("kv-backup.service", include_str!("init/kv-backup.service")),
+    ("kv-backup.timer", include_str!("init/kv-backup.timer")),
+];
+
+/// The options of `kv init`.
+#[derive(Args, Debug)]
+pub(super) struct InitArgs {
+    /// Folder for the files; keep it as safe as the password of an administrator
+    dir: PathBuf,
+    /// Host names or IPv4 addresses at which nodes and clients reach the hosts; the first one makes the backups
+    #[arg(required = true, value_name = "HOST", value_parser = host)]
+    hosts: Vec<String>,
+    /// Further names or addresses for all certificates, such as that of a load balancer; later runs keep them
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    also: Vec<String>,
+}
+
+/// What all hosts share.
+struct Cluster<'a> {
+    args: &'a InitArgs,
+    authority: Authority,
+    secret: String,
+    password: String,
+    /// The names of `--also`, from this run or else an earlier one.
+    also: Vec<String>,
+}
+
+/// Runs `kv init`.
+pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
+    let InitArgs { dir, hosts, .. } = args;
+    if let Some((_, host)) = hosts
+        .iter()
+        .enumerate()
+        .find(|(at, host)| hosts[..*at].iter().any(|it| it.eq_ignore_ascii_case(host)))
+    {
+        return Err(Exit::misuse(format!("{host} is listed twice; nothing was changed")));
+    }
+    let failed = |error: io::Error| {
+        Exit::failed(format!(
+            "{} is incomplete: {error}. Solve that, and run the command again",
+            dir.display()
+        ))
+    };
+    let cluster = Cluster::open(args).map_err(failed)?;
+    hosts.iter().try_for_each(|host| cluster.write_host(host)).map_err(failed)?;
+    cluster.write_client().map_err(failed)?;
+    let folder = dir.display();
+    let message = format!(
+        "wrote {folder}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
+    );
+    confirm(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
+}
+
+impl<'a> Cluster<'a> {
+    /// Reads the secrets in the folder, after creating those that it lacks.
+    fn open(args: &'a InitArgs) -> io::Result<Self> {
+        create_folder(&args.dir)?;
+        let [secret, password] =
+            [(SECRET, "secret"), (PASSWORD, "password")].map(|(name, what)| {
+                let path = args.dir.join(name);
+                let created =
+                    if path.exists() { Ok(()) } else { create_secret(Some(&path)).map(drop) };
+                created.and_then(|()| read_private(&path, what)).map_err(io::Error::other)
+            });
+        let names = args.dir.join(ALSO);
+        if !args.also.is_empty() || !names.exists() {
+            write_private(&names, &args.also.join("\n"))?;
+        }
+        let also = fs::read_to_string(names)?.split_whitespace().map(String::from).collect();
+        Ok(Self {
+            args,
+            also,
+            authority: Authority::open(&args.dir)?,
+            secret: secret?,
+            password: password?,
+        })
+    }
+
+    fn write_host(&self, host: &str) -> io::Result<()> {
+        let (InitArgs { dir, hosts, .. }, folder) = (self.args, self.args.dir.join(host));
+        let names = [host, "localhost", "127.0.0.1"]
+            .into_iter()
+            .map(String::from)
+            .chain(self.also.iter().cloned());
+        let (certificate, key) = self.authority.issue(names.collect())?;
+        let members =
+            Vec::from_iter(hosts.iter().map(|host| format!("{host}@{host}:{PORT}"))).join(",");
+        let mut options = format!(
+            "KV_NAME={host}\nKV_LISTEN=0.0.0.0:{PORT}\nKV_CLUSTER={members}\nKV_SECRET_FILE=/etc/kv/{SECRET}\n\
+             KV_TLS_CERT=/etc/kv/node.pem\nKV_TLS_KEY=/etc/kv/node.key\nKV_TLS_CLIENT_CA=/etc/kv/ca.pem\n"
+        );
+        let mut files = vec![
+            (SECRET, self.secret.clone()),
+            ("ca.pem", fs::read_to_string(dir.join("ca.pem"))?),
+            ("node.pem", certificate),
+            ("node.key", key),
+        ];
+        if host == hosts[0] {
+            let password = format!("KV_ADMIN_PASSWORD_FILE=/etc/kv/{PASSWORD}\n");
+            options += &password;
+            files.extend([(PASSWORD, self.password.clone()), ("backup.env", password)]);
+        }
+        files.push(("kv.env", options));
+        create_folder(&folder.join("etc"))?;
+        files
+            .iter()
+            .try_for_each(|(name, text)| write_private(&folder.join("etc").join(name), text))?;
+        COMMON.iter().try_for_each(|(name, text)| write_private(&folder.join(name), text))?;
+        // Copying the folder follows this link.
+        remove(&folder.join("kv"))?;
+        symlink(std::env::current_exe()?, folder.join("kv"))
+    }
+
+    fn write_client(&self) -> io::Result<()> {
+        let folder = fs::canonicalize(&self.args.dir)?;
+        let quoted =
+            |name| format!("'{}'", folder.join(name).to_string_lossy().replace('\'', "'\\''"));
+        let addresses =
+            Vec::from_iter(self.args.hosts.iter().map(|host| format!("https://{host}:{PORT}")))
+                .join(",");
+        let (authority, token) = (quoted("ca.pem"), quoted("admin.token"));
+        let text = format!(
+            "export KV_ADDR={addresses}\nexport KV_CA_FILE={authority}\nexport KV_TOKEN_FILE={token}\n"
+        );
+        write_private(&folder.join("client.env"), &text)
+    }
+}
+
+/// A host also gives its node and its folder their names.
+fn host(text: &str) -> Result<String, &'static str> {
+    let is_file =
+        [SECRET, PASSWORD, ALSO, "ca.pem", "ca.key", "client.env", "admin.token"].contains(&text);
+    let is_name = text.contains(char::is_alphabetic) && !is_file;
+    match check_name(text) {
+        Ok(()) if is_name || text.parse().is_ok_and(|it: Ipv4Addr| !it.is_unspecified()) => {
+            Ok(text.to_owned())
+        }
+        _ => Err("write a host name of up to 64 characters or an IPv4 address, without a port"),
+    }
+}
+
+fn create_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Replaces a file by one that only its owner can read.
+fn write_private(path: &Path, text: &str) -> io::Result<()> {
+    remove(path)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+fn remove(path: &Path) -> io::Result<()> {
+    fs::remove_file(path)
+        .or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

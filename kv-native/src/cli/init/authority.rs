@@ -1,0 +1,69 @@
+//! The certificate authority of one cluster.
+
+use std::path::Path;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{fs, io};
+
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose,
+};
+
+use super::write_private;
+
+const DAY: Duration = Duration::from_secs(86_400);
+const AUTHORITY_DAYS: u32 = 20 * 365;
+
+/// Apple's systems refuse certificates of servers that last longer than 825 days.
+const NODE_DAYS: u32 = 2 * 365;
+
+pub(super) struct Authority(Issuer<'static, KeyPair>);
+
+impl Authority {
+    /// Reads `ca.key` in a folder. If there is no `ca.pem`, it creates both.
+    pub(super) fn open(folder: &Path) -> io::Result<Self> {
+        let mut params = parameters("kv authority", Vec::new(), AUTHORITY_DAYS)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let [certificate, key] = ["ca.pem", "ca.key"].map(|name| folder.join(name));
+        if !certificate.exists() && !key.exists() {
+            write_private(&key, &KeyPair::generate().map_err(io::Error::other)?.serialize_pem())?;
+        }
+        let unreadable = |error: &dyn std::error::Error| {
+            io::Error::other(format!("{} cannot be read: {error}", key.display()))
+        };
+        let text = fs::read_to_string(&key).map_err(|error| unreadable(&error))?;
+        let pair = KeyPair::from_pem(&text).map_err(|error| unreadable(&error))?;
+        if !certificate.exists() {
+            write_private(
+                &certificate,
+                &params.self_signed(&pair).map_err(io::Error::other)?.pem(),
+            )?;
+        }
+        Ok(Self(Issuer::new(params, pair)))
+    }
+
+    /// A certificate for a server with these names, and its key, in PEM. No client can use it to act as a user.
+    pub(super) fn issue(&self, names: Vec<String>) -> io::Result<(String, String)> {
+        let mut params = parameters(&names[0].clone(), names, NODE_DAYS)?;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        params.use_authority_key_identifier_extension = true;
+        let pair = KeyPair::generate().map_err(io::Error::other)?;
+        Ok((
+            params.signed_by(&pair, &self.0).map_err(io::Error::other)?.pem(),
+            pair.serialize_pem(),
+        ))
+    }
+}
+
+fn parameters(common_name: &str, names: Vec<String>, days: u32) -> io::Result<CertificateParams> {
+    let mut params = CertificateParams::new(names).map_err(io::Error::other)?;
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    let now = rcgen::date_time_ymd(1970, 1, 1)
+        + SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    // The clock of a client may be behind.
+    (params.not_before, params.not_after) = (now - DAY, now + DAY * days);
+    Ok(params)
+}

@@ -1,0 +1,1 @@
+../../../../deploy/systemd/install.sh

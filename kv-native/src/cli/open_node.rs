@@ -1,0 +1,107 @@
+//! Opens a node on its data folder, after loading a backup if there is one.
+
+use std::path::{Path, PathBuf};
+
+use kv_core::io::{Boot, Founding};
+use kv_core::links::LINKED_WITHIN;
+use kv_core::node::{Node, OpenError};
+use tracing::info;
+
+use super::backup::Restore;
+use super::{Exit, outdated_restart};
+use crate::server::clock::SystemClock;
+use crate::server::config::NodeConfig;
+use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
+
+/// All that a thread needs to open a node.
+pub(super) struct Opening {
+    boot: Boot,
+    /// If the user has chosen no name, the one in the folder counts. The host name of a container changes.
+    has_chosen_name: bool,
+    data: PathBuf,
+    restore: Option<Restore>,
+    /// The addresses of the other nodes that the options name.
+    peers: Vec<String>,
+}
+
+impl Opening {
+    pub(super) fn new(
+        boot: Boot,
+        config: &NodeConfig,
+        data: &Path,
+        own_addresses: &[String],
+        backup: Option<PathBuf>,
+    ) -> Self {
+        Self {
+            boot,
+            has_chosen_name: config.name.is_some(),
+            data: data.to_owned(),
+            restore: backup.map(|backup| Restore::new(backup, data)),
+            peers: config
+                .seeds
+                .iter()
+                .filter(|seed| !own_addresses.contains(seed))
+                .cloned()
+                .collect(),
+        }
+    }
+
+    pub(super) fn open(mut self, clock: &SystemClock) -> Result<(Node, FileDisk), Exit> {
+        let mut disk = FileDisk::open(&self.data).map_err(|error| match error {
+            FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
+            _ => Exit::failed(error.to_string()),
+        })?;
+        let restorer = match &self.boot.founding {
+            Founding::Listed { nodes } if self.restore.is_some() => {
+                nodes.first().filter(|first| **first != self.boot.name).cloned()
+            }
+            _ => None,
+        };
+        if self.restore.is_none() {
+            Restore::forget(&self.data);
+        }
+        let restore = self.restore.take().filter(|restore| !restore.was_done(&disk));
+        if restorer.is_some() {
+            // Together with others, this node could found an empty cluster meanwhile.
+            self.boot.founding = Founding::Join;
+        } else if let Some(restore) = &restore {
+            restore.load((&self.boot, &self.peers), clock.now().wall, &mut disk)?;
+        }
+        let outdated = OutdatedFiles::latest(&self.data);
+        if outdated.is_some() {
+            // This node's cluster exists. With other such nodes, it could found an empty one beside it.
+            self.boot.founding = Founding::Rejoin;
+        }
+        let mut node = self.open_node(clock, &mut disk)?;
+        node.expect_links_within(clock.now(), LINKED_WITHIN);
+        if let Some(files) = outdated.filter(|_| node.layout().is_none()) {
+            outdated_restart::explain(&files);
+        }
+        if let Some((restorer, restore)) = restorer.zip(restore) {
+            // With its old data, this node would keep the old cluster alive.
+            if node.layout().is_some() {
+                return Err(restore.not_empty());
+            }
+            restore.remember()?;
+            info!("waiting for {restorer} to restore the backup");
+        }
+        Ok((node, disk))
+    }
+
+    fn open_node(&self, clock: &SystemClock, disk: &mut FileDisk) -> Result<Node, Exit> {
+        let opened = match Node::open(self.boot.clone(), clock.now(), disk) {
+            Err(OpenError::OtherNode { found, .. }) if !self.has_chosen_name => {
+                Node::open(Boot { name: found, ..self.boot.clone() }, clock.now(), disk)
+            }
+            opened => opened,
+        };
+        opened.map_err(|error| match error {
+            OpenError::Outdated(reason) => outdated_restart::renew(&self.data, &reason),
+            // The error names a segment by its number, which is also the name of its file.
+            _ => Exit::failed(format!(
+                "the data folder {} cannot be used: {error}",
+                self.data.display()
+            )),
+        })
+    }
+}

@@ -1,0 +1,87 @@
+//! The tokens and client certificates that are in use, and will soon expire.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
+
+use kv_core::model::auth::Identity;
+use kv_core::model::time::Wall;
+
+use super::Lifetime;
+use crate::server::mutex::lock;
+
+/// How long before its end a token is reported, in seconds.
+const WARNING_S: i64 = 14 * 86_400;
+
+/// For how long it is reported after its last use, in seconds. That covers a job that runs every night.
+const UNUSED_S: i64 = 2 * 86_400;
+
+/// The token of each user that expires first.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiringTokens {
+    /// When it expires and when it was last used, in seconds since 1970.
+    users: Mutex<BTreeMap<Arc<str>, (i64, i64)>>,
+    /// Until there is one, no request takes the lock.
+    has_any: AtomicBool,
+}
+
+impl ExpiringTokens {
+    /// Notes a request. A token that lasts longer takes the place of an earlier one, until that is used again.
+    pub(crate) fn note(&self, user: &Identity, now: Wall) {
+        let [expires, now] = [user.expires, now].map(seconds);
+        // Logins are meant to end. The clock of the node that signed one may be a little ahead.
+        let may_be_login = expires - now <= Lifetime::LOGIN.seconds() as i64 + 600;
+        let is_near = !may_be_login && expires - now < WARNING_S;
+        if !is_near && !self.has_any.load(Relaxed) {
+            return;
+        }
+        let mut users = lock(&self.users);
+        if is_near || users.get(&user.name).is_some_and(|known| known.0 == expires) {
+            users.insert(Arc::clone(&user.name), (expires, now));
+        } else if !may_be_login {
+            users.remove(&user.name);
+        }
+        users.retain(|_, (_, used)| now - *used < UNUSED_S);
+        self.has_any.store(!users.is_empty(), Relaxed);
+    }
+
+    /// The seconds that are left for each user.
+    pub(crate) fn left_s(&self, now: Wall) -> BTreeMap<String, i64> {
+        let (users, now) = (lock(&self.users), seconds(now));
+        let recent = users.iter().filter(|(_, (_, used))| now - used < UNUSED_S);
+        recent.map(|(name, (expires, _))| (name.to_string(), expires - now)).collect()
+    }
+}
+
+fn seconds(time: Wall) -> i64 {
+    (time.0 / 1_000_000) as i64
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::auth::Hidden;
+
+    use super::*;
+
+    #[test]
+    fn a_token_is_reported_until_it_is_replaced_or_unused_and_a_login_never() {
+        let (tokens, hour) = (ExpiringTokens::default(), |hours: u64| Wall(hours * 3_600_000_000));
+        let left_after_use = |expires, now| {
+            let user = Identity {
+                name: "job".into(),
+                key: Hidden([0; 32]),
+                expires: hour(expires),
+                is_required: false,
+            };
+            tokens.note(&user, hour(now));
+            tokens.left_s(hour(now)).get("job").map(|left| left / 3_600)
+        };
+        assert_eq!([left_after_use(12, 0), left_after_use(400, 0)], [None, None]);
+        assert_eq!([left_after_use(400, 370), left_after_use(383, 371)], [Some(30), Some(29)]);
+        assert_eq!(left_after_use(400, 399), Some(1));
+        assert_eq!(tokens.left_s(hour(401))["job"], -3_600);
+        assert!(tokens.left_s(hour(448)).is_empty());
+        assert_eq!(left_after_use(2_000, 402), None);
+    }
+}
