@@ -3,11 +3,11 @@
 #   docker build -t kv .
 #   docker run -v kv-data:/data -p 127.0.0.1:7101:7101 kv --name a
 #
-# Always pass the same --name with the same data. compose.yaml starts a cluster of three nodes.
+# It also runs the other commands, as in `docker run kv status`. compose.yaml starts a cluster of three nodes.
 #
 # For the page and three nodes in one container:
 #
-#   docker run --rm -p 127.0.0.1:7700-7701:7700-7701 -p 127.0.0.1:7101-7103:7101-7103 --entrypoint kv kv play
+#   docker run --rm -p 127.0.0.1:7700-7701:7700-7701 -p 127.0.0.1:7101-7103:7101-7103 kv play
 
 FROM rust:1.95-slim-bookworm AS build
 # Node.js and npm, which build the page.
@@ -16,6 +16,7 @@ RUN rustup target add wasm32-unknown-unknown wasm32v1-none
 WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
+COPY deploy deploy
 COPY kv-core kv-core
 COPY kv-native kv-native
 COPY kv-sim kv-sim
@@ -28,11 +29,15 @@ COPY tests tests
 RUN cargo xtask dist
 
 FROM debian:bookworm-slim
+# The Helm chart calls Kubernetes with curl.
+RUN apt-get update && apt-get install --yes --no-install-recommends curl && rm -rf /var/lib/apt/lists
 RUN useradd --system --uid 10001 --user-group --no-create-home kv \
     && install --directory --owner=kv --group=kv /secret \
     && install --directory --owner=kv --group=kv /data
 COPY --from=build /src/target/dist/kv /usr/local/bin/kv
-USER kv
+COPY deploy/backup.sh /usr/local/bin/kv-backup
+COPY deploy/entrypoint.sh /usr/local/bin/kv-entrypoint
+USER 10001:10001
 ENV KV_LISTEN=0.0.0.0:7101
 ENV KV_DATA=/data
 # Requests to a published port arrive from a private address of the container's network, so the node must
@@ -43,5 +48,5 @@ ENV KV_PLAY_ALL_ADDRESSES=true
 ENV KV_PLAY_DATA=/data/play
 VOLUME ["/data"]
 EXPOSE 7101
-HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["kv", "status"]
-ENTRYPOINT ["kv", "node"]
+HEALTHCHECK --interval=5s --timeout=3s --start-period=10s --retries=3 CMD ["kv", "ready"]
+ENTRYPOINT ["kv-entrypoint"]

@@ -21,7 +21,7 @@ services:
   secret:
     build: .
     image: kv
-    entrypoint: ["kv", "secret", "/secret/cluster"]
+    command: ["secret", "/secret/cluster"]
     volumes: ["secret:/secret"]
   a:
     <<: *node
@@ -43,8 +43,7 @@ services:
     image: kv
     profiles: ["proxy"]
     restart: unless-stopped
-    entrypoint: ["kv", "proxy", "--listen", "0.0.0.0:8080"]
-    command: ["a:7101", "b:7101", "c:7101"]
+    command: ["proxy", "--listen", "0.0.0.0:8080", "--allow-host", "proxy", "a:7101", "b:7101", "c:7101"]
     ports: ["127.0.0.1:8080:8080"]
     healthcheck:
       # The check of the image is for nodes.
@@ -53,7 +52,7 @@ services:
     build: .
     image: kv
     profiles: ["page"]
-    entrypoint: ["kv", "play"]
+    command: ["play"]
     ports: ["127.0.0.1:7700-7701:7700-7701"]
 
 volumes:

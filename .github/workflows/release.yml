@@ -1,4 +1,5 @@
-# For a tag such as v0.2.0: builds kv with its page for each platform, and drafts a release with these files.
+# For a tag such as v0.2.0: builds kv with its page for each platform, publishes its image, and drafts a
+# release with these files and the chart.
 name: release
 
 on:
@@ -14,6 +15,9 @@ env:
 jobs:
   test:
     uses: ./.github/workflows/test.yml
+
+  containers:
+    uses: ./.github/workflows/containers.yml
 
   binary:
     strategy:
@@ -61,8 +65,33 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo xtask package
 
+  image:
+    needs: [test, containers, binary, crates]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+      - name: Publish the image, and pack a chart that uses it
+        run: |
+          image=$REGISTRY/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          docker build --tag "$image" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
+          echo "$TOKEN" | docker login "$REGISTRY" --username "$GITHUB_ACTOR" --password-stdin
+          docker push "$image"
+          sed -i "s|^image: .*|image: $image|" deploy/helm/values.yaml
+          helm package deploy/helm --version "${GITHUB_REF_NAME#v}" --app-version "${GITHUB_REF_NAME#v}"
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          TOKEN: ${{ secrets.REGISTRY_TOKEN || github.token }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: chart
+          path: kv-*.tgz
+
   draft:
-    needs: [test, binary, crates]
+    needs: [image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -70,8 +99,8 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           merge-multiple: true
-      - run: sha256sum kv-*.tar.gz >SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes kv-*.tar.gz SHA256SUMS
+      - run: sha256sum kv-*gz >SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes kv-*gz SHA256SUMS
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -46,6 +46,8 @@ tests:
       - { series: 'kv_clock_error_seconds{job="kv",instance="good"}', values: 0x30 }
       - { series: 'kv_certificate_expiry_timestamp_seconds{job="kv",instance="bad"}', values: 86400x30 }
       - { series: 'kv_certificate_expiry_timestamp_seconds{job="kv",instance="good"}', values: 8640000x30 }
+      - { series: 'kv_expiring_tokens{job="kv",instance="bad"}', values: 1x30 }
+      - { series: 'kv_expiring_tokens{job="kv",instance="good"}', values: 0x30 }
     alert_rule_test:
       - alertname: KvNodeDown
         eval_time: 20m
@@ -159,3 +161,10 @@ tests:
             exp_annotations:
               summary: The certificate of bad expires within 14 days.
               runbook_url: docs/runbook.md#expiring-certificate
+      - alertname: KvTokenExpires
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kv, instance: bad }
+            exp_annotations:
+              summary: A client of bad has a token that expires within 14 days.
+              runbook_url: docs/runbook.md#expiring-token

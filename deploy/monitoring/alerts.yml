@@ -113,3 +113,10 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires within 14 days."
           runbook_url: docs/runbook.md#expiring-certificate
+      - alert: KvTokenExpires
+        expr: kv_expiring_tokens > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A client of {{ $labels.instance }} has a token that expires within 14 days."
+          runbook_url: docs/runbook.md#expiring-token

@@ -12,6 +12,7 @@ use crate::{dist, setup, shell, sim, upgrade, workspace};
 const UPGRADE: &str = "upgrade";
 const SEARCH: &str = "search";
 const FUZZ: &str = "fuzz";
+const CONTAINERS: &str = "containers";
 
 /// Options of `cargo xtask soak`.
 #[derive(clap::Args)]
@@ -19,11 +20,20 @@ pub(crate) struct Options {
     /// Run only this area
     #[arg(value_parser = areas())]
     area: Option<String>,
-    /// Run only the tests whose names contain this text, or only this fuzz target
+    /// Run only the tests whose names contain this text, or only this fuzz target or part of `containers`
     filter: Option<String>,
     /// How long each fuzz target runs
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     fuzz_seconds: u64,
+    /// For `containers`: the Docker engine to use, such as unix:///var/run/docker.sock
+    #[arg(long, value_name = "HOST")]
+    docker: Option<String>,
+    /// For `containers`: the context of kubectl to use
+    #[arg(long, value_name = "CONTEXT")]
+    kubernetes: Option<String>,
+    /// For `containers`: an image of kv that both can get; by default, Docker builds one
+    #[arg(long, value_name = "NAME")]
+    image: Option<String>,
 }
 
 /// Runs one area or all of them.
@@ -36,8 +46,14 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             upgrade::run()?;
             sim::attack_clusters(sim::SEEDS)?;
             fuzz(None, options.fuzz_seconds)?;
-            dist::package(false)
+            dist::package(false)?;
+            if options.docker.is_some() || options.kubernetes.is_some() {
+                return containers(options);
+            }
+            println!("`containers` has not run, because it needs --docker and --kubernetes");
+            Ok(())
         }
+        Some(CONTAINERS) => containers(options),
         Some(UPGRADE) => upgrade::run(),
         Some(SEARCH) => sim::attack_clusters(sim::SEEDS).map(drop),
         Some(FUZZ) => fuzz(filter, options.fuzz_seconds),
@@ -49,11 +65,23 @@ fn areas() -> PossibleValuesParser {
     let fuzz = PossibleValue::new(FUZZ).help("The decoders of files, messages and share links");
     let search = PossibleValue::new(SEARCH).help("Attacks on 20,000 simulated clusters");
     let upgrade = PossibleValue::new(UPGRADE).help("A rolling upgrade from the earlier release");
+    let containers = PossibleValue::new(CONTAINERS)
+        .help("The image, Compose, systemd and the chart on real engines");
     Area::value_variants()
         .iter()
         .filter_map(Area::to_possible_value)
-        .chain([upgrade, search, fuzz])
+        .chain([upgrade, search, fuzz, containers])
         .into()
+}
+
+/// The drivers need only Python's own library.
+fn containers(Options { filter, docker, kubernetes, image, .. }: &Options) -> Result<()> {
+    let mut python = shell::command("python3", workspace::root());
+    python.arg("tests/deployments/main.py").args(filter);
+    for (option, value) in [("docker", docker), ("kubernetes", kubernetes), ("image", image)] {
+        python.args(value.iter().map(|value| format!("--{option}={value}")));
+    }
+    shell::run(&mut python)
 }
 
 /// Runs one fuzz target, or each in turn.

@@ -1,0 +1,29 @@
+# After an upgrade: replaces the outdated pods one by one, each only when it is safe to stop.
+#
+# An ill pod is safe to stop before all others, so it goes first. A new pod that does not become ready stops the update.
+set -eu
+. /mnt/scripts/common.sh
+
+is_safe() {
+    # One that is no member has nothing that the others need.
+    members=$(admin members) || return
+    ! echo "$members" | grep -q "^$1 " || admin members safe-to-stop "$1"
+}
+
+while :; do
+    outdated=$(names pods ",kv/template!=$TEMPLATE")
+    [ -n "$outdated" ] || break
+    for name in $outdated; do
+        is_safe "$name" || continue
+        echo "replacing $name"
+        api DELETE "namespaces/$NAMESPACE/pods/$name" >/dev/null
+        [ "${name##*-}" -lt "$NODES" ] || continue 2
+        until names pods ",kv/template=$TEMPLATE" | grep -qx "$name"; do sleep 1; done
+        until kv ready --addr "https://$(address "$name")" --wait 60; do :; done
+        continue 2
+    done
+    echo "no outdated pod is safe to stop; waiting. See: kubectl exec $RELEASE-0 -- kv-admin status"
+    sleep 5
+done
+echo "all pods are up to date"
+[ -z "${MONITORING-}" ] || until admin auth user prometheus --role view; do sleep 5; done

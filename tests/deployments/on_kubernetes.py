@@ -1,0 +1,163 @@
+"""The Helm chart, in a namespace of its own. The cluster needs eleven volumes of its default class."""
+
+import json
+
+from load import SCRIPT, Load
+from processes import check, output, run, say, wait_for
+
+# Every node of Kubernetes has this label, so the test need not add one.
+ZONE_LABEL = "kubernetes.io/os"
+
+
+class Release:
+    def __init__(self, options):
+        self.image, self.chart = options.image, options.root / "deploy/helm"
+        self.kubectl_words = ["kubectl", "--context", options.kubernetes, "--namespace", options.name]
+        self.helm_words = ["helm", "--kube-context", options.kubernetes, "--namespace", options.name]
+        self.values = {"image": options.image, "backup.claim": "backups", "zoneLabel": ZONE_LABEL}
+        self.values |= {"storage.size": "1Gi", "resources.requests.cpu": "50m", "resources.requests.memory": "128Mi"}
+
+    def kubectl(self, *words, **options):
+        return output([*self.kubectl_words, *words], **options)
+
+    def create(self, kind, name, spec):
+        self.kubectl("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
+
+    def upgrade_command(self, values):
+        self.values |= values
+        settings = [f"--set={name}={value}" for name, value in self.values.items()]
+        return [*self.helm_words, "upgrade", "--install", "kv", self.chart, "--timeout", "10m", *settings]
+
+    def upgrade(self, values):
+        output(self.upgrade_command(values), timeout=1_300)
+
+    def admin(self, *words):
+        return self.kubectl("exec", "kv-1", "-c", "kv", "--", "kv-admin", *words)
+
+    def pods(self):
+        """The id of each node's pod, and whether it is ready."""
+        pods = json.loads(self.kubectl("get", "pods", "-l", "app.kubernetes.io/name=kv", "-o", "json"))["items"]
+        is_ready = lambda pod: any(it["type"] == "Ready" and it["status"] == "True" for it in pod["status"].get("conditions", []))
+        return {it["metadata"]["name"]: (it["metadata"]["uid"], is_ready(it) and "deletionTimestamp" not in it["metadata"]) for it in pods}
+
+    def wait_until_ready(self, nodes):
+        wait_for(f"{nodes} ready pods", lambda: [ready for _, ready in self.pods().values()] == [True] * nodes, 300)
+
+    def evict(self, pod):
+        eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}})
+        path = f"/api/v1/namespaces/{self.kubectl_words[-1]}/pods/{pod}/eviction"
+        return run([*self.kubectl_words, "create", "--raw", path, "-f", "-"], input=eviction).returncode == 0
+
+    def signal(self, pod, name):
+        self.kubectl("exec", pod, "-c", "kv", "--", "sh", "-c", f"kill -{name} $(pidof kv)")
+
+    def logs(self):
+        names = run([*self.kubectl_words, "get", "pods", "-o", "name"]).stdout.split()
+        commands = [["get", "all,pvc,events"], *(["logs", "--all-containers", "--prefix", "--tail=200", it] for it in names)]
+        return "".join(run([*self.kubectl_words, *it]).stdout for it in commands)
+
+
+def start_load(release):
+    """A client with a role of its own. It reaches the nodes through their service."""
+    release.admin("auth", "role", "load", "--write", "strong/load/", "--write", "eventual/load/")
+    release.admin("auth", "user", "load", "--role", "load")
+    release.kubectl("create", "secret", "generic", "load", "--from-file=token=/dev/stdin", input=release.admin("auth", "token", "load"))
+    variables = {"KV_ADDR": "https://kv:7101", "KV_CA_FILE": "/mnt/ca.crt", "KV_TOKEN_FILE": "/mnt/token"}
+    sources = [{"secret": {"name": "load"}}, {"secret": {"name": "kv-tls", "items": [{"key": "ca.crt", "path": "ca.crt"}]}}]
+    container = {
+        "name": "load",
+        "image": release.image,
+        "command": ["sh", "-c", SCRIPT.replace("$", "$$")],
+        "env": [{"name": name, "value": value} for name, value in variables.items()],
+        "volumeMounts": [{"name": "access", "mountPath": "/mnt"}],
+    }
+    volumes = [{"name": "access", "projected": {"sources": sources}}]
+    release.create("Pod", "load", {"containers": [container], "volumes": volumes, "enableServiceLinks": False})
+    release.kubectl("wait", "--for=condition=Ready", "pod/load", "--timeout=120s")
+    return Load(lambda: release.kubectl("logs", "load"), release.admin)
+
+
+def break_pods(release, load):
+    with load.during("kv-0 is killed", failures_max=10):
+        release.signal("kv-0", "KILL")
+        release.wait_until_ready(3)
+        load.wait_until_healthy(3)
+    with load.during("kv-2 is evicted, and kv-0 may not follow", failures_max=2):
+        wait_for("an eviction", lambda: release.evict("kv-2"))
+        check(not release.evict("kv-0"), "two pods are evicted at once")
+        release.wait_until_ready(3)
+    with load.during("kv-0 loses its volume", failures_max=2):
+        release.kubectl("delete", "pvc", "data-kv-0", "--wait=false")
+        release.kubectl("delete", "pod", "kv-0")
+        release.wait_until_ready(3)
+        load.wait_until_healthy(3)
+
+
+def update_while_a_pod_is_ill(processes, release, load):
+    release.signal("kv-0", "STOP")
+    wait_for("kv-0 not to be ready", lambda: not release.pods()["kv-0"][1])
+    load.wait()
+    with load.during("all pods are updated while kv-0 hangs", failures_max=2):
+        before, helm = release.pods(), processes.start("helm", release.upgrade_command({"env.KV_LOG": "info"}))
+
+        def has_ended():
+            nonlocal fewest
+            fewest = min(fewest, sum(ready for _, ready in release.pods().values()))
+            return helm.poll() is not None
+
+        fewest = 2
+        wait_for("the upgrade", has_ended, 700)
+        check(helm.returncode == 0, processes.log("helm").read_text())
+        release.wait_until_ready(3)
+        check(all(uid != before[name][0] for name, (uid, _) in release.pods().items()), "a pod was not replaced")
+        first = next(line for line in release.kubectl("logs", "job/kv-update").splitlines() if "replacing" in line)
+        check(first == "replacing kv-0", f"the update began with {first}")
+        say(f"Kubernetes counted at least {fewest} pods as ready")
+
+
+def scale(release, load):
+    for nodes, failures_max in [(5, 0), (3, 2), (4, 0)]:
+        with load.during(f"the cluster goes to {nodes} nodes", failures_max):
+            release.upgrade({"nodes": nodes})
+            release.wait_until_ready(nodes)
+            load.wait_until_healthy(nodes)
+
+
+def back_up_and_restore(release, load):
+    saved = load.writes()
+    release.kubectl("create", "job", "--from=cronjob/kv-backup", "backup")
+    release.kubectl("wait", "--for=condition=Complete", "job/backup", "--timeout=240s")
+    release.kubectl("delete", "pod/load", "job/backup")
+    output([*release.helm_words, "uninstall", "kv"])
+    release.kubectl("delete", "pvc", "-l", "app.kubernetes.io/instance=kv")
+    release.upgrade({"restore": "true", "nodes": 3})
+    kubectl = " ".join(release.kubectl_words)
+    latest = f"{kubectl} exec kv-backups -- sh -c 'cat $(ls -d kv-* | tail -1)'"
+    wait_for("kv-0 to wait for a backup", lambda: "reading a backup" in release.kubectl("logs", "kv-0", "-c", "kv"), 180)
+    release.kubectl("wait", "--for=condition=Ready", "pod/kv-backups", "--timeout=120s")
+    output(["bash", "-ec", f"set -o pipefail; {latest} | {kubectl} exec -i kv-0 -c kv -- sh -c 'cat >/tmp/restore'"])
+    release.wait_until_ready(3)
+    load.check_kept(saved)
+    release.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=kv")
+    release.wait_until_ready(3)
+    load.check_kept(saved)
+    say(f"the scheduled backup restores {len(saved)} writes, and they outlast the deletion of all pods")
+
+
+def chart(processes, options):
+    release = Release(options)
+    release.kubectl("create", "namespace", options.name)
+    try:
+        release.create("PersistentVolumeClaim", "backups", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
+        release.upgrade({})
+        release.wait_until_ready(3)
+        check("linux" in release.admin("members"), "the members have no zone")
+        load = start_load(release)
+        break_pods(release, load)
+        update_while_a_pod_is_ill(processes, release, load)
+        scale(release, load)
+        back_up_and_restore(release, load)
+    finally:
+        processes.log("kubernetes").write_text(release.logs())
+        run([*release.helm_words, "uninstall", "kv"])
+        run([*release.kubectl_words, "delete", "namespace", options.name])
