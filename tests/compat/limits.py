@@ -7,8 +7,8 @@ import grpc
 import tools
 from aetcd import rpc
 from differential import Client
-from processes import check, say, side_by_side, wait_for
-from stores import Etcd, Kv
+from processes import check, fetch, say, side_by_side, wait_for
+from stores import BUDGET_MIB, Etcd, Kv
 
 MANY = 25_000
 
@@ -42,7 +42,47 @@ def count(client, start):
 
 
 def long_key(_, client):
-    return outcome(client, "Put", rpc.PutRequest(key=b"k" * 1_025))
+    """The length of the key in a range and in a watch."""
+    key = bytes(range(250)) * 32
+    if isinstance(revision := outcome(client, "Put", rpc.PutRequest(key=key), lambda it: it.header.revision), str):
+        return revision
+    events = first_events(client, {"key": key, "range_end": key + b"z", "start_revision": revision})
+    return len(client.call("Range", rpc.RangeRequest(key=key)).kvs[0].key), len(events[0].kv.key)
+
+
+def first_events(client, watch):
+    call = rpc.WatchStub(client.channel).Watch(iter([rpc.WatchRequest(create_request=watch)]), timeout=60)
+    events = next(response.events for response in call if response.events)
+    call.cancel()
+    return events
+
+
+def many_operations(_, client):
+    return outcome(client, "Txn", rpc.TxnRequest(success=[{"request_range": {"key": b"k"}}] * 129))
+
+
+def compare_of_many_keys(_, client):
+    compare = {**prefix(b"read/"), "target": "VERSION", "result": "GREATER", "version": 0}
+    return outcome(client, "Txn", rpc.TxnRequest(compare=[compare]), lambda it: it.succeeded)
+
+
+def replacing_large_values(_, client):
+    fill(client, b"replaced/", 20, 1_000_000)
+    puts = [{"request_put": {"key": b"replaced/%07d" % number}} for number in range(20)]
+    return outcome(client, "Txn", rpc.TxnRequest(success=puts))
+
+
+def keys_of_a_huge_lease(_, client):
+    if not isinstance(client.call("LeaseGrant", rpc.LeaseGrantRequest(ID=8, TTL=3_600)), str):
+        fill(client, b"h", 260_000, 1, lease=8)
+    return outcome(client, "LeaseTimeToLive", rpc.LeaseTimeToLiveRequest(ID=8, keys=True), lambda it: len(it.keys))
+
+
+def unread_renewals(_, client):
+    """Sends all of them at once on one stream."""
+    client.call("LeaseGrant", rpc.LeaseGrantRequest(ID=9, TTL=600))
+    renewals = iter([rpc.LeaseKeepAliveRequest(ID=9)] * 1_500)
+    return sum(it.TTL > 0 for it in rpc.LeaseStub(client.channel).LeaseKeepAlive(renewals, timeout=120))
 
 
 def large_value(_, client):
@@ -107,12 +147,14 @@ def large_lease(_, client):
 
 
 def watch_of_a_large_delete(store, client):
-    """The sizes of the responses that a program in Go sees."""
+    """The sizes of the responses that a program in Go sees. A client that cannot join fragments must see the same."""
     fill(client, b"watched/", MANY)
     revision = client.call("DeleteRange", rpc.DeleteRangeRequest(**prefix(b"watched/"))).header.revision
     name, watch = f"watch-{store.names[0]}", ["watch", "--prefix", "watched/", f"--rev={revision}", "-w", "json"]
     store.processes.start(name, [tools.etcd() / "etcdctl", "--endpoints", store.urls[0], *watch])
     lines = wait_for("a response", lambda: store.processes.log(name).read_text().split("\n")[:-1])
+    events = first_events(client, {**prefix(b"watched/"), "start_revision": revision})
+    check(len(events) == MANY, f"the first response has {len(events)} events")
     return [len(json.loads(line)["Events"]) for line in lines]
 
 
@@ -135,26 +177,60 @@ def streams_of_one_connection(_, client):
 
 # Each case with what etcd answers, and what kv answers if the manual says that it differs.
 CASES = [
-    (long_key, "ok", "INVALID_ARGUMENT"),
     (large_value, "INVALID_ARGUMENT", "ok"),
+    (many_operations, "INVALID_ARGUMENT"),
     (read_in_a_transaction, MANY),
-    (read_and_write_in_a_transaction, "ok", "INVALID_ARGUMENT"),
     (nested_transactions, "ok", "INVALID_ARGUMENT"),
-    (sorted_range, 300, "RESOURCE_EXHAUSTED"),
-    (streams_of_one_connection, 300, 168),
     (delete_twice, (MANY, 0, 0)),
     (delete_with_previous_values, (200, 20_000_000)),
     (deletes_in_a_transaction, ([10_000, 40_000, 0], 0)),
     (large_lease, (MANY, 1, 0)),
     (watch_of_a_large_delete, [MANY]),
+    (unread_renewals, 1_500),
 ]
+
+# With higher settings and more memory, kv answers these as etcd does.
+RAISABLE = [
+    (long_key, (8_000, 8_000), "INVALID_ARGUMENT"),
+    (read_and_write_in_a_transaction, "ok", "INVALID_ARGUMENT"),
+    (compare_of_many_keys, True, "INVALID_ARGUMENT"),
+    (replacing_large_values, "ok", "INVALID_ARGUMENT"),
+    (keys_of_a_huge_lease, 260_000, "INVALID_ARGUMENT"),
+    (sorted_range, 300, "RESOURCE_EXHAUSTED"),
+    (streams_of_one_connection, 300, 168),
+]
+
+
+def answers_of(case, store):
+    return case(store, Client(*store.addresses.values()))
+
+
+def raise_limits(processes, store):
+    """Follows the advice of the findings."""
+    report = fetch(f"{store.urls[0]}/v1/cluster")
+    for advice in ["key_bytes_max", "transaction_keys_max", "larger answers"]:
+        check(advice.encode() in report, f"no finding mentions {advice}")
+    store.kv("settings", "key_bytes_max", "8192")
+    store.kv("settings", "transaction_keys_max", "100000")
+    for name in store.names:
+        processes.kill(name)
+        store.commands[name] = [word if word != f"{BUDGET_MIB}MiB" else "2GiB" for word in store.commands[name]]
+    store.start(*store.names)
 
 
 def run(processes, _):
     stores, wrong = [Etcd(processes), Kv(processes)], []
-    for case, *answers in CASES:
-        found = [case(store, Client(*store.addresses.values())) for store in stores]
+    stores[1].kv("settings", "request_timeout_ms", "20000")
+    for case, *answers in CASES + RAISABLE:
+        found = [answers_of(case, store) for store in stores]
         say(f"{case.__name__.replace('_', ' ')}: etcd {found[0]}, kv {found[1]}")
         if found != [answers[0], answers[-1]]:
             wrong.append(case.__name__)
+    raise_limits(processes, stores[1])
+    for case, in_etcd, _before in RAISABLE:
+        found = answers_of(case, stores[1])
+        say(f"{case.__name__.replace('_', ' ')}, with raised limits: kv {found}")
+        if found != in_etcd:
+            wrong.append(f"{case.__name__} with raised limits")
+    check(answers_of(many_operations, stores[1]) == "ok", "the limit on operations has not grown")
     check(not wrong, f"these are not as documented: {', '.join(wrong)}")

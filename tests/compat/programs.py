@@ -118,3 +118,12 @@ def vault(processes, options):
     last = json.loads(call("vault1", f"secret/{len(values) - 1}"))["data"]["value"]
     check((len(listed), last) == (len(values), values[-1]), f"{len(listed)} secrets are left")
     say("60 MB of secrets outlast the active server and the first leader")
+
+
+def apscheduler(processes, options):
+    store, script = options.store(processes, 3), tools.HERE / "scheduled_jobs.py"
+    output([tools.python("apscheduler"), script, store.addresses[store.names[0]], "add"], timeout=600)
+    processes.kill(store.leader())
+    output([tools.python("apscheduler"), script, store.addresses[store.leader()], "run"], timeout=600)
+    check(count(store, "/apscheduler/", "/apscheduler0") == 0, "the jobs are still stored")
+    say("21,000 jobs outlast their scheduler and the first leader; one runs, and all are removed")

@@ -35,6 +35,7 @@ PARTS = {
     "minio": ("programs", "minio"),
     "terraform": ("programs", "terraform"),
     "vault": ("programs", "vault"),
+    "apscheduler": ("programs", "apscheduler"),
     "moving": ("moving", "run"),
 }
 EXAMPLES = {"kubernetes": ("control_plane", "example"), "patroni": ("patroni_cluster", "example")}
@@ -66,7 +67,7 @@ def run_part(name, module, function, options):
         return False
     except KeyboardInterrupt:
         shutil.rmtree(folder, ignore_errors=True)
-        sys.exit(0 if options.example else 130)
+        sys.exit(0 if getattr(options, "example", None) else 130)
     shutil.rmtree(folder, ignore_errors=True)
     print(f"    {name} passed in {time.monotonic() - start:.0f} s", flush=True)
     return True

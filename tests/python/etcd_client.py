@@ -116,11 +116,11 @@ async def large_range(address):
 
 
 async def large_delete(address, count):
-    """Each of two watches on one stream gets all keys below `k`, in fragments with nothing else between them."""
+    """Each of two watches on one stream gets all keys below `k`: in one response, or in fragments if it asks."""
     async with client(address) as store:
         stream, count = rpc.WatchStub(store.channel).Watch(), int(count)
-        for _ in range(2):
-            await stream.write(rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"k", range_end=b"l")))
+        for fragment in [False, True]:
+            await stream.write(rpc.WatchRequest(create_request={"key": b"k", "range_end": b"l", "fragment": fragment}))
             expect((await stream.read()).created, True)
         deleted = await rpc.KVStub(store.channel).DeleteRange(rpc.DeleteRangeRequest(key=b"k", range_end=b"l"))
         expect(deleted.deleted, count)
@@ -133,7 +133,8 @@ async def large_delete(address, count):
             expect((len(changed), len({it.key for it in changed})), (count, count))
             revision = deleted.header.revision
             expect({it.mod_revision for it in changed}, {revision})
-            expect([part.header.revision for part in parts], [revision - 1] * (len(parts) - 1) + [revision])
+            expect({part.header.revision for part in parts}, {revision})
+            expect(len(parts) > 1, parts[0].watch_id == 1)
             expect(len({part.watch_id for part in parts}), 1)
             watches.add(parts[0].watch_id)
         expect(len(watches), 2)

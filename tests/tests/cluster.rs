@@ -103,7 +103,7 @@ fn listed_nodes_of_another_cluster_are_reported() {
     for (node, other) in [(0, 1), (1, 0)] {
         let (node, other) = (&cluster.nodes[node], &cluster.nodes[other]);
         node.wait_for_log(&format!("the node at {} belongs to another cluster", other.address));
-        node.wait_for_log("with an empty data folder");
+        node.wait_for_log("Delete no data folder before");
         serves(node, &node.name, "its own");
         assert_eq!(node.get("/v1/status").expect(200).json()["cluster"]["members"], 1);
     }

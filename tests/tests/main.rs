@@ -15,6 +15,7 @@ mod dkv;
 mod errors;
 mod etcd;
 mod eventual;
+mod examples;
 #[cfg(target_os = "linux")]
 mod faults;
 mod fixtures;

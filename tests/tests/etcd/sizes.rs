@@ -94,6 +94,30 @@ fn a_finding_comes_before_a_sorted_range_is_refused() {
 }
 
 #[test]
+fn findings_name_the_settings_that_allow_longer_keys_and_larger_transactions() {
+    let mut cluster = cluster(1, &[BUDGET]);
+    let long = "k".repeat(8 << 10);
+    let put = json!({ "request_put": { "key": long } });
+    let both = json!({ "success": [put, { "request_range": { "key": "k", "range_end": "l" } }] });
+    let call = |node: &NodeProcess| Etcd::at(node).call("kv/txn", both.clone()).map(drop);
+    fill_many(&cluster.nodes[0], 0);
+    for (setting, value) in [("key_bytes_max", long.len()), ("transaction_keys_max", 30_000)] {
+        assert!(call(&cluster.nodes[0]).is_err());
+        wait_for_text(&format!("Raise the setting {setting}"), || {
+            cluster.nodes[0].fetch("/v1/cluster").text()
+        });
+        cluster.configure(&json!({ setting: value, "request_timeout_ms": 10_000 }));
+    }
+    assert!(call(&cluster.nodes[0]).is_ok());
+    let node = &mut cluster.nodes[0];
+    node.kill();
+    node.start();
+    let found =
+        eventually("the node reads", || Etcd::at(node).call("kv/range", json!({ "key": long })));
+    assert_eq!(found["count"], "1");
+}
+
+#[test]
 fn a_delete_returns_more_records_than_one_step_may() {
     let cluster = cluster(1, &[BUDGET]);
     fill(&cluster.nodes[0], 20);

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
-use kv_tests::{Cluster, Events, NodeProcess, Ran, eventually};
+use kv_tests::{Cluster, Events, Execute, NodeProcess, Ran, eventually, wait_for_text};
 use serde_json::json;
 
 use super::{Section, fill, has_keys, start_empty};
@@ -37,7 +37,7 @@ fn scheduled_backups_are_verified_and_rotated() {
     assert_eq!([&names[0], &names[2]], ["kv-2002-01-01T000000Z", "other"]);
     // This would keep none.
     section.shell(&script.replace(" 2", " 0"), node).exits(2);
-    assert!(folder.join(&names[1]).join("manifest.json").exists());
+    node.command(&["backup", "--verify"]).arg(folder.join(&names[1])).run().ok();
 }
 
 #[test]
@@ -86,6 +86,14 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     section.run(new);
     has_keys(new);
     new.get("/v1/strong/watch?after=3.3").expect(410);
+
+    // The option may stay.
+    for node in &mut cluster.nodes[..2] {
+        node.kill();
+        node.start();
+    }
+    cluster.wait_settled(4);
+    has_keys(&cluster.nodes[0]);
 
     // The first node loses its disk, and still has the option.
     cluster.nodes[0].kill();
@@ -180,4 +188,55 @@ fn a_bad_backup_is_refused() {
 
 fn restoring(folder: &Path, name: &str, backup: &Path) -> NodeProcess {
     NodeProcess::new(folder, name, &["--restore", backup.to_str().unwrap()])
+}
+
+#[test]
+fn a_stream_restores_a_cluster_only_if_it_is_whole() {
+    let (mut cluster, shell) = (Cluster::start(1), Section::empty());
+    fill(&cluster);
+    let node = &mut cluster.nodes[0];
+    let save =
+        "kv backup - | gzip > $BACKUP.gz; gunzip < $BACKUP.gz | tee $BACKUP | kv backup --verify -";
+    assert!(shell.shell(save, node).ok().contains("is intact"));
+    node.delete("/v1/strong/keys/k1").expect(200);
+    let cut = "head -c $(($(wc -c < $BACKUP) - 1)) $BACKUP";
+    shell.shell(&format!("{cut} | kv restore -"), node).prints(11, "ends early");
+    node.get("/v1/strong/keys/k1").expect(404);
+    shell.shell("kv restore - < $BACKUP", node).ok();
+    has_keys(node);
+    shell.shell("kv backup s3://bucket/kv", node).prints(2, "kv backup - | aws s3 cp");
+    shell.shell("kv backup - > /dev/full", node).prints(2, "the stream is incomplete");
+
+    node.kill();
+    fs::remove_dir_all(&node.data).unwrap();
+    let start = format!("{cut} | kv node --listen 127.0.0.1:0 --data $DATA --restore -");
+    shell.shell(&start, node).prints(11, "ends early");
+    assert_eq!(fs::read_dir(&node.data).unwrap().count(), 1, "there is only the lock");
+    node.add_arguments(&["--restore", &shell.backup().display().to_string()]).start();
+    cluster.wait_settled(1);
+    has_keys(&cluster.nodes[0]);
+
+    // Another backup in the same place is not what the folder has.
+    let node = &mut cluster.nodes[0];
+    shell.shell("kv backup - > $BACKUP", node).ok();
+    node.kill();
+    node.fails_to_start().says(2, "already contains the data");
+}
+
+#[test]
+fn both_sides_of_two_clusters_say_which_has_the_older_data() {
+    let mut cluster = Cluster::start(3);
+    fill(&cluster);
+    cluster.kill_all();
+    for node in &mut cluster.nodes[1..] {
+        fs::remove_dir_all(&node.data).unwrap();
+        node.start();
+    }
+    eventually("the empty nodes found a cluster", || cluster.nodes[1].get("/ready").is(200));
+    cluster.nodes[0].start();
+    let [old, new] = [0, 1].map(|node| &cluster.nodes[node]);
+    wait_for_text("This cluster has the older data", || old.command(&["status"]).run().out);
+    wait_for_text(&format!("The cluster of {} has the older data", old.name), || {
+        new.command(&["status"]).run().out
+    });
 }

@@ -240,8 +240,46 @@ fn the_image_serves_neither_public_addresses_nor_other_nodes() {
         other ip address add 203.0.113.2/32 dev there && ip route add 203.0.113.2 dev here
         ask private http 7101 /v1/status
         ask public http 7101 /v1/status --interface 203.0.113.2
-        ask node http 7101 /ws/peer",
+        ask node http 7101 /ws/peer
+        ask probe http 7101 /livez --interface 203.0.113.2
+        for host in host.docker.internal kv-0.kv-nodes.default.svc.cluster.local. svc.example.com; do
+          ask name http 7101 /v1/status -H \"Host: $host\"
+        done",
         variables.join(" ")
     ));
-    assert_eq!(output, ["private 200", "public 403", "node 403"]);
+    let names = ["name 200", "name 200", "name 403"];
+    assert_eq!(
+        output,
+        [&["private 200", "public 403", "node 403", "probe 200"][..], &names].concat()
+    );
+}
+
+#[test]
+fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
+    let page = include_str!("../../../docs/three-hosts.md");
+    let blocks = page.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap());
+    let tools = concat!(env!("CARGO_MANIFEST_DIR"), "/deployments/without_systemd");
+    let output = follow(&format!(
+        r#"{THIRD_MACHINE}
+        unset -f kv
+        mkdir bin && ln -s "$KV" bin/kv
+        export PATH={tools}:$PWD/bin:$PATH HOSTS=$PWD/hosts MACHINE_1=$$ MACHINE_2=$other MACHINE_3=$third no_proxy='*'
+        trap 'kill $other $third $(cat hosts/*/pid)' EXIT
+        sh -ec '{}' > printed 2>&1 || cat printed hosts/*/log
+        grep -oE 'of 3 members|^world|the backup is intact' printed | uniq
+        . cluster/client.env
+        KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'needs --write for eventual/hello'
+        (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
+        kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
+        kv auth token app short.token --days 3 && kv get --keyspace strong app/hello --token-file short.token > answer
+        kv status | grep -om1 'certificate of app expires in'"#,
+        blocks.collect::<String>()
+    ));
+    let expected =
+        ["of 3 members", "world", "the backup is intact", "needs --write for eventual/hello"];
+    assert_eq!(
+        output,
+        [&expected[..], &["requires a token", "Write https://", "certificate of app expires in"]]
+            .concat()
+    );
 }

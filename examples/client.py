@@ -1,0 +1,16 @@
+"""What both examples need: one request to kv, with Python's own library."""
+
+import urllib.error
+import urllib.request
+
+
+def call(node, method, path, body=None, headers=None):
+    """Returns the status, the headers and the body. A node that does not answer has the status 0."""
+    request = urllib.request.Request(f"http://{node}{path}", body, headers or {}, method=method)
+    try:
+        with urllib.request.urlopen(request, timeout=10) as response:
+            return response.status, response.headers, response.read()
+    except urllib.error.HTTPError as response:
+        return response.code, response.headers, response.read()
+    except OSError:
+        return 0, {}, b""
