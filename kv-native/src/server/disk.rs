@@ -458,6 +458,19 @@ mod tests {
     }
 
     #[test]
+    fn large_log_writes_are_left_to_the_thread_that_syncs() {
+        let (_folder, path, mut disk) = disk();
+        let all = Vec::from_iter((0..3 * ROOM).map(|at| (at % 251) as u8));
+        disk.create(LOG, 3 * ROOM).unwrap();
+        for part in [0..10, 10..2_000_000, 2_000_000..2_000_010, 2_000_010..all.len()] {
+            disk.write_at(LOG, part.start as u64, &all[part]).unwrap();
+        }
+        assert!(seen_by_others(&path) == vec![0; all.len()]);
+        assert_eq!(disk.log_sync().sync(upto(LOG)).unwrap().offset, 3 * ROOM);
+        assert!(seen_by_others(&path) == all);
+    }
+
+    #[test]
     fn zeros_written_ahead_do_not_change_what_is_read() {
         let (_folder, path, mut disk) = disk();
         disk.create(LOG, ROOM).unwrap();
@@ -562,7 +575,7 @@ mod tests {
                     sync.sync(upto(LOG)).unwrap();
                 }
             });
-            // After a small record the next sync writes zeros; a large one is written at once.
+            // After a small record the next sync writes zeros.
             while end + 200_040 <= room {
                 disk.write_at(LOG, end, &[7; 40]).unwrap();
                 while byte_seen_by_others(&path, end) != 7 {}

@@ -1,7 +1,7 @@
 //! An open file, and the write buffer of a log segment.
 //!
-//! Consecutive records of a log are buffered in memory, and written by the thread that syncs or reads the file. Only a
-//! record that the buffer has no room for is written at once. There are two locks: `pending` is held only while memory is copied, so an
+//! Consecutive records of a log are buffered in memory, and written by the thread that syncs or reads the file. The
+//! store limits how many are not synced. There are two locks: `pending` is held only while memory is copied, so an
 //! append does not wait while another thread writes to the file under `writing`.
 //! Only bytes within the length that a file was created with are buffered. Their disk space is reserved, so
 //! a full disk cannot make them fail later.
@@ -23,8 +23,8 @@ use kv_core::storage::disk::DiskError;
 use super::folder::{disk_error, is_exhausted};
 use crate::server::mutex::lock;
 
-/// The most bytes in the buffer. Copies of large values would exceed the memory budget.
-const BUFFER_BYTES: usize = 1 << 20;
+/// The buffer consists of pieces of up to this many bytes, so that it grows without moving, and shrinks while it is written.
+const PIECE_BYTES: usize = 256 << 10;
 /// How many bytes ahead of the end of a log zeros are written.
 const ZEROS_AHEAD: u64 = 256 * 1_024;
 /// The largest sync, in bytes, for which zeros are written ahead.
@@ -64,7 +64,9 @@ struct Buffer {
 #[derive(Debug, Default)]
 struct Pending {
     offset: u64,
-    bytes: Vec<u8>,
+    /// The full pieces, and the last one, which is empty only if there are no bytes.
+    full: Vec<Vec<u8>>,
+    last: Vec<u8>,
     /// The number of writes since the file was opened.
     writes: u64,
     /// Where the latest write ended.
@@ -76,7 +78,7 @@ struct Pending {
 /// How far a log segment has been written to its file.
 #[derive(Debug, Default)]
 struct Writing {
-    /// The other half of the buffer, empty while no thread writes to the file.
+    /// Takes turns with the last piece. It is empty while no thread writes to the file.
     spare: Vec<u8>,
     /// The end of the written records.
     end: u64,
@@ -241,11 +243,16 @@ impl OpenFile {
     /// even a full disk, is a failure of the device.
     fn write_buffer(&self, buffer: &Buffer, writing: &mut Writing) -> Result<u64, DiskError> {
         let mut pending = lock(&buffer.pending);
-        let (offset, end) = (pending.offset, pending.end);
-        mem::swap(&mut pending.bytes, &mut writing.spare);
+        let (offset, end, full) = (pending.offset, pending.end, mem::take(&mut pending.full));
+        mem::swap(&mut pending.last, &mut writing.spare);
         drop(pending);
-        let written = with_retries(|| self.file.write_all_at(&writing.spare, offset));
-        let bytes = writing.spare.len() as u64;
+        let mut bytes = 0;
+        let mut write = |piece: &[u8]| {
+            with_retries(|| self.file.write_all_at(piece, offset + bytes))
+                .map(|()| bytes += piece.len() as u64)
+        };
+        let written =
+            full.into_iter().try_for_each(|it| write(&it)).and_then(|()| write(&writing.spare));
         writing.wrote(offset, bytes);
         writing.spare.clear();
         written.map(|()| end).map_err(|error| self.fail(error))
@@ -295,17 +302,21 @@ impl OpenFile {
 }
 
 impl Buffer {
-    /// Returns false if the bytes do not follow those in the buffer, or are too many for it.
+    /// Returns false if the bytes do not follow those in the buffer.
     fn add(&self, offset: u64, bytes: &[u8]) -> bool {
         let mut pending = lock(&self.pending);
-        if pending.bytes.is_empty() {
+        if pending.last.is_empty() {
             pending.offset = offset;
-        }
-        let end = pending.offset + pending.bytes.len() as u64;
-        if end != offset || BUFFER_BYTES < pending.bytes.len() + bytes.len() {
+        } else if pending.end != offset {
             return false;
         }
-        pending.bytes.extend_from_slice(bytes);
+        for part in bytes.chunks(PIECE_BYTES) {
+            if PIECE_BYTES < pending.last.len() + part.len() {
+                let full = mem::take(&mut pending.last);
+                pending.full.push(full);
+            }
+            pending.last.extend_from_slice(part);
+        }
         self.count_write(&mut pending, offset + bytes.len() as u64);
         true
     }
