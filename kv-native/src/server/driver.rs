@@ -24,6 +24,7 @@ mod events;
 mod handle;
 mod inquiries;
 mod links;
+mod published;
 mod queues;
 mod request_trace;
 mod users;
@@ -51,7 +52,7 @@ use kv_core::model::message::cluster::ClusterMessage;
 use kv_core::model::message::{Hello, Message};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{BadClaim, Halt, Node, claims_place};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -62,6 +63,7 @@ use super::meter::Meter;
 use super::recorder::Recorder;
 use super::workers::{Readers, Workers};
 use links::{Framer, Links};
+use published::Publisher;
 use queues::{AnswerSender, ClientRequest, Queues};
 use users::CurrentUntil;
 
@@ -133,7 +135,7 @@ pub(crate) struct Driver {
     limits: Arc<Limits>,
     recorder: Recorder,
     taps: Vec<Tap>,
-    status: watch::Sender<Arc<PublishedState>>,
+    status: Publisher<PublishedState>,
     status_stale: bool,
     current_until: Arc<CurrentUntil>,
     phase: Phase,
@@ -149,8 +151,7 @@ pub(crate) fn start(
     recorder: Recorder,
 ) -> io::Result<(Handle, oneshot::Receiver<Ending>)> {
     let links = Links::new(node.hello().node, BacklogLimits::of_share(limits.budget.outgoing()));
-    let (status, status_seen) =
-        watch::channel(Arc::new(PublishedState::of(&node, &links, clock.now().mono)));
+    let (status, status_seen) = Publisher::new(PublishedState::of(&node, &links, clock.now().mono));
     let (handle, queues) = Handle::new(status_seen, limits, clock);
     let workers = Workers::start(&disk, handle.reporter())?;
     let readers = Readers::new(&disk, handle.reporter());
@@ -350,7 +351,7 @@ impl Driver {
     }
 
     fn review_links(&mut self) {
-        let (now, status) = (self.handled_at, Arc::clone(&self.status.borrow()));
+        let (now, status) = (self.handled_at, Arc::clone(&self.status.latest()));
         let Some(layout) = &status.layout else { return };
         let is_member = |peer: &Hello| layout.is_member(peer.node, peer.incarnation);
         let is_large = layout.is_large(self.node.settings()) && status.is_member();
@@ -491,7 +492,7 @@ impl Driver {
                     if event.kind == EventKind::LargeTransaction {
                         self.limits.note_near(NearLimit::Transaction);
                     }
-                    events::log(&event, &self.status.borrow(), &self.recorder);
+                    events::log(&event, &self.status.latest(), &self.recorder);
                 }
             }
         }
@@ -510,10 +511,10 @@ impl Driver {
     /// Publishes the status if it has changed.
     fn publish(&mut self) {
         self.status_stale |=
-            self.status.borrow().first_shard != PublishedState::first_shard_of(&self.node);
+            self.status.latest().first_shard != PublishedState::first_shard_of(&self.node);
         if std::mem::take(&mut self.status_stale) {
             let now = self.clock.mono();
-            self.status.send_replace(Arc::new(PublishedState::of(&self.node, &self.links, now)));
+            self.status.replace(PublishedState::of(&self.node, &self.links, now));
         }
         self.current_until.set(self.node.users_current_until());
     }

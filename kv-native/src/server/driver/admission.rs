@@ -125,7 +125,7 @@ impl Handle {
     }
 
     fn may_recover(&self) -> bool {
-        !self.shared.clients.is_closed() && self.shared.status.borrow().is_member()
+        !self.shared.clients.is_closed() && self.shared.status.latest().is_member()
     }
 
     /// Waits for the end of a pause, or for a change such as a new link.

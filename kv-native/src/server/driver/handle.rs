@@ -23,6 +23,7 @@ use tokio::time::timeout;
 use super::Caller;
 use super::inquiries::Inquiries;
 use super::links::Links;
+use super::published::Published;
 use super::queues::{Arrival, ClientRequest, Control, Queues};
 use super::users::CurrentUntil;
 use crate::server::clock::{SystemClock, duration};
@@ -52,7 +53,7 @@ pub(super) struct Shared {
     pub(super) clients: Sender<ClientRequest>,
     pub(super) watches: Sender<ClientRequest>,
     next_request: AtomicU64,
-    pub(super) status: watch::Receiver<Arc<PublishedState>>,
+    pub(super) status: Published<PublishedState>,
     pub(super) current_until: Arc<CurrentUntil>,
     pub(super) windows: Arc<Windows>,
     inquiries: Inquiries,
@@ -125,7 +126,7 @@ impl PublishedState {
 
 impl Handle {
     pub(super) fn new(
-        status: watch::Receiver<Arc<PublishedState>>,
+        status: Published<PublishedState>,
         limits: &Arc<Limits>,
         clock: SystemClock,
     ) -> (Self, Queues) {
@@ -136,7 +137,7 @@ impl Handle {
         // A watch must never wait for a place. While its client does not read, it would keep that place from others.
         let (watches, watches_out) = mpsc::channel(Semaphore::MAX_PERMITS);
         let (next_request, windows) = (AtomicU64::new(1), Arc::default());
-        let inquiries = Inquiries::new(control.clone(), status.clone());
+        let inquiries = Inquiries::new(control.clone(), status.changes());
         let shared = Shared {
             control,
             urgent,
@@ -206,10 +207,10 @@ impl Handle {
 
     /// Waits until this node is in a cluster, but no longer than a request may take.
     pub(crate) async fn when_member(&self) {
-        if self.shared.status.borrow().layout.is_some() {
+        if self.shared.status.latest().layout.is_some() {
             return;
         }
-        let mut status = self.shared.status.clone();
+        let mut status = self.shared.status.changes();
         let member = status.wait_for(|status| status.layout.is_some());
         // After a timeout, the request itself fails, and the client gets that error.
         let _ = timeout(self.default_time_limit(), member).await;
@@ -217,7 +218,7 @@ impl Handle {
 
     /// The time limit of a request that does not set one.
     pub(super) fn default_time_limit(&self) -> Duration {
-        duration(self.shared.status.borrow().settings.span(Setting::RequestTimeoutMs))
+        duration(self.shared.status.latest().settings.span(Setting::RequestTimeoutMs))
     }
 
     /// Logs a change of the cluster, and sends it without trying again.
@@ -277,12 +278,12 @@ impl Handle {
 
     /// What the node last published about itself. This does not wait for the node.
     pub(crate) fn status(&self) -> Arc<PublishedState> {
-        Arc::clone(&self.shared.status.borrow())
+        Arc::clone(&self.shared.status.latest())
     }
 
     /// A receiver that is notified whenever [`Self::status`] changes.
     pub(crate) fn status_watch(&self) -> watch::Receiver<Arc<PublishedState>> {
-        self.shared.status.clone()
+        self.shared.status.changes()
     }
 
     /// Queues what arrived over a link; waits while the queue is full.

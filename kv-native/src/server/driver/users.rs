@@ -57,7 +57,7 @@ impl Handle {
 
     /// What the caller may do, by the published users.
     pub(crate) fn permissions(&self) -> Permissions<'_> {
-        let status = self.shared.status.borrow();
+        let status = self.shared.status.latest();
         let auth = status.layout.as_ref().map(|layout| &layout.auth);
         Permissions::new(&self.caller, auth, SystemClock::wall())
     }

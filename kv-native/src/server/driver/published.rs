@@ -1,0 +1,45 @@
+//! A value that one task replaces now and then. Others read it without a lock, or wait for the next one.
+
+use std::sync::Arc;
+
+use arc_swap::{ArcSwap, Guard};
+use tokio::sync::watch::{self, Receiver, Sender};
+
+pub(super) struct Publisher<T> {
+    latest: Arc<ArcSwap<T>>,
+    changes: Sender<Arc<T>>,
+}
+
+pub(super) struct Published<T> {
+    latest: Arc<ArcSwap<T>>,
+    changes: Receiver<Arc<T>>,
+}
+
+impl<T> Publisher<T> {
+    pub(super) fn new(first: T) -> (Self, Published<T>) {
+        let latest = Arc::new(ArcSwap::from_pointee(first));
+        let (sender, changes) = watch::channel(latest.load_full());
+        (Self { latest: Arc::clone(&latest), changes: sender }, Published { latest, changes })
+    }
+
+    pub(super) fn latest(&self) -> Guard<Arc<T>> {
+        self.latest.load()
+    }
+
+    /// Whoever learns of the change finds the new value as the latest.
+    pub(super) fn replace(&self, value: T) {
+        self.latest.store(Arc::new(value));
+        self.changes.send_replace(self.latest.load_full());
+    }
+}
+
+impl<T> Published<T> {
+    pub(super) fn latest(&self) -> Guard<Arc<T>> {
+        self.latest.load()
+    }
+
+    /// The receiver closes when the publisher is dropped.
+    pub(super) fn changes(&self) -> Receiver<Arc<T>> {
+        self.changes.clone()
+    }
+}
