@@ -48,6 +48,8 @@ pub(crate) enum Bench {
     Repair(Passed),
     /// How costs grow from 1 to 100 nodes and up to 10 million keys: the tables of docs/scaling.md.
     Scaling(Passed),
+    /// A search in the simulator, compared with another build of kv.
+    Search(Passed),
     /// The cost of a cluster secret and TLS.
     Secure(Passed),
     /// The simulator's events per second, natively and in WebAssembly, and the speed of the checkers.
@@ -76,6 +78,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Raft => raft(),
         Bench::Repair(it) => clusters("repair", &it.options),
         Bench::Scaling(it) => scaling(&it.options),
+        Bench::Search(it) => clusters("search", &it.options),
         Bench::Secure(it) => clusters("secure", &it.options),
         Bench::Sim => simulator(),
         Bench::Strong(it) => clusters("strong", &it.options),

@@ -57,6 +57,7 @@ mod proxy;
 mod repair;
 mod rounds;
 mod scaling;
+mod search;
 mod secure;
 mod servers;
 mod slow_reads;
@@ -114,6 +115,7 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
             compare(&options.comparison(), plan, options).await?;
         }
         Benchmark::Causal { .. } => print!("{}", causal::run(plan, options).await?),
+        Benchmark::Search => search::run(plan, options)?,
         Benchmark::Secure => print!("{}", secure::run(plan, options).await?),
         Benchmark::Proxy => print!("{}", proxy::run(plan, options).await?),
         Benchmark::Overload { target, bytes } => overload::run(target, *bytes, options).await?,

@@ -113,6 +113,8 @@ pub(crate) enum Benchmark {
         #[arg(long)]
         slow_reads: bool,
     },
+    /// A search in the simulator, compared with --baseline
+    Search,
     /// The cost of a cluster secret and TLS for the strong keyspace
     Secure,
     /// The proxy, in front of the eventual keyspace (10 minutes)

@@ -32,7 +32,7 @@ struct Goal {
     limit: Limit,
 }
 
-enum Limit {
+pub(crate) enum Limit {
     AtLeast(f64),
     AtMost(f64),
 }
@@ -77,7 +77,7 @@ const EVENTUAL: [Goal; 7] = [
     LATENCY,
 ];
 
-/// The goals against a baseline assume release 0.2.0.
+/// The goals against a baseline assume release 0.2.0, with `bench/serial-time-0.2.0.patch`.
 const SERIAL_TIME: Goal = Goal {
     peer: System::Baseline,
     ..cost("serial time per put", (Operation::Put, 64), |it| it.serial, 0.65)
@@ -95,7 +95,7 @@ const WITH_SLOW_READS: [(&str, Row, Pick, Limit); 3] = [
 ];
 
 impl Limit {
-    fn verdict(&self, value: f64) -> String {
+    pub(crate) fn verdict(&self, value: f64) -> String {
         let (met, limit) = match *self {
             AtLeast(least) => (value >= least, format!("at least {least}")),
             AtMost(most) => (value <= most, format!("at most {most}")),
