@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use protox::prost::Message;
+use protox::prost_reflect::prost_types::field_descriptor_proto::Type;
 
 /// Bytes in JSON are in base64, and empty if they are absent.
 const BASE64: &str =
@@ -71,8 +72,14 @@ fn compile_services(out: &Path) -> Result<(), Box<dyn Error>> {
 
 /// Compiles the messages of etcd's API to Rust, and to the descriptors that give them their JSON form.
 fn compile_etcd_messages(out: &Path) -> Result<(), Box<dyn Error>> {
-    let files = protox::compile(["etcd/v3/etcd.proto"], ["proto"])?;
+    let mut files = protox::compile(["etcd/v3/etcd.proto"], ["proto"])?;
     fs::write(out.join("etcdserverpb.bin"), files.encode_to_vec())?;
+    // prost allows fewer levels than etcd. So a nested transaction stays encoded, and is decoded by itself.
+    let messages = files.file.iter_mut().flat_map(|file| &mut file.message_type);
+    for field in messages.flat_map(|it| &mut it.field).filter(|it| it.name() == "request_txn") {
+        field.set_type(Type::Bytes);
+        field.type_name = None;
+    }
     tonic_prost_build::Config::new().bytes(["."]).enable_type_names().compile_fds(files)?;
     Ok(())
 }

@@ -49,7 +49,10 @@ pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
 /// Puts the checks that every request must pass in front of a router. As one of its layers, they would be cloned and
 /// boxed several times per request.
 pub(crate) fn guarded(router: Router, program: Arc<impl Guarded>) -> Handler {
-    Arc::new(move |peer, request| {
+    Arc::new(move |peer, mut request| {
+        if compat::etcd::has_many_requests(&request) {
+            request = request.map(|body| peer.connection.with_backlog(body));
+        }
         Box::pin(check_all(Arc::clone(&program), router.clone(), peer, request))
     })
 }

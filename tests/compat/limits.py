@@ -81,7 +81,7 @@ def keys_of_a_huge_lease(_, client):
 def unread_renewals(_, client):
     """Sends all of them at once on one stream."""
     client.call("LeaseGrant", rpc.LeaseGrantRequest(ID=9, TTL=600))
-    renewals = iter([rpc.LeaseKeepAliveRequest(ID=9)] * 1_500)
+    renewals = iter([rpc.LeaseKeepAliveRequest(ID=9)] * 10_000)
     return sum(it.TTL > 0 for it in rpc.LeaseStub(client.channel).LeaseKeepAlive(renewals, timeout=120))
 
 
@@ -102,7 +102,7 @@ def read_and_write_in_a_transaction(_, client):
 
 def nested_transactions(_, client):
     inner = request = rpc.TxnRequest()
-    for _level in range(60):
+    for _level in range(128):
         inner = inner.success.add().request_txn
     inner.SetInParent()
     try:
@@ -180,13 +180,13 @@ CASES = [
     (large_value, "INVALID_ARGUMENT", "ok"),
     (many_operations, "INVALID_ARGUMENT"),
     (read_in_a_transaction, MANY),
-    (nested_transactions, "ok", "INVALID_ARGUMENT"),
+    (nested_transactions, "ok"),
     (delete_twice, (MANY, 0, 0)),
     (delete_with_previous_values, (200, 20_000_000)),
     (deletes_in_a_transaction, ([10_000, 40_000, 0], 0)),
     (large_lease, (MANY, 1, 0)),
     (watch_of_a_large_delete, [MANY]),
-    (unread_renewals, 1_500),
+    (unread_renewals, 10_000),
 ]
 
 # With higher settings and more memory, kv answers these as etcd does.

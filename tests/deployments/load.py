@@ -12,7 +12,8 @@ while :; do
     for keyspace in strong eventual; do
         number=$((number + 1))
         kv put --keyspace $keyspace load/$number $number 2>&1
-        echo "write $(date +%s) $keyspace $number $?"
+        status=$?
+        echo "write $(date +%s) $keyspace $number $status"
     done
     sleep 0.2
 done

@@ -84,6 +84,17 @@ async def frequent_progress_requests(store):
             all_created.set()
 
 
+async def nested_transactions(store):
+    """As in etcd, there may be 128 levels. Python cannot decode so many, so the answer stays encoded."""
+    for levels, error in [(128, ""), (129, "etcdserver: too many operations in txn request")]:
+        inner = request = rpc.TxnRequest()
+        for _ in range(levels - 1):
+            inner = inner.success.add().request_txn
+        inner.success.add(request_put={"key": b"nested", "value": b"%d" % levels})
+        expect(await store.channel.unary_unary("/etcdserverpb.KV/Txn")(request.SerializeToString()).details(), error)
+    expect((await store.get(b"nested")).value, b"128")
+
+
 async def cluster(*addresses):
     async with client(addresses[0]) as first, client(addresses[1]) as second:
         await watches(first, second, await keys(first, second))
@@ -92,6 +103,7 @@ async def cluster(*addresses):
         expect(len([member async for member in second.members()]), len(addresses))
         expect((await second.status()).version, "3.5.16")
         await large_answers(first, second)
+        await nested_transactions(first)
         await frequent_progress_requests(first)
 
 

@@ -11,6 +11,7 @@
 
 mod admission;
 mod answer;
+mod backlogs;
 mod gathering;
 mod request;
 mod serve;
@@ -29,15 +30,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
+use axum::body::Body;
 use futures_util::task::AtomicWaker;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 use utoipa::ToSchema;
 
-use super::limits::{Cause, Client, Limits};
+use super::limits::{Cause, Client, Limits, Reservation};
 use super::secure::Channel;
 use crate::server::mutex::lock;
 use answer::Sending;
+use backlogs::Backlogs;
 
 /// How often the deadlines are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -117,6 +120,7 @@ pub(crate) struct Connection {
     is_surplus: AtomicBool,
     /// How the connection is protected; unknown until something was read from it.
     channel: OnceLock<Channel>,
+    backlogs: Backlogs,
 }
 
 /// An open request or link. While it exists, the connection is not idle.
@@ -235,6 +239,7 @@ impl Connections {
             is_served,
             is_surplus,
             channel,
+            backlogs: Backlogs::default(),
         }))
     }
 
@@ -358,6 +363,11 @@ impl Connection {
     /// The flag that each read sets.
     pub(crate) fn has_read(&self) -> &AtomicBool {
         &self.activity.has_read
+    }
+
+    /// Lets many small messages wait in a body of HTTP/2. Call it as soon as the [`Handler`] gets the request.
+    pub(crate) fn with_backlog(&self, body: Body) -> Body {
+        self.backlogs.add(body, Reservation::including(0, &self.all.limits, &self.address))
     }
 
     /// Begins a request or a link. `is_known` says whether its sender may use this process.

@@ -20,7 +20,7 @@ mod reservation;
 mod waiting;
 mod windows;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -134,7 +134,7 @@ impl Limits {
         let (streams, near_at) =
             ((2 * free < 5 * most).then_some(NearLimit::Streams), lock(&self.near_at));
         let recent = near_at.iter().filter(|(_, at)| at.elapsed() < NEAR_LIMIT_AGE);
-        streams.into_iter().chain(recent.map(|(limit, _)| *limit)).collect()
+        Vec::from_iter(BTreeSet::from_iter(recent.map(|(limit, _)| *limit).chain(streams)))
     }
 
     /// The most open calls on a connection with HTTP/2. A client queues further ones, so a burst on one connection never

@@ -127,9 +127,15 @@ pub(super) fn header_block(headers: &[(&str, &str)]) -> Vec<u8> {
 
 /// Reads a frame, and returns its head.
 pub(super) fn skip_frame(stream: &mut TcpStream) -> [u8; 9] {
+    read_frame(stream).0
+}
+
+/// Returns the head and the payload.
+pub(super) fn read_frame(stream: &mut TcpStream) -> ([u8; 9], Vec<u8>) {
     let mut head = [0; 9];
     stream.read_exact(&mut head).expect("the node answers");
     let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
-    stream.read_exact(&mut vec![0; length as usize]).unwrap();
-    head
+    let mut payload = vec![0; length as usize];
+    stream.read_exact(&mut payload).unwrap();
+    (head, payload)
 }

@@ -3,9 +3,11 @@
 use std::io::Write;
 use std::net::TcpStream;
 
-use kv_tests::{NodeProcess, call, wait_for};
+use kv_tests::{NodeProcess, call, wait_for, wait_for_text};
 
-use super::attacker::{self, DATA, HEADERS, RESET, frame, header_block, preface, skip_frame};
+use super::attacker::{
+    self, DATA, HEADERS, RESET, frame, header_block, preface, read_frame, skip_frame,
+};
 use super::memory::BUDGET;
 use super::outsiders::secured;
 use super::{LARGE, metric, read_head, read_until_closed, refusals};
@@ -35,6 +37,50 @@ fn unread(node: &NodeProcess, host: &str, path: &str, count: u32, window: u8) ->
         waiting += u32::from(head[3] == HEADERS && head[4] & END_STREAM == 0);
     }
     (stream, waiting)
+}
+
+/// Opens a stream, and renews the lease 1 many times. Like the Go client of etcd, it puts each request into its own frame.
+fn renewals(count: usize) -> Vec<u8> {
+    let headers = header_block(&[
+        (":method", "POST"),
+        (":scheme", "http"),
+        (":authority", "localhost"),
+        (":path", "/etcdserverpb.Lease/LeaseKeepAlive"),
+        ("content-type", "application/grpc"),
+    ]);
+    let renewal = frame(DATA, 0, 1, b"\0\0\0\0\x02\x08\x01");
+    [preface(0), frame(HEADERS, END_HEADERS, 1, &headers), renewal.repeat(count)].concat()
+}
+
+#[test]
+fn thousands_of_renewals_at_once_are_all_answered() {
+    const COUNT: usize = 6_000;
+    let node = NodeProcess::single(&[BUDGET]);
+    node.post("/v3/lease/grant", br#"{"ID":1,"TTL":600}"#).expect(200);
+    let window = |stream| frame(WINDOW_UPDATE, 0, stream, &(1_u32 << 30).to_be_bytes());
+    let (mut stream, mut responses) = (attacker::connect(&node), Vec::new());
+    let end = frame(DATA, END_STREAM, 1, b"");
+    stream.write_all(&[renewals(COUNT), window(0), window(1), end].concat()).unwrap();
+    loop {
+        match read_frame(&mut stream) {
+            ([_, _, _, DATA, ..], data) => responses.extend(data),
+            ([_, _, _, HEADERS, flags, ..], _) if flags & END_STREAM != 0 => break,
+            _ => {}
+        }
+    }
+    // They are all equal, and each has its length in its fifth byte.
+    assert_eq!(responses.len(), COUNT * (5 + usize::from(responses[4])));
+}
+
+#[test]
+fn requests_that_wait_in_a_stream_take_reserved_memory_and_get_a_finding() {
+    let node = NodeProcess::single(&[BUDGET]);
+    let mut stream = attacker::connect(&node);
+    stream.write_all(&renewals(100_000)).unwrap();
+    wait_for_text("nearly filled one with requests", || node.fetch("/v1/cluster").text());
+    assert!(metric(&node, "kv_body_bytes") > 500_000);
+    drop(stream);
+    wait_for("their memory is free", 0, || metric(&node, "kv_body_bytes"));
 }
 
 #[test]

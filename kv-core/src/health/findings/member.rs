@@ -99,7 +99,7 @@ fn near_limit(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Findin
         .iter()
         .map(|limit| match limit {
             NearLimit::Streams => (
-                "One client keeps most of the streams open that it may.",
+                "One client keeps most of the streams open that it may, or has nearly filled one with requests.",
                 "For more streams, restart the member with a larger --memory and ulimit -n.",
             ),
             NearLimit::Answer => (

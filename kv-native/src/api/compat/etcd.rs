@@ -22,6 +22,8 @@ mod watch;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::Request;
+use axum::http::Version;
 use axum::routing::get;
 
 pub(crate) use self::error::Caller;
@@ -49,6 +51,15 @@ const JSON_PREFIXES: [&str; 2] = ["v3", "v3beta"];
 /// The JSON paths that also exist below `kv/`.
 const ALSO_BELOW_KV: [&str; 3] = ["lease/revoke", "lease/timetolive", "lease/leases"];
 
+const WATCH: &str = "etcdserverpb.Watch/Watch";
+const KEEP_ALIVE: &str = "etcdserverpb.Lease/LeaseKeepAlive";
+
+/// Whether it opens a stream on which clients send requests without waiting for the responses.
+pub(crate) fn has_many_requests(request: &Request) -> bool {
+    request.version() == Version::HTTP_2
+        && matches!(request.uri().path().strip_prefix('/'), Some(WATCH | KEEP_ALIVE))
+}
+
 /// The routes of all calls.
 pub(crate) fn routes() -> Router<Arc<App>> {
     let mut router = Router::new()
@@ -75,11 +86,11 @@ fn calls() -> Vec<(&'static str, &'static str, Handlers)> {
         ("etcdserverpb.KV/DeleteRange", "kv/deleterange", listing::handlers(range::delete)),
         ("etcdserverpb.KV/Txn", "kv/txn", frequent(keys::txn)),
         ("etcdserverpb.KV/Compact", "kv/compaction", unary(keys::compact)),
-        ("etcdserverpb.Watch/Watch", "watch", streams(watch::serve)),
+        (WATCH, "watch", streams(watch::serve)),
         ("etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(leases::grant)),
         ("etcdserverpb.Lease/LeaseRevoke", "lease/revoke", unary(leases::revoke)),
         (
-            "etcdserverpb.Lease/LeaseKeepAlive",
+            KEEP_ALIVE,
             "lease/keepalive",
             streams(|client, all| pieces::whole(leases::keep_alive(client, all))),
         ),

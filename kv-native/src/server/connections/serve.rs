@@ -2,9 +2,10 @@
 
 use std::convert::Infallible;
 use std::error::Error;
+use std::future::poll_fn;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,10 +22,10 @@ use tokio::task::{JoinSet, yield_now};
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::Connections;
 use super::gathering::Gathering;
 use super::socket::{Peer, Socket};
 use super::streams::Unstarted;
+use super::{Connection, Connections};
 use crate::server::limits::Cause;
 use crate::server::secure::Security;
 
@@ -124,10 +125,10 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     let mut serving = pin!(builder.serve_connection_with_upgrades(socket, service));
     let result = tokio::select! {
         biased;
-        result = &mut serving => result,
+        result = in_portions(serving.as_mut(), &connection) => result,
         () = closed(close) => {
             serving.as_mut().graceful_shutdown();
-            serving.await
+            in_portions(serving, &connection).await
         }
     };
     let is_too_large = |error: Box<dyn Error + Send + Sync>| {
@@ -136,6 +137,22 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     if result.is_err_and(is_too_large) {
         connection.all.limits.refusals.count(Cause::Headers, &connection.address);
     }
+}
+
+/// Serves a connection, whose socket pauses after each [portion](super::backlogs).
+async fn in_portions<T>(
+    mut serving: Pin<&mut (dyn Future<Output = T> + Send)>,
+    connection: &Connection,
+) -> T {
+    poll_fn(|context| {
+        loop {
+            let served = serving.as_mut().poll(context);
+            if served.is_ready() || !connection.backlogs.next_portion() {
+                return served;
+            }
+        }
+    })
+    .await
 }
 
 async fn closed(mut close: Receiver<bool>) {

@@ -2,13 +2,13 @@
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -75,11 +75,10 @@ impl Socket {
 
     /// Starts the deadline for the headers of a request. On HTTP/2, other things arrive between requests, too.
     fn note_arrival(&mut self, bytes: &[u8]) {
-        let Connection { activity, all, .. } = &*self.connection;
-        if !*self.is_http_2.get_or_insert_with(|| bytes.starts_with(b"PRI "))
-            && activity.is_idle()
-            && activity.head_at.load(Ordering::Relaxed) == 0
-        {
+        let Connection { activity, all, backlogs, .. } = &*self.connection;
+        if *self.is_http_2.get_or_insert_with(|| bytes.starts_with(b"PRI ")) {
+            backlogs.note_read(bytes.len());
+        } else if activity.is_idle() && activity.head_at.load(Ordering::Relaxed) == 0 {
             activity.head_at.store(all.now(), Ordering::Relaxed);
         }
     }
@@ -130,12 +129,18 @@ impl AsyncRead for Socket {
             // As if the peer had closed the connection.
             return Poll::Ready(Ok(()));
         }
+        let portion = self.connection.backlogs.rest_of_portion();
+        if portion == 0 {
+            // The task of the connection begins the next one.
+            return Poll::Pending;
+        }
         if self.is_http_2() && Unstarted::are_many(&self.connection.all) {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }
         let before = buffer.filled().len();
-        ready!(ready!(self.wire.poll_open(context))?.poll_read(context, buffer))?;
+        let most = if self.is_http_2() { portion as u64 } else { u64::MAX };
+        ready!(pin!(ready!(self.wire.poll_open(context))?.take(most)).poll_read(context, buffer))?;
         self.note_arrival(&buffer.filled()[before..]);
         if self.is_refused() {
             // A client must not see the connection succeed, even briefly.

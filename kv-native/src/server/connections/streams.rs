@@ -16,6 +16,9 @@ const REFUSALS_WITH_BODY: u64 = 4;
 /// How many may wait at all while the client does not read.
 const REFUSALS_MAX: u64 = 100;
 
+/// Each of them may have a small frame unread, and the HTTP library [allows few of those](super::backlogs).
+const UNSTARTED_MAX: u64 = 512;
+
 /// A request that the HTTP library has taken in, and whose task has not run yet.
 pub(super) struct Unstarted(Arc<Connections>);
 
@@ -36,7 +39,7 @@ impl Unstarted {
 
     /// Whether no connection should take in more streams before other tasks have had their turn.
     pub(super) fn are_many(all: &Connections) -> bool {
-        all.limits.streams() < all.unstarted.load(Relaxed)
+        all.limits.streams().min(UNSTARTED_MAX) < all.unstarted.load(Relaxed)
     }
 }
 

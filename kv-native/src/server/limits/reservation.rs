@@ -84,7 +84,8 @@ impl Reservation {
         Self::including(included, &self.0.limits, &self.0.client)
     }
 
-    fn including(included: u64, limits: &Arc<Limits>, client: &Client) -> Self {
+    /// An empty reservation whose first bytes need not be taken from the pool.
+    pub(crate) fn including(included: u64, limits: &Arc<Limits>, client: &Client) -> Self {
         let (limits, client) = (Arc::clone(limits), client.clone());
         Self(Arc::new(Shared {
             limits,

@@ -21,8 +21,8 @@ use crate::model::time::Micros;
 
 /// The most steps and compares of a transaction together.
 pub const STEPS_MAX: usize = 4_096;
-/// The most conditions that may be nested in each other.
-pub const DEPTH_MAX: usize = 64;
+/// The most conditions that may be nested in each other. etcd allows 128 within the outermost one.
+pub const DEPTH_MAX: usize = 129;
 /// The most keys that a transaction may examine by default. Those of deletes that are only counted have no limit.
 pub const REVISION_KEYS_MAX: u64 = 20_000;
 /// The most bytes of records that a transaction may replace or return, with the same exception. The largest record does

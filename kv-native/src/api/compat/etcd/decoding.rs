@@ -59,12 +59,17 @@ impl<T: Proto> Payload for T {
         if T::NAME == TxnRequest::NAME && has_too_many_steps(&bytes) {
             return Err(error::TOO_MANY_OPERATIONS.into());
         }
-        T::decode(bytes).map_err(|error| refusal(Code::Internal, error.to_string()))
+        decode(bytes)
     }
 
     fn write(self, buffer: &mut EncodeBuf<'_>) {
         self.encode(buffer).expect("the buffer grows");
     }
+}
+
+/// Decodes a message whose operations have been counted.
+pub(super) fn decode<T: Proto>(bytes: Bytes) -> Result<T, Status> {
+    T::decode(bytes).map_err(|error| refusal(Code::Internal, error.to_string()))
 }
 
 /// The codec of a gRPC call.
@@ -181,7 +186,8 @@ mod tests {
                 failure: vec![RequestOp::default(); operations],
                 ..TxnRequest::default()
             };
-            let success = vec![RequestOp { request: Some(Request::RequestTxn(inner)) }];
+            let success =
+                vec![RequestOp { request: Some(Request::RequestTxn(Encoded::of(&inner).0)) }];
             TxnRequest { success, ..TxnRequest::default() }.encode_to_vec()
         };
         assert!(!has_too_many_steps(&around(STEPS_MAX - 1)));

@@ -6,13 +6,14 @@ use bytes::Bytes;
 use kv_core::model::auth::KeyRange;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{
-    Compare, Detail, Effect, Freshness, Lifetime, Listing, Operand, Order, Outcome,
+    Compare, DEPTH_MAX, Detail, Effect, Freshness, Lifetime, Listing, Operand, Order, Outcome,
     REVISION_KEYS_MAX, Range, Relation, Step, Transaction,
 };
 use kv_core::model::settings::Setting;
 use tonic::Status;
 
 use super::client::{Client, SHARD, key_value, keys, lease, number, revision};
+use super::decoding::decode;
 use super::error::{self, failure};
 use super::proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::proto::range_request::{SortOrder, SortTarget};
@@ -41,7 +42,7 @@ pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutRespon
 pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnResponse, Status> {
     let keys_max = client.service.status().settings.get(Setting::TransactionKeysMax);
     let operations_max = OPERATIONS_MAX * keys_max.max(REVISION_KEYS_MAX) / REVISION_KEYS_MAX;
-    let transaction = transaction_of(request, operations_max as usize)?;
+    let transaction = transaction_of(request, operations_max as usize, DEPTH_MAX)?;
     // Waiting for this memory would not help, because the steps already take a part of it.
     let reservation = client.service.reservation();
     if reservation.try_grow(STEP_BYTES * transaction.length() as u64).is_err() {
@@ -85,7 +86,8 @@ pub(super) async fn change(client: &Client, step: Step) -> Result<(Header, Listi
     }
 }
 
-fn transaction_of(request: TxnRequest, most: usize) -> Result<Transaction, Status> {
+fn transaction_of(request: TxnRequest, most: usize, levels: usize) -> Result<Transaction, Status> {
+    let levels = levels.checked_sub(1).ok_or(error::TOO_MANY_OPERATIONS)?;
     let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
     let left = most.checked_sub(longest).ok_or(error::TOO_MANY_OPERATIONS)?;
     let steps = |operations: Vec<RequestOp>| {
@@ -95,7 +97,9 @@ fn transaction_of(request: TxnRequest, most: usize) -> Result<Transaction, Statu
                 Request::RequestRange(request) => steps.push(Step::Read(range_of(request)?)),
                 Request::RequestPut(request) => steps.push(put_of(request)?),
                 Request::RequestDeleteRange(request) => steps.push(delete_of(request)?),
-                Request::RequestTxn(request) => steps.extend(transaction_of(request, left)?.0),
+                Request::RequestTxn(it) => {
+                    steps.extend(transaction_of(decode(it)?, left, levels)?.0)
+                }
             }
         }
         Ok::<_, Status>(Transaction(steps))

@@ -1,0 +1,121 @@
+//! The requests that wait in the streams of one connection with HTTP/2.
+//!
+//! The HTTP library closes a connection on which about 2,000 small frames are unread. But a client of etcd renews all
+//! its leases at once, each in a frame of its own. So a connection is read in portions that cannot hold as many, and
+//! after each portion, what the handlers have not read moves into reserved memory.
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, Weak};
+use std::task::{Context, Poll, Waker};
+
+use axum::body::{Body, BodyDataStream};
+use bytes::Bytes;
+use futures_util::stream::Fuse;
+use futures_util::{Stream, StreamExt};
+use kv_core::health::NearLimit;
+
+use crate::server::limits::Reservation;
+use crate::server::mutex::lock;
+
+/// A frame with a message of gRPC has at least 14 bytes.
+const PORTION_BYTES: usize = 20 << 10;
+
+/// The memory budget divided by this is the most that waits in one stream. The rest stays in the HTTP library.
+const BUDGET_SHARE: u64 = 256;
+
+/// The most bytes that a handler gets at once. The memory of its slot covers them.
+const PIECE_BYTES: usize = 4 << 10;
+
+#[derive(Debug, Default)]
+pub(super) struct Backlogs {
+    streams: Mutex<Vec<Weak<Mutex<Backlog>>>>,
+    /// How many bytes of the current portion have been read.
+    read: AtomicUsize,
+}
+
+struct Backlog {
+    bytes: VecDeque<u8>,
+    /// The failure that has followed these bytes.
+    error: Option<axum::Error>,
+    rest: Fuse<BodyDataStream>,
+    handler: Waker,
+    memory: Reservation,
+}
+
+/// The end from which the handler reads.
+struct Reader(Arc<Mutex<Backlog>>);
+
+impl Backlogs {
+    /// Returns the same body, with a backlog.
+    pub(super) fn add(&self, body: Body, memory: Reservation) -> Body {
+        let (rest, handler) = (body.into_data_stream().fuse(), Waker::noop().clone());
+        let backlog = Backlog { bytes: VecDeque::new(), error: None, rest, handler, memory };
+        let backlog = Arc::new(Mutex::new(backlog));
+        lock(&self.streams).push(Arc::downgrade(&backlog));
+        Body::from_stream(Reader(backlog))
+    }
+
+    /// How many more bytes may be read from the socket.
+    pub(super) fn rest_of_portion(&self) -> usize {
+        PORTION_BYTES.saturating_sub(self.read.load(Relaxed))
+    }
+
+    pub(super) fn note_read(&self, bytes: usize) {
+        self.read.fetch_add(bytes, Relaxed);
+    }
+
+    /// Begins the next portion if the current one is used up, and returns whether it was.
+    pub(super) fn next_portion(&self) -> bool {
+        let is_used_up = self.rest_of_portion() == 0;
+        if is_used_up {
+            lock(&self.streams).retain(|it| it.upgrade().map(|it| lock(&it).fill()).is_some());
+            self.read.store(0, Relaxed);
+        }
+        is_used_up
+    }
+}
+
+impl Backlog {
+    /// Takes what has arrived. The HTTP library has woken the handler for it, and will do so for what follows.
+    fn fill(&mut self) {
+        let (limits, context) = (self.memory.limits(), &mut Context::from_waker(&self.handler));
+        let most = limits.budget.bytes() / BUDGET_SHARE;
+        while self.error.is_none()
+            && (self.bytes.len() as u64) < most
+            && self.is_reserved()
+            && let Poll::Ready(Some(data)) = self.rest.poll_next_unpin(context)
+        {
+            self.error = data.map(|data| self.bytes.extend(&data[..])).err();
+        }
+        if most / 2 < self.bytes.len() as u64 {
+            limits.note_near(NearLimit::Streams);
+        }
+    }
+
+    /// Reserves the memory that it has grown by, if that is free.
+    fn is_reserved(&self) -> bool {
+        let missing = (self.bytes.capacity() as u64).saturating_sub(self.memory.bytes());
+        self.memory.try_grow(missing).is_ok()
+    }
+}
+
+impl Stream for Reader {
+    type Item = Result<Bytes, axum::Error>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let Backlog { bytes, error, rest, handler, memory } = &mut *lock(&self.0);
+        handler.clone_from(context.waker());
+        if bytes.is_empty() {
+            bytes.shrink_to_fit();
+            memory.resize(0);
+            return match error.take() {
+                Some(error) => Poll::Ready(Some(Err(error))),
+                None => rest.poll_next_unpin(context),
+            };
+        }
+        Poll::Ready(Some(Ok(bytes.drain(..bytes.len().min(PIECE_BYTES)).collect())))
+    }
+}
