@@ -9,6 +9,11 @@ cd "$(dirname "$0")"
     echo "install: this kv was built for another kind of machine; nothing was changed. Put the right one into $PWD" >&2
     exit 1
 }
+[ ! -e /etc/kv/ca.pem ] || cmp -s etc/ca.pem /etc/kv/ca.pem || {
+    echo "install: this host has another authority, so its clients would be locked out; nothing was changed." \
+        "Give kv init the folder of its cluster. To replace the authority, first remove /etc/kv/ca.pem" >&2
+    exit 1
+}
 id kv >/dev/null 2>&1 || useradd --system --user-group --shell /usr/sbin/nologin kv
 install -m 755 kv /usr/local/bin/kv
 install -m 755 backup.sh /usr/local/bin/kv-backup

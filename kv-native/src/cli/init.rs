@@ -4,6 +4,7 @@
 
 mod authority;
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::net::Ipv4Addr;
@@ -11,6 +12,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use rustls::pki_types::ServerName;
 use serde_json::json;
 
 use self::authority::Authority;
@@ -21,6 +23,8 @@ use crate::server::secure::{create_secret, read_private};
 const PORT: u16 = 7101;
 const SECRET: &str = "cluster.secret";
 const PASSWORD: &str = "admin.password";
+/// It is written last.
+const CLIENT: &str = "client.env";
 const ALSO: &str = "also.txt";
 
 /// The files that are the same on every host.
@@ -41,7 +45,7 @@ pub(super) struct InitArgs {
     #[arg(required = true, value_name = "HOST", value_parser = host)]
     hosts: Vec<String>,
     /// Further names or addresses for all certificates, such as that of a load balancer; later runs keep them
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',')]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = certificate_name)]
     also: Vec<String>,
 }
 
@@ -51,7 +55,7 @@ struct Cluster<'a> {
     authority: Authority,
     secret: String,
     password: String,
-    /// The names of `--also`, from this run or else an earlier one.
+    /// The names of `--also`, from this run and all earlier ones.
     also: Vec<String>,
 }
 
@@ -71,32 +75,43 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
             dir.display()
         ))
     };
-    let cluster = Cluster::open(args).map_err(failed)?;
+    let is_new = !dir.join(CLIENT).exists();
+    if !is_new && !hosts.iter().any(|host| dir.join(host).exists()) {
+        return Err(Exit::misuse(format!(
+            "{} belongs to a cluster of other hosts; nothing was changed. To add a host, list it after the others. For another cluster, name another folder",
+            dir.display()
+        )));
+    }
+    let cluster = Cluster::open(args, is_new).map_err(failed)?;
     hosts.iter().try_for_each(|host| cluster.write_host(host)).map_err(failed)?;
     cluster.write_client().map_err(failed)?;
-    let folder = dir.display();
+    let (folder, names) = (dir.display(), hosts.join(", "));
+    let secrets = if is_new { "the secrets of a new cluster" } else { "its earlier secrets" };
     let message = format!(
-        "wrote {folder}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
+        "wrote the folder {folder} for {names}, with {secrets}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
     );
     confirm(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
 }
 
 impl<'a> Cluster<'a> {
-    /// Reads the secrets in the folder, after creating those that it lacks.
-    fn open(args: &'a InitArgs) -> io::Result<Self> {
+    /// Reads the secrets in the folder, after creating those that a new cluster lacks.
+    fn open(args: &'a InitArgs, is_new: bool) -> io::Result<Self> {
         create_folder(&args.dir)?;
         let [secret, password] =
             [(SECRET, "secret"), (PASSWORD, "password")].map(|(name, what)| {
                 let path = args.dir.join(name);
-                let created =
-                    if path.exists() { Ok(()) } else { create_secret(Some(&path)).map(drop) };
+                let created = if path.exists() || !is_new {
+                    Ok(())
+                } else {
+                    create_secret(Some(&path)).map(drop)
+                };
                 created.and_then(|()| read_private(&path, what)).map_err(io::Error::other)
             });
         let names = args.dir.join(ALSO);
-        if !args.also.is_empty() || !names.exists() {
-            write_private(&names, &args.also.join("\n"))?;
-        }
-        let also = fs::read_to_string(names)?.split_whitespace().map(String::from).collect();
+        let earlier = if names.exists() { fs::read_to_string(&names)? } else { String::new() };
+        let also = earlier.split_whitespace().map(String::from).chain(args.also.iter().cloned());
+        let also = Vec::from_iter(BTreeSet::from_iter(also));
+        write_private(&names, &also.join("\n"))?;
         Ok(Self {
             args,
             also,
@@ -152,20 +167,27 @@ impl<'a> Cluster<'a> {
         let text = format!(
             "export KV_ADDR={addresses}\nexport KV_CA_FILE={authority}\nexport KV_TOKEN_FILE={token}\n"
         );
-        write_private(&folder.join("client.env"), &text)
+        write_private(&folder.join(CLIENT), &text)
     }
 }
 
 /// A host also gives its node and its folder their names.
 fn host(text: &str) -> Result<String, &'static str> {
     let is_file =
-        [SECRET, PASSWORD, ALSO, "ca.pem", "ca.key", "client.env", "admin.token"].contains(&text);
-    let is_name = text.contains(char::is_alphabetic) && !is_file;
+        [SECRET, PASSWORD, ALSO, "ca.pem", "ca.key", CLIENT, "admin.token"].contains(&text);
+    let is_name = text.contains(char::is_alphabetic) && !is_file && certificate_name(text).is_ok();
     match check_name(text) {
         Ok(()) if is_name || text.parse().is_ok_and(|it: Ipv4Addr| !it.is_unspecified()) => {
             Ok(text.to_owned())
         }
         _ => Err("write a host name of up to 64 characters or an IPv4 address, without a port"),
+    }
+}
+
+fn certificate_name(text: &str) -> Result<String, &'static str> {
+    match ServerName::try_from(text.strip_prefix("*.").unwrap_or(text)) {
+        Ok(_) => Ok(text.to_owned()),
+        Err(_) => Err("write a host name or an IP address, without a scheme or a port"),
     }
 }
 

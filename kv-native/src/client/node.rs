@@ -149,7 +149,10 @@ impl Node {
             };
             return Exit::new(Kind::Denied, message).with("code", "untrusted");
         }
-        let message = format!("{address} is not responding ({error}); nothing was sent");
+        let mut message = format!("{address} is not responding ({error}); nothing was sent");
+        if matches!(address.address.port, 80 | 443) {
+            message += ". Nodes usually have the port 7101, which a URL must name";
+        }
         Exit::new(Kind::Unavailable, message).with("code", "no_connection")
     }
 }

@@ -272,14 +272,25 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
         kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
         kv auth token app short.token --days 3 && kv get --keyspace strong app/hello --token-file short.token > answer
-        kv status | grep -om1 'certificate of app expires in'"#,
+        kv status | grep -om1 'certificate of app expires in'
+        kv init cluster 10.77.0.4 2>&1 | grep -o 'a cluster of other hosts'
+        kv init cluster 10.77.0.2 --also https://balancer 2>&1 | grep -o 'without a scheme'
+        kv init second 10.77.0.2 2>&1 | grep -o 'secrets of a new cluster'
+        scp -r second/10.77.0.2 root@10.77.0.2:
+        ssh root@10.77.0.2 sh 10.77.0.2/install.sh 2>&1 | grep -o 'another authority'
+        cp cluster/ca.key second && kv init second 10.77.0.2 2>&1 | grep -o 'is not the certificate'"#,
         blocks.collect::<String>()
     ));
     let expected =
         ["of 3 members", "world", "the backup is intact", "needs --write for eventual/hello"];
     assert_eq!(
         output,
-        [&expected[..], &["requires a token", "Write https://", "certificate of app expires in"]]
-            .concat()
+        [
+            &expected[..],
+            &["requires a token", "Write https://", "certificate of app expires in"],
+            &["a cluster of other hosts", "without a scheme", "secrets of a new cluster"],
+            &["another authority", "is not the certificate"]
+        ]
+        .concat()
     );
 }

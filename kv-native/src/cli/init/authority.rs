@@ -8,6 +8,8 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose,
 };
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 
 use super::write_private;
 
@@ -39,6 +41,12 @@ impl Authority {
                 &certificate,
                 &params.self_signed(&pair).map_err(io::Error::other)?.pem(),
             )?;
+        }
+        let signed =
+            CertificateDer::from_pem_file(&certificate).unwrap_or_else(|_| Vec::new().into());
+        if memchr::memmem::find(&signed, pair.public_key_raw()).is_none() {
+            let [certificate, key] = [certificate.display(), key.display()];
+            return Err(io::Error::other(format!("{certificate} is not the certificate of {key}")));
         }
         Ok(Self(Issuer::new(params, pair)))
     }
