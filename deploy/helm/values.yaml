@@ -29,7 +29,7 @@ tolerations: []
 # creates one. Tools that render the chart without a cluster, such as Argo CD, need one of your own.
 existingSecret: ""
 clusterDomain: cluster.local
-# Further names for the certificate that the chart creates.
+# Further names or IPv4 addresses for the certificate that the chart creates.
 extraNames: []
 # Clients that may do without TLS, such as `private` or 100.64.0.0/10. They still need a token.
 plainHttpFrom: loopback

@@ -4,7 +4,11 @@
 admin() {
     [ -n "$(find "$KV_TOKEN_FILE" -mmin -60 2>/dev/null)" ] ||
         kv auth login admin "$KV_TOKEN_FILE" </mnt/secret/admin.password || return
-    kv "$@"
+    kv "$@" && return
+    status=$?
+    # A new password ends all tokens, so the next call logs in again.
+    [ $status != 7 ] || rm -f "$KV_TOKEN_FILE"
+    return $status
 }
 
 # Calls Kubernetes, with a method and a path below /api/v1.
@@ -24,14 +28,4 @@ names() {
 
 address() {
     echo "$1.$RELEASE-nodes.$NAMESPACE.svc:7101"
-}
-
-# Removes all members from number NODES on. A pod that has only just started may join meanwhile.
-remove_surplus() {
-    while :; do
-        members=$(admin members) || return
-        last=$(echo "$members" | grep -oE "^$RELEASE-[0-9]+ " | tr -d ' ' | sort -V | tail -1)
-        [ "${last##*-}" -ge "$NODES" ] || return 0
-        admin members remove "$last" || return
-    done
 }

@@ -10,6 +10,10 @@ is_safe() {
     ! echo "$members" | grep -q "^$1 " || admin members safe-to-stop "$1"
 }
 
+await_ready() {
+    until kv ready --addr "https://$(address "$1")" --wait 60; do sleep 1; done
+}
+
 while :; do
     outdated=$(names pods ",kv/template!=$TEMPLATE")
     [ -n "$outdated" ] || break
@@ -19,11 +23,13 @@ while :; do
         api DELETE "namespaces/$NAMESPACE/pods/$name" >/dev/null
         [ "${name##*-}" -lt "$NODES" ] || continue 2
         until names pods ",kv/template=$TEMPLATE" | grep -qx "$name"; do sleep 1; done
-        until kv ready --addr "https://$(address "$name")" --wait 60; do :; done
+        await_ready "$name"
         continue 2
     done
     echo "no outdated pod is safe to stop; waiting. See: kubectl exec $RELEASE-0 -- kv-admin status"
     sleep 5
 done
+# That includes added pods, and one that an earlier attempt has replaced. A restore begins only after this job.
+[ "$RESTORE" = true ] || for number in $(seq 0 $((NODES - 1))); do await_ready "$RELEASE-$number"; done
 echo "all pods are up to date"
 [ -z "${MONITORING-}" ] || until admin auth user prometheus --role view; do sleep 5; done

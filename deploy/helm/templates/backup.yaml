@@ -28,6 +28,9 @@ spec:
   {{- include "kv.backupPod" . | nindent 2 }}
       command: [sleep, infinity]
 {{- else if .Values.backup.claim }}
+{{- if lt (int .Values.backup.keep) 1 }}
+{{- fail "the value backup.keep must be at least 1" }}
+{{- end }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:

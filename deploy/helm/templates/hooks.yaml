@@ -46,6 +46,7 @@ spec:
             {{- include "kv.env" . | nindent 12 }}
             - { name: KV_ADDR, value: {{ include "kv.addresses" . | quote }} }
             - { name: NODES, value: {{ .Values.nodes | quote }} }
+            - { name: RESTORE, value: {{ .Values.restore | quote }} }
             - { name: TEMPLATE, value: {{ include "kv.template" . | quote }} }
             {{- if and .Values.monitoring.enabled (not .Values.restore) }}
             - { name: MONITORING, value: "true" }

@@ -8,7 +8,11 @@
 {{- $signer := buildCustomCert (get $authority "tls.crt") (get $authority "tls.key") }}
 {{- $pods := print "*." .Release.Name "-nodes." .Release.Namespace ".svc" }}
 {{- $names := concat (include "kv.names" . | splitList ",") (list "localhost" $pods (print $pods "." .Values.clusterDomain)) }}
-{{- $node := genSignedCert "kv node" (list "127.0.0.1") $names 730 $signer }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range .Values.extraNames }}
+{{- if regexMatch "^[0-9.]+$" . }}{{ $addresses = append $addresses . }}{{ $names = without $names . }}{{ end }}
+{{- end }}
+{{- $node := genSignedCert "kv node" $addresses $names 730 $signer }}
 {{- if not (lookup "v1" "Secret" .Release.Namespace .Release.Name) }}
 # As a hook, it is no part of the release. So it outlasts that, and no rollback brings an old password back.
 apiVersion: v1
