@@ -46,6 +46,16 @@ pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
     guarded(router.with_state(Arc::clone(&shared)), shared)
 }
 
+/// Refuses the requests to a node that is still being restored.
+pub(crate) fn restoring() -> Handler {
+    let reason = "this node is restoring a backup, or waits for that backup or for the other listed nodes; its log says which. Nothing was changed";
+    Arc::new(move |peer, request| {
+        let refusal =
+            Dialect::of(&request).translate(Failure::new(Code::CatchingUp, reason).into());
+        Box::pin(std::future::ready(connections::refuse(&peer, request.version(), refusal)))
+    })
+}
+
 /// Puts the checks that every request must pass in front of a router. As one of its layers, they would be cloned and
 /// boxed several times per request.
 pub(crate) fn guarded(router: Router, program: Arc<impl Guarded>) -> Handler {

@@ -38,6 +38,10 @@ pub enum NotReady {
     )]
     Disconnected { reached: usize, members: usize },
     #[error(
+        "other members have founded a second cluster; keep all data folders, and see kv status"
+    )]
+    TwoClusters,
+    #[error(
         "a round trip from this node to {to} takes nearly as long as a request may; check the network, and use another node"
     )]
     TooFar { to: Box<str> },
@@ -62,7 +66,7 @@ impl NotReady {
         match self {
             Self::Joining { .. } | Self::Leaving | Self::Removed => Code::NotMember,
             Self::Stopping | Self::DiskStalled => Code::NodeStopped,
-            Self::Disconnected { .. } | Self::TooFar { .. } => Code::NoQuorum,
+            Self::Disconnected { .. } | Self::TwoClusters | Self::TooFar { .. } => Code::NoQuorum,
             Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
             Self::UsersUnconfirmed => Code::NoLeader,
             Self::ReplicaDiffers(_) => Code::DataUnreadable,
@@ -92,7 +96,10 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     let reachable = gossip.reachable();
     let (reached, members) = (reachable.len(), layout.members.len());
     if 2 * reached < members {
-        return Err(NotReady::Disconnected { reached, members });
+        return Err(match cluster.linked_in_other_clusters().next() {
+            Some(_) => NotReady::TwoClusters,
+            None => NotReady::Disconnected { reached, members },
+        });
     }
     if let Some(member) = out_of_reach(node, members) {
         return Err(NotReady::TooFar { to: layout.name_of(member).into() });

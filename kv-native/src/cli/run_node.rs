@@ -3,12 +3,13 @@
 use std::future::Future;
 use std::io::{self, Read};
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, join, join_all};
 use kv_core::AccessRules;
 use kv_core::io::Boot;
 use kv_core::model::auth::Hidden;
@@ -136,7 +137,11 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let password = args.access.admin_password_file.as_deref().map(read_password).transpose()?;
     let opening =
         Opening::new(boot, &config, &setup.data, &setup.own_addresses, args.restore.clone());
-    let stop_of_restore = args.restore.as_ref().map(|_| &mut stop);
+    let connections = Connections::new(Arc::clone(&limits));
+    let stop_of_restore = args
+        .restore
+        .as_ref()
+        .map(|_| explain_restore(&listeners, &connections, &security, &mut stop));
     let (node, disk) = unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
     setup.name.clone_from(&node.hello().name);
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
@@ -145,7 +150,6 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         driver::start(node, disk, clock, &limits, recorder.clone()).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle);
 
-    let connections = Connections::new(limits);
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
     tokio::spawn(keep_dialling(transport.clone(), config.seeds));
@@ -217,6 +221,32 @@ async fn hand_over(handle: &Handle, with_parent: bool) {
     tokio::select! {
         () = handle.hand_over() => {}
         () = asked_again(with_parent) => warn!("asked again; stopping without a hand-over"),
+    }
+}
+
+/// Tells all callers why there is no node yet, until `stop`.
+async fn explain_restore(
+    listeners: &[TcpListener],
+    connections: &Arc<Connections>,
+    security: &Arc<Security>,
+    stop: impl Future<Output = ()>,
+) {
+    let (_open, close) = watch::channel(false);
+    // Without a second handle to a listener, its callers wait for the node.
+    let servers = listeners.iter().filter_map(|listener| {
+        let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned().ok()?.into());
+        let (connections, security) = (Arc::clone(connections), Arc::clone(security));
+        Some(connections::serve(
+            listener.ok()?,
+            connections,
+            security,
+            api::restoring(),
+            close.clone(),
+        ))
+    });
+    tokio::select! {
+        () = stop => {}
+        _ = join(join_all(servers), Arc::clone(connections).keep_deadlines()) => {}
     }
 }
 

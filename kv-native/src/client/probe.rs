@@ -44,6 +44,12 @@ pub(crate) fn member_at(address: &str) -> Option<Running> {
     Some(Running { name: health["node"].as_str()?.into(), has_leader, layout })
 }
 
+/// Whether a node answers at this address, and says that it belongs to no cluster.
+pub(crate) fn is_without_cluster(address: &str) -> bool {
+    let refusal = get(address, MEMBERSHIP).err().and_then(|it| serde_json::from_str(&it).ok());
+    refusal.is_some_and(|it: Value| it["code"] == "not_member")
+}
+
 /// The status of the node at `HOST:PORT`, or why there is none.
 pub fn status(address: &str) -> Result<NodeStatus, String> {
     serde_json::from_str(get(address, "/v1/status")?.body()).map_err(|error| error.to_string())

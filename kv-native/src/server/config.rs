@@ -110,7 +110,7 @@ pub struct NodeArgs {
     pub cluster: Vec<String>,
     /// Found a new cluster from this backup: a folder, a file, or - for standard input. The data folder must be empty,
     /// or restored from the same backup. With --cluster, give it
-    /// to all nodes: the first of the list loads the backup, and the others wait for it. To import keys into a
+    /// to all nodes: the first of the list loads the backup once a majority has started. To import keys into a
     /// running cluster instead, use kv restore
     #[arg(long, env = "KV_RESTORE", value_name = "BACKUP", value_parser = backup_path(), conflicts_with = "join")]
     pub restore: Option<PathBuf>,

@@ -101,6 +101,22 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     cluster.nodes[0].fails_to_start().says(2, "a restore would split");
 }
 
+#[test]
+fn a_restore_waits_for_listed_nodes_that_may_still_have_their_data() {
+    let (mut cluster, shell) = (Cluster::start(3), Section::empty());
+    fill(&cluster);
+    shell.shell("kv backup - > $BACKUP", &cluster.nodes[0]).ok();
+    cluster.kill_all();
+    let [first, second, _] = &mut cluster.nodes[..] else { unreachable!() };
+    fs::remove_dir_all(&first.data).unwrap();
+    first.add_arguments(&["--restore", &shell.backup().display().to_string()]).start();
+    first.wait_for_log("the restore waits for 1 more");
+    assert!(first.get("/ready").expect(503).text().contains("restoring a backup"));
+    second.start();
+    assert_eq!(first.wait_exit().code(), Some(2));
+    first.wait_for_log("a restore would split");
+}
+
 /// Starts the stopped nodes of a list with `--restore`, which they refuse until their folders are empty.
 fn restore_all(cluster: &mut Cluster, section: &mut Section) {
     let backup = section.backup().display().to_string();
@@ -236,6 +252,7 @@ fn both_sides_of_two_clusters_say_which_has_the_older_data() {
     cluster.nodes[0].start();
     let [old, new] = [0, 1].map(|node| &cluster.nodes[node]);
     wait_for_text("This cluster has the older data", || old.command(&["status"]).run().out);
+    wait_for_text("a second cluster", || old.get("/ready").text());
     wait_for_text(&format!("The cluster of {} has the older data", old.name), || {
         new.command(&["status"]).run().out
     });

@@ -1,4 +1,4 @@
-//! `kv node --restore`: loads a backup into the data folder, before the node listens.
+//! `kv node --restore`: loads a backup into the data folder, before the node is opened.
 //!
 //! The folder then remembers that backup. So the option may stay for later starts. The first start without it ends that,
 //! so that a later restore refuses a folder that the operator has forgotten to empty.
@@ -6,9 +6,11 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
 
 use kv_core::backup::{LoadError, Loader};
-use kv_core::io::Boot;
+use kv_core::io::{Boot, Founding};
 use kv_core::model::time::Wall;
 use kv_core::storage::disk::Disk;
 use tracing::{info, warn};
@@ -22,6 +24,8 @@ use crate::server::disk::{FileDisk, OutdatedFiles, sync_folder};
 
 /// The file with the path of the backup and, on a second line, its fingerprint.
 const NOTE: &str = "restored-from";
+
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The request to restore a backup into a data folder.
 pub(in crate::cli) struct Restore {
@@ -61,12 +65,13 @@ impl Restore {
             info!("reading a backup from {}", self.backup.display());
         }
         let backup = Backup::open(&self.backup, &self.data)?;
-        if let Some(member) = probe::members_at(peers.iter().map(String::as_str)).first() {
-            return Err(Exit::misuse(format!(
-                "{} is a member of a running cluster, which a restore would split; nothing was restored. To join that cluster, start the node without --restore. To replace it, stop all its nodes first",
-                member.name
-            )));
-        }
+        // A folder with files is refused below, unless an interrupted restore has already waited.
+        let is_empty = disk.list().is_ok_and(|files| files.is_empty());
+        let witnesses = match &boot.founding {
+            Founding::Listed { nodes } if is_empty => nodes.len() / 2,
+            _ => 0,
+        };
+        await_end_of_old_cluster(witnesses, peers)?;
         let failed = |error| match error {
             LoadError::NotEmpty | LoadError::Open(_) => self.not_empty(),
             LoadError::Malformed(error) => backup.unusable(error),
@@ -132,5 +137,29 @@ impl Restore {
             _ => String::new(),
         };
         format!("{}\n{fingerprint}", self.backup.display())
+    }
+}
+
+/// Waits until this many peers say that they have no cluster, and refuses if any has one. A silent node may still
+/// have its data: this one may only have lost its disk, and kept the option.
+fn await_end_of_old_cluster(needed: usize, peers: &[String]) -> Result<(), Exit> {
+    let mut is_logged = false;
+    loop {
+        let empty = peers.iter().filter(|it| probe::is_without_cluster(it)).take(needed).count();
+        if let Some(member) = probe::members_at(peers.iter().map(String::as_str)).first() {
+            return Err(Exit::misuse(format!(
+                "{} is a member of a running cluster, which a restore would split; nothing was restored. To join that cluster, start the node without --restore. To replace it, stop all its nodes first",
+                member.name
+            )));
+        }
+        if empty == needed {
+            return Ok(());
+        }
+        if !std::mem::replace(&mut is_logged, true) {
+            info!(
+                "the restore waits for {needed} more of the listed nodes, to be sure that their cluster has ended; start them with --restore and empty folders"
+            );
+        }
+        thread::sleep(PROBE_INTERVAL);
     }
 }

@@ -189,6 +189,13 @@ impl Transport {
                     "{address} refuses links without the cluster secret; start both nodes with the same --secret-file"
                 )))
             }
+            Err(tungstenite::Error::Http(answer))
+                if answer.status() == StatusCode::SERVICE_UNAVAILABLE =>
+            {
+                Err(DialError::Unreachable(format!(
+                    "{address} takes no links yet; it may be restoring a backup"
+                )))
+            }
             Err(error) => Err(DialError::Refused(format!(
                 "{address} is not a kv node ({error}); check the address"
             ))),
