@@ -2,6 +2,7 @@
 
 import json
 import queue
+from concurrent.futures import ThreadPoolExecutor
 
 import grpc
 import tools
@@ -153,6 +154,7 @@ def watch_of_a_large_delete(store, client):
     name, watch = f"watch-{store.names[0]}", ["watch", "--prefix", "watched/", f"--rev={revision}", "-w", "json"]
     store.processes.start(name, [tools.etcd() / "etcdctl", "--endpoints", store.urls[0], *watch])
     lines = wait_for("a response", lambda: store.processes.log(name).read_text().split("\n")[:-1])
+    store.processes.kill(name)
     events = first_events(client, {**prefix(b"watched/"), "start_revision": revision})
     check(len(events) == MANY, f"the first response has {len(events)} events")
     return [len(json.loads(line)["Events"]) for line in lines]
@@ -175,6 +177,21 @@ def streams_of_one_connection(_, client):
     return len(streams)
 
 
+def watches_of_one_client(_, client):
+    requests = [rpc.WatchRequest(create_request={"key": b"quiet%d" % number}) for number in range(5_000)]
+    call = rpc.WatchStub(client.channel).Watch(iter(requests), timeout=120)
+    created = sum(not next(call).canceled for _ in requests)
+    call.cancel()
+    return created
+
+
+def ranges_at_once(_, client):
+    fill(client, b"listed/", 20, 750_000)
+    request = rpc.RangeRequest(**prefix(b"listed/"))
+    with ThreadPoolExecutor(16) as threads:
+        return set(threads.map(lambda _: outcome(client, "Range", request, lambda it: len(it.kvs)), range(16)))
+
+
 # Each case with what etcd answers, and what kv answers if the manual says that it differs.
 CASES = [
     (large_value, "INVALID_ARGUMENT", "ok"),
@@ -187,10 +204,12 @@ CASES = [
     (large_lease, (MANY, 1, 0)),
     (watch_of_a_large_delete, [MANY]),
     (unread_renewals, 10_000),
+    (ranges_at_once, {20}),
 ]
 
 # With higher settings and more memory, kv answers these as etcd does.
 RAISABLE = [
+    (watches_of_one_client, 5_000, 1_792),
     (long_key, (8_000, 8_000), "INVALID_ARGUMENT"),
     (read_and_write_in_a_transaction, "ok", "INVALID_ARGUMENT"),
     (compare_of_many_keys, True, "INVALID_ARGUMENT"),

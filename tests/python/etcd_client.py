@@ -152,6 +152,29 @@ async def large_delete(address, count):
         expect(len(watches), 2)
 
 
+def expect_finding(address):
+    with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/v1/cluster") as report:
+        expect(b"keeps most of the streams or watches open" in report.read(), True)
+
+
+async def many_watches(address):
+    """With 256 MiB, a client may have 1,792. Further ones harm neither these nor its other requests."""
+    async with client(address) as store:
+        requests = [rpc.WatchRequest(create_request={"key": b"w%d" % number}) for number in range(2_500)]
+        stream = rpc.WatchStub(store.channel).Watch(iter(requests))
+        expect(sum([not (await stream.read()).canceled for _ in requests]), 1_792)
+        expect_finding(address)
+        await store.put(b"w7", bytes(1_000_000))
+        expect(len((await stream.read()).events[0].kv.value), 1_000_000)
+
+
+async def ranges_at_once(address):
+    """An API server of Kubernetes lists many resources when it starts. Each of these lists has six values of 1 MiB."""
+    async with client(address) as store:
+        lists = await asyncio.gather(*(store.get_prefix(b"0") for _ in range(12)))
+        expect([[it.key for it in found] for found in lists], [[b"%03d" % it for it in range(6)]] * 12)
+
+
 async def many_streams(address):
     """With 256 MiB, a connection has 192 streams, of which 168 may last."""
     async with client(address) as store:
@@ -163,8 +186,7 @@ async def many_streams(address):
             expect((await calls[-1].read()).TTL > 0, True)
         for stream in [rpc.LeaseStub(store.channel).LeaseKeepAlive, rpc.WatchStub(store.channel).Watch] * 20:
             expect(await stream().details(), "etcdserver: too many requests")
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{address}/v1/cluster") as report:
-            expect(b"keeps most of the streams open" in report.read(), True)
+        expect_finding(address)
         # A further connection of this client gets the rest of its 216 lasting streams, and then still has short ones.
         async with client(address, use_local_subchannel_pool=1) as second:
             for number in range(168, 217):
@@ -194,5 +216,6 @@ async def certificates(address, folder):
     expect(await answers(), ["etcdserver: user name is empty"] * 3)
 
 
-scenario = {it.__name__: it for it in [cluster, large_range, large_delete, many_streams, certificates]}[sys.argv[1]]
+SCENARIOS = [cluster, large_range, ranges_at_once, large_delete, many_streams, many_watches, certificates]
+scenario = {it.__name__: it for it in SCENARIOS}[sys.argv[1]]
 asyncio.run(asyncio.wait_for(scenario(*sys.argv[2:]), 2 * TIMEOUT))

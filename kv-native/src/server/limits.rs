@@ -31,9 +31,9 @@ use super::mutex::lock;
 pub(crate) use budget::{Budget, Program};
 pub(crate) use kv_core::admission::Client;
 pub(crate) use logins::Logins;
-pub(crate) use pool::{Permit, Pool, Standing};
+pub(crate) use pool::{Permit, Pool};
 pub(crate) use refusals::{Cause, Refusals};
-pub(crate) use reservation::{Reservation, Shortage, with_copies};
+pub(crate) use reservation::{Reservation, Shortage, WatchMemory, with_copies};
 pub(crate) use waiting::now;
 pub(crate) use windows::{Admitted, Windows};
 
@@ -58,6 +58,8 @@ pub(crate) struct Limits {
     memory: Arc<Pool>,
     /// How many of the slots for data may go to lasting streams. The others stay for the short calls of the same clients.
     lasting: Arc<Pool>,
+    /// How much of the memory may go to watches that wait, for the same reason.
+    watches: Arc<Pool>,
     /// When a request was last near each limit.
     near_at: Mutex<BTreeMap<NearLimit, Instant>>,
 }
@@ -98,6 +100,7 @@ impl Limits {
             slots: slots.map(|slots| Pool::new(slots.max(1))),
             memory: Pool::new(budget.requests()),
             lasting: Pool::new((slots[0] * 3 / 4).max(1)),
+            watches: Pool::new(budget.requests() / 4 * 3),
             near_at: Mutex::default(),
         })
     }
@@ -129,10 +132,10 @@ impl Limits {
 
     /// The limits that clients are about to reach.
     pub(crate) fn near(&self) -> Vec<NearLimit> {
-        // A single client then has about three quarters of what one connection may have.
-        let (most, free) = self.lasting.largest_share_and_rest();
-        let (streams, near_at) =
-            ((2 * free < 5 * most).then_some(NearLimit::Streams), lock(&self.near_at));
+        // A single client then has over half of what it may, which is three quarters of the streams of a connection.
+        let shares = [&self.lasting, &self.watches].map(|pool| pool.largest_share_and_rest());
+        let is_near = shares.iter().any(|(most, free)| 2 * free < 5 * most);
+        let (streams, near_at) = (is_near.then_some(NearLimit::Streams), lock(&self.near_at));
         let recent = near_at.iter().filter(|(_, at)| at.elapsed() < NEAR_LIMIT_AGE);
         Vec::from_iter(BTreeSet::from_iter(recent.map(|(limit, _)| *limit).chain(streams)))
     }
@@ -141,6 +144,11 @@ impl Limits {
     /// runs out of slots. RFC 9113 recommends no fewer than 100.
     pub(crate) fn streams(&self) -> u64 {
         (self.connections / 4).max(100)
+    }
+
+    /// Whether a single client could be using over half of its memory for bodies and answers.
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        self.budget.requests() / 4 < self.reserved_bytes()
     }
 
     /// The bytes that are reserved for bodies and answers.

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Error, Service};
 use crate::server::driver::WATCH_BYTES;
-use crate::server::limits::Standing;
+use crate::server::limits::WatchMemory;
 
 /// A follower with its open requests. Dropping it cancels them.
 pub(crate) struct Running<F> {
@@ -138,7 +138,7 @@ pub(crate) enum Polled<E> {
 pub(crate) struct Watch<F> {
     running: Running<F>,
     position: fn(&F, &Layout) -> String,
-    _memory: Standing,
+    _memory: WatchMemory,
 }
 
 impl<C, F: Follower<Event = Event<C>>> Watch<F> {
@@ -146,7 +146,7 @@ impl<C, F: Follower<Event = Event<C>>> Watch<F> {
     pub(super) async fn begin(
         mut running: Running<F>,
         position: fn(&F, &Layout) -> String,
-        _memory: Standing,
+        _memory: WatchMemory,
     ) -> Result<Self, Error> {
         running.next().await?;
         Ok(Self { running, position, _memory })
@@ -165,7 +165,11 @@ impl<C, F: Follower<Event = Event<C>>> Watch<F> {
 }
 
 /// Reserves the memory of a watch that waits for this many shards or members, and `more` bytes.
-pub(crate) async fn reserve(service: &Service, parts: usize, more: u64) -> Result<Standing, Error> {
+pub(crate) async fn reserve(
+    service: &Service,
+    parts: usize,
+    more: u64,
+) -> Result<WatchMemory, Error> {
     let bytes = WATCH_BYTES * parts as u64 + more;
     service.reservation().for_watch(bytes).await.ok_or(Error::TooManyWatches)
 }

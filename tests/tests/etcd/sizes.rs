@@ -157,3 +157,16 @@ fn streams_beyond_the_limit_of_a_connection_are_refused_and_leave_room_for_reque
     let cluster = cluster(1, &[BUDGET]);
     run_library(&["many_streams", &cluster.nodes[0].address]);
 }
+
+#[test]
+fn watches_beyond_the_limit_of_a_client_are_refused_and_leave_room_for_requests() {
+    let cluster = cluster(1, &[BUDGET]);
+    run_library(&["many_watches", &cluster.nodes[0].address]);
+}
+
+#[test]
+fn large_ranges_at_once_take_turns() {
+    let cluster = cluster(1, &[BUDGET]);
+    fill(&cluster.nodes[0], 6);
+    run_library(&["ranges_at_once", &cluster.nodes[0].address]);
+}

@@ -77,7 +77,7 @@ fn requests_that_wait_in_a_stream_take_reserved_memory_and_get_a_finding() {
     let node = NodeProcess::single(&[BUDGET]);
     let mut stream = attacker::connect(&node);
     stream.write_all(&renewals(100_000)).unwrap();
-    wait_for_text("nearly filled one with requests", || node.fetch("/v1/cluster").text());
+    wait_for_text("nearly filled a stream with requests", || node.fetch("/v1/cluster").text());
     assert!(metric(&node, "kv_body_bytes") > 500_000);
     drop(stream);
     wait_for("their memory is free", 0, || metric(&node, "kv_body_bytes"));

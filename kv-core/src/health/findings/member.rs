@@ -99,8 +99,8 @@ fn near_limit(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Findin
         .iter()
         .map(|limit| match limit {
             NearLimit::Streams => (
-                "One client keeps most of the streams open that it may, or has nearly filled one with requests.",
-                "For more streams, restart the member with a larger --memory and ulimit -n.",
+                "One client keeps most of the streams or watches open that it may, or has nearly filled a stream with requests.",
+                "For more of them, restart the member with a larger --memory and ulimit -n.",
             ),
             NearLimit::Answer => (
                 "An answer in the last hour took most of the memory that it may.",

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use kv_core::health::NearLimit;
 
-use super::{Cause, Claim, Class, Client, Limits, Permit, Standing};
+use super::pool::Standing;
+use super::{Cause, Claim, Class, Client, Limits, Permit};
 use crate::server::mutex::lock;
 
 /// How long a request waits for memory.
@@ -55,6 +56,12 @@ struct State {
     permit: Option<Permit>,
     /// The most bytes from the pool while many replies are read together.
     group_max: Option<u64>,
+}
+
+/// What a watch keeps while it exists.
+pub(crate) struct WatchMemory {
+    _share: Permit,
+    _memory: Standing,
 }
 
 /// Why a reservation cannot grow. It is unchanged.
@@ -123,12 +130,16 @@ impl Reservation {
     }
 
     /// Reserves the memory of a watch of the same client.
-    pub(crate) async fn for_watch(&self, bytes: u64) -> Option<Standing> {
-        let permit = self.0.limits.memory.take(self.client(), bytes, 0, MEMORY_WAIT).await;
-        if permit.is_none() {
-            self.count_refusal();
+    pub(crate) async fn for_watch(&self, bytes: u64) -> Option<WatchMemory> {
+        let Limits { watches, memory, .. } = self.limits();
+        // Other watches give nothing back soon, so only requests are waited for.
+        if let Some(_share) = watches.try_take(self.client(), bytes, 0)
+            && let Some(permit) = memory.take(self.client(), bytes, 0, MEMORY_WAIT).await
+        {
+            return Some(WatchMemory { _share, _memory: permit.into_standing() });
         }
-        permit.map(Permit::into_standing)
+        self.count_refusal();
+        None
     }
 
     /// Reads many replies together. Those that do not fit into a small part of the pool are too large, so that they do

@@ -2,14 +2,24 @@
 //!
 //! The node keeps nothing between two parts. If the revision is compacted meanwhile, the next one fails.
 
+use std::time::{Duration, Instant};
+
+use kv_core::admission::PAUSE_MAX;
+use kv_core::model::error::RequestError;
 use kv_core::model::id::{Revision, ShardId};
 use kv_core::model::request::strong::{
     Detail, Freshness, Listing, Range, StrongReply, StrongRequest,
 };
 use kv_core::model::time::Micros;
+use tokio::time::sleep;
 
 use super::Strong;
+use crate::server::clock::duration;
 use crate::service::Error;
+
+/// For how long a part is asked for again while the node is busy. Other ranges may be the reason, and a refusal would
+/// waste all earlier parts.
+const BUSY_WAIT: Duration = Duration::from_secs(10);
 
 /// What is left to read of a range.
 pub(crate) struct Parts {
@@ -37,9 +47,17 @@ impl Parts {
         strong: Strong<'_>,
     ) -> Result<Option<(Listing, Revision)>, Error> {
         let Some(rest) = &mut self.rest else { return Ok(None) };
-        let (shard, range, freshness) = (self.shard, rest.clone().into(), self.freshness);
-        let request = StrongRequest::Range { shard, range, freshness };
-        let reply = strong.request(request, self.timeout).await?;
+        let (shard, freshness, mut refused_at) = (self.shard, self.freshness, None);
+        let reply = loop {
+            let request = StrongRequest::Range { shard, range: rest.clone().into(), freshness };
+            match strong.request(request, self.timeout).await {
+                Err(Error::Request(RequestError::Busy))
+                    if rest.keys.only_key().is_none()
+                        && refused_at.get_or_insert_with(Instant::now).elapsed() < BUSY_WAIT => {}
+                reply => break reply?,
+            }
+            Box::pin(sleep(duration(PAUSE_MAX))).await;
+        };
         let StrongReply::Part { listing, next, revision } = reply else {
             return Err(Error::unexpected(&reply));
         };
@@ -63,9 +81,7 @@ impl Parts {
         Self { shard: self.shard, rest: self.rest.clone(), freshness, timeout }
     }
 
-    /// A second reader of the records that are still to come. `None` unless they follow the earlier ones in the answer.
-    pub(super) fn fork(&self) -> Option<Self> {
-        let rest = self.rest.as_ref().filter(|rest| rest.is_in_key_order())?;
-        Some(Self { rest: Some(Range { counts: false, ..rest.clone() }), ..*self })
+    pub(super) fn have_ended(&self) -> bool {
+        self.rest.is_none()
     }
 }

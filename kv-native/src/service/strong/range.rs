@@ -18,7 +18,7 @@ use crate::service::Error;
 /// How many paged reads may be under way before one has to count again.
 const COUNTS_MAX: usize = 256;
 
-/// No count is kept for a range with a longer end. That is twice the longest key.
+/// No count is kept for a range with a longer end. That is twice the usual limit of a key.
 const END_BYTES_MAX: usize = 2 << 10;
 
 /// How many keys follow the latest pages. Each page states that number, and counting for each would take quadratic time.
@@ -30,16 +30,18 @@ type Rest = (ShardId, Revision, KeyRange);
 /// The memory budget divided by this is about how many bytes of records [`Strong::begin_range`] keeps.
 const KEPT_SHARE: u64 = 128;
 
+/// How many it keeps even while memory is short.
+const KEPT_MIN: u64 = 64 << 10;
+
 /// The size of a record in an answer, in bytes.
 pub(crate) type Measure = fn((Bytes, Record)) -> u64;
 
 /// The beginning of a range.
 pub(crate) struct Begun {
-    /// The first records. Its other fields describe the whole range.
+    /// It describes the whole range, but has no records if they come `later`.
     pub(crate) listing: Listing,
     /// The revision of the shard when the read began.
     pub(crate) current: Revision,
-    /// The other records, if there are any.
     pub(crate) later: Option<Box<Later>>,
 }
 
@@ -79,24 +81,38 @@ impl Strong<'_> {
         let mut parts = Parts::new(shard, first, freshness, timeout);
         let (mut all, mut current, reserved) = (Listing::default(), None, reservation.bytes());
         let mut later: Option<Box<Later>> = None;
-        let kept_max = reservation.limits().budget.bytes() / KEPT_SHARE;
-        while let Some((mut listing, revision)) =
+        let (limits, measure) = (reservation.limits(), measure.filter(|_| range.is_in_key_order()));
+        while let Some((listing, revision)) =
             parts.next(self).await.map_err(|error| with_earlier(error, &all))?
         {
-            current.get_or_insert(revision);
+            let began_at = *current.get_or_insert(revision);
             let expected = all.records.len() + listing.records.len();
-            if let Some((later, measure)) = later.as_mut().zip(measure) {
-                later.add(std::mem::take(&mut listing.records), measure);
-            }
             all.append(range, listing);
+            // Ranges that keep memory while they wait for more would all wait for each other.
+            let kept_max = || {
+                if limits.is_short_of_memory() {
+                    KEPT_MIN
+                } else {
+                    limits.budget.bytes() / KEPT_SHARE
+                }
+            };
+            if later.is_none()
+                && measure.is_some()
+                && !parts.have_ended()
+                && kept_max() < all.bytes()
+            {
+                let revision = range.revision.or(Some(began_at));
+                let again = Range { revision, counts: false, ..range.clone() };
+                later = Some(Later::new(Parts::new(shard, again, freshness, timeout)));
+            }
+            if let Some((later, measure)) = later.as_mut().zip(measure) {
+                later.add(std::mem::take(&mut all.records), measure);
+            }
             if all.records.len() < expected {
                 reservation.resize(reserved + with_copies(all.bytes()));
             }
             if 1 < all.records.len() {
                 reservation.note_answer();
-            }
-            if later.is_none() && measure.is_some() {
-                later = parts.fork().filter(|_| kept_max < all.bytes()).map(Later::new);
             }
         }
         let listing = Listing { count: known.unwrap_or(all.count), ..all.finished(range) };
@@ -150,10 +166,11 @@ impl Counts {
             && range.counts
             && range.is_in_key_order()
             && [range.written, range.created] == [Range::ALWAYS; 2];
-        let Some((last, _)) = listing.records.last().filter(|_| is_page) else { return };
-        let (last, more) = later.as_ref().map_or((last, 0), |it| (&it.last_key, it.records));
+        let kept = listing.records.last().map(|(key, _)| (key, listing.records.len() as u64));
+        let listed = later.as_ref().map(|it| (&it.last_key, it.records)).or(kept);
+        let Some((last, records)) = listed.filter(|_| is_page) else { return };
         let rest = (shard, range.revision.unwrap_or(*current), range.keys.after(last));
-        self.add(rest, listing.count - listing.records.len() as u64 - more);
+        self.add(rest, listing.count - records);
     }
 
     fn get(&self, rest: &Rest) -> Option<u64> {

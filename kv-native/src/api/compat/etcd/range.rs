@@ -3,6 +3,8 @@
 //! A large range is read twice at the same revision: to measure it, and while it is sent. The records that a large delete
 //! returns are such a range, at the revision before it.
 
+use std::fmt::Debug;
+
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kv_core::model::auth::KeyRange;
@@ -37,8 +39,10 @@ pub(super) async fn read(client: Client, request: RangeRequest) -> Answer<RangeR
         false => begin(Freshness::Linearizable, None).await,
     };
     let Begun { listing, current, later } = begun.map_err(failure)?;
-    let rest = later.map(|later| rest(&client, later, is_serializable));
-    Ok((listed(client.header(current), listing), rest))
+    let response = listed(client.header(current), listing);
+    let Some(later) = later else { return Ok((response, None)) };
+    let (kvs, rest) = Box::pin(first_and_rest(client, later, is_serializable)).await?;
+    Ok((RangeResponse { kvs, ..response }, Some(rest)))
 }
 
 pub(super) async fn delete(
@@ -65,15 +69,18 @@ async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeR
     }
     let before = Range { revision: Some(revision.previous()), ..Range::of(keys) };
     let begun = strong.begin_range(SHARD, &before, (Freshness::Linearizable, None), Some(measure));
-    let Begun { listing, later, .. } = begun.await.map_err(|error| {
+    let unlisted = |cause: &dyn Debug| {
         Status::unavailable(format!(
-            "the keys were deleted at revision {}, but cannot be listed ({:?})",
-            revision.0,
-            error.code()
+            "the keys were deleted at revision {}, but cannot be listed ({cause:?})",
+            revision.0
         ))
-    })?;
-    let rest = later.map(|later| rest(client, later, false));
-    Ok((deleted(client.header(revision), Listing { count: removed.count, ..listing }), rest))
+    };
+    let Begun { listing, later, .. } = begun.await.map_err(|error| unlisted(&error.code()))?;
+    let response = deleted(client.header(revision), Listing { count: removed.count, ..listing });
+    let Some(later) = later else { return Ok((response, None)) };
+    let (prev_kvs, rest) =
+        first_and_rest(client.clone(), later, false).await.map_err(|it| unlisted(&it.code()))?;
+    Ok((DeleteRangeResponse { prev_kvs, ..response }, Some(rest)))
 }
 
 async fn carry_out(strong: Strong<'_>, delete: Step) -> Result<(Revision, Listing), Error> {
@@ -95,10 +102,18 @@ fn is_about_size(error: &Error) -> bool {
     )
 }
 
-fn rest(client: &Client, later: Box<Later>, is_serializable: bool) -> Rest {
+/// Begins to read the records that were measured.
+async fn first_and_rest(
+    client: Client,
+    later: Box<Later>,
+    is_serializable: bool,
+) -> Result<(Vec<KeyValue>, Rest), Status> {
+    let first = next((client, later), is_serializable).await?;
+    let (first, (client, later)) = first.expect("at least one record was measured");
+    client.service.reservation().force(first.iter().map(encoded_bytes).sum());
     let (bytes, next) = (later.bytes, move |state| next(state, is_serializable));
     let parts = stream::try_unfold((client.clone(), later), next).boxed();
-    Rest { bytes, parts: until_stop(client, parts) }
+    Ok((first, Rest { bytes, parts: until_stop(&client, parts) }))
 }
 
 /// Reads the next records, and checks that they are those that were measured.

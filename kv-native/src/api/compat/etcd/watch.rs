@@ -19,7 +19,7 @@ use super::proto::watch_create_request::FilterType;
 use super::proto::watch_request::RequestUnion;
 use super::proto::{Event, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse};
 use super::transport::Messages;
-use crate::server::limits::Standing;
+use crate::server::limits::WatchMemory;
 use crate::service::Error;
 use crate::service::watch::{Polled, Running, reserve};
 
@@ -54,7 +54,7 @@ type Responses = Vec<Piece<WatchResponse>>;
 
 struct Watch {
     response_bytes_max: usize,
-    _memory: Standing,
+    _memory: WatchMemory,
 }
 
 pub(super) fn serve(
