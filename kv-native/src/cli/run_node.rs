@@ -138,10 +138,8 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let opening =
         Opening::new(boot, &config, &setup.data, &setup.own_addresses, args.restore.clone());
     let connections = Connections::new(Arc::clone(&limits));
-    let stop_of_restore = args
-        .restore
-        .as_ref()
-        .map(|_| explain_restore(&listeners, &connections, &security, &mut stop));
+    let explaining = explain_restore(&listeners, &connections, &security, &mut stop);
+    let stop_of_restore = args.restore.is_some().then_some(explaining);
     let (node, disk) = unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
     setup.name.clone_from(&node.hello().name);
     let threads = |error| Exit::failed(format!("cannot start a thread: {error}"));
