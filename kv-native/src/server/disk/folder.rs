@@ -183,8 +183,10 @@ impl Folder {
     /// Whether a file is in use, but somebody else has deleted, moved or replaced it.
     pub(super) fn is_missing(&self, file: FileId) -> bool {
         let Ok(open) = self.file(file) else { return false };
-        // If this fails, the file is missing, and the next sync fails, too.
-        drop(self.name_segment());
+        // A new segment that exists but cannot get its name is not missing. Its sync fails, which stops the node.
+        if self.name_segment().is_err_and(|error| !is_absent(&error)) && is_log(file) {
+            return false;
+        }
         let is_gone = match fs::metadata(self.path_of(file)) {
             Ok(found) => open.differs_from(&found),
             Err(error) => is_absent(&error),
