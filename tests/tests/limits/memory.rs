@@ -6,7 +6,9 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 
-use kv_tests::{Cluster, NodeProcess, eventually, wait_for, while_progressing};
+use kv_tests::{
+    Cluster, NodeProcess, TIMEOUT, call_within, eventually, wait_for, while_progressing,
+};
 use serde_json::{Value, json};
 
 use super::attacker::{self, Attack};
@@ -123,7 +125,10 @@ fn the_largest_values_in_many_shards_stay_within_the_budget_and_can_be_listed() 
         let path = format!("/v1/strong/keys/{key:03}");
         eventually("the value is stored", || node.put_large(&path, &value).is(200));
     }
-    let page = node.fetch("/v1/strong/keys?after=009").json();
+    // It reads such a value in every shard, so it gets as much time as the writes.
+    let url = node.url("/v1/strong/keys?after=009&timeout_ms=20000");
+    let list = || call_within(TIMEOUT, "GET", &url, &[], None).is(200);
+    let page = eventually("the keys are listed", list).json();
     assert_eq!(page["next"], "010");
     assert!(peak_mib(&node) <= 320, "{} MiB", peak_mib(&node));
 }
