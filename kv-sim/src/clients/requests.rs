@@ -16,6 +16,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::strong::{Detail, Step, StrongRequest};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
@@ -160,7 +161,7 @@ impl Requests {
                 | Purpose::Exchange { waiter: Some(_), .. }
                 | Purpose::User { waiter: Some(_), .. }
         )
-        .then(|| reminders.set(testbed, sent + timeout + timeout, Due::GiveUp(id)));
+        .then(|| reminders.set(testbed, sent + longest_wait(&request, timeout), Due::GiveUp(id)));
         // Where limits are lowered, every third request has a low reply limit.
         let scale = testbed.machines().get(usize::from(node)).map(|machine| machine.scale);
         let is_cramped = matches!(scale, Some(Scale::Random(_))) && id.0.is_multiple_of(3);
@@ -339,6 +340,22 @@ impl Open {
             (Box::new(self.attempts.request().clone()), self.attempts.limit());
         Input::Request { id, caller: self.purpose.caller(), request, reply_limit }
     }
+}
+
+/// For how long a client waits for its answer. A large delete gets its timeout anew with each step, and the node itself
+/// ends one that makes no progress.
+fn longest_wait(request: &Request, timeout: Micros) -> Micros {
+    let may_be_large = |step: &Step| match step {
+        Step::Delete { keys, previous: Detail::Count } => keys.only_key().is_none(),
+        _ => false,
+    };
+    let takes_steps = match request {
+        Request::Strong { request: StrongRequest::Transact { transaction, .. }, .. } => {
+            transaction.0.iter().any(may_be_large)
+        }
+        _ => false,
+    };
+    Micros(timeout.0 * if takes_steps { 10 } else { 2 })
 }
 
 fn timeout(testbed: &Testbed, node: u16) -> Option<Micros> {
