@@ -115,6 +115,11 @@ impl Exit {
         &self.message
     }
 
+    /// Whether no node has answered.
+    pub(crate) fn is_unanswered(&self) -> bool {
+        self.details.get("code").is_some_and(|it| it == "no_connection" || it == "no_response")
+    }
+
     /// Changes the kind, unless a signal ended the command.
     pub(crate) fn into_kind(self, kind: Kind) -> Self {
         match self.kind {

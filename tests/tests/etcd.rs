@@ -107,6 +107,8 @@ fn an_idle_watch_reports_its_progress_and_ends_without_a_leader_if_it_asked_for_
         "v"
     );
     assert_eq!(responses.last().unwrap()["error"]["message"], "etcdserver: no leader");
+    let read = Etcd::at(&cluster.nodes[0]).call("kv/range", json!({ "key": "other" }));
+    assert_eq!(read.unwrap_err(), "14 etcdserver: request timed out");
     let probes = ["/health", "/readyz", "/health?serializable=true&exclude=NOSPACE", "/livez"];
     assert_eq!(probes.map(|path| cluster.nodes[0].get(path).status), [503, 503, 200, 200]);
 }

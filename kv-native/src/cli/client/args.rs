@@ -280,7 +280,7 @@ impl AtArgs {
         command: impl FnOnce(&Client) -> Result<(), Exit>,
     ) -> Result<(), Exit> {
         self.client()?.session(command).map_err(|exit| match exit.kind() {
-            Kind::Unavailable => {
+            Kind::Unavailable if exit.is_unanswered() => {
                 exit.advise("Check that the nodes are running, or choose others with --addr")
             }
             _ => exit,

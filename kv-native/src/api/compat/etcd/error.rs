@@ -98,7 +98,10 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
         Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })) => {
             return Status::resource_exhausted(error.to_string());
         }
-        Error::Request(RequestError::Unknown(_)) => Known(Code::Unavailable, "request timed out"),
+        // There may well be a leader, whose disk or link is slow.
+        Error::Request(
+            RequestError::Unknown(_) | RequestError::Unavailable(Unavailable::NoMajority { .. }),
+        ) => Known(Code::Unavailable, "request timed out"),
         Error::LoginFailed => {
             Known(Code::InvalidArgument, "authentication failed, invalid user ID or password")
         }

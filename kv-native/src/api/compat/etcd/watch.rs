@@ -12,7 +12,7 @@ use prost::Message;
 use tonic::Status;
 
 use super::client::{Client, key_value, keys, number, revision};
-use super::error::failure;
+use super::error::{NO_LEADER, failure};
 use super::pieces::Piece;
 use super::proto::event::EventType;
 use super::proto::watch_create_request::FilterType;
@@ -202,6 +202,9 @@ impl Watches {
     /// The Go client continues its watches only after the code `Unavailable`, and not if the text is "no leader".
     fn end(&self, error: Error) -> Status {
         let goes_on = match &error {
+            _ if self.client.needs_leader && error.code() == KvCode::NoQuorum => {
+                return NO_LEADER.into();
+            }
             Error::Request(RequestError::Unavailable(_)) => {
                 !self.client.needs_leader && error.code() != KvCode::NodeStopped
             }
