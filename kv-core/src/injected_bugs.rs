@@ -277,6 +277,8 @@ pub enum Bug {
     DeletedKeysShown,
     /// Watches report the revision of a large delete before all of its keys are removed.
     DeletionReportedEarly,
+    /// Each part of a range is read at the latest revision, instead of that of the first part.
+    PartsAtLatestRevision,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -437,7 +439,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 61] = [
+    pub const PROMISES: [Self; 62] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -446,6 +448,7 @@ impl Bug {
         Self::RenewedLeaseExpires,
         Self::DeletedKeysShown,
         Self::DeletionReportedEarly,
+        Self::PartsAtLatestRevision,
         Self::OldValuesKept,
         Self::DigestsNotCompared,
         Self::ZonesIgnored,

@@ -5,10 +5,11 @@ mod pool;
 use kv_core::admission::{
     Admission, Attempts, Client, Patience, Place, REPLY_LIMIT_MIN, Retry, Turn, WatchAttempts,
 };
+use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, ShardId};
 use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
-use kv_core::model::request::strong::{StrongReply, StrongRequest};
+use kv_core::model::request::strong::{Freshness, Range, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::{Micros, Mono};
 
@@ -92,6 +93,19 @@ fn only_what_has_changed_nothing_is_repeated_and_only_in_time() {
         [Patience::None, Patience::Timeout, list(false), list(true)].map(last_attempts),
         [[0, 0, 0], [1_800, 0, 0], [1_000, 0, 0], [1_000, 5_000, 0]]
     );
+}
+
+#[test]
+fn a_part_of_a_range_waits_ten_seconds_for_a_busy_node_but_a_single_key_does_not() {
+    let is_repeated = |keys, seconds: u64| {
+        let (range, freshness) = (Range::of(keys).into(), Freshness::Linearizable);
+        let request = StrongRequest::Range { shard: ShardId(0), range, freshness };
+        let request = Request::Strong { request, timeout: None };
+        let mut attempts = Attempts::new(request, Patience::Timeout, TIMEOUT, Mono(0));
+        attempts.next(&RequestError::Busy, Mono(seconds * 1_000_000)).is_some()
+    };
+    assert_eq!([9, 10].map(|at| is_repeated(KeyRange::of_prefix(b"k"), at)), [true, false]);
+    assert!(!is_repeated(KeyRange::of_key(b"k"), 0));
 }
 
 #[test]

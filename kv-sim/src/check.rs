@@ -16,7 +16,7 @@ pub(crate) mod monitor;
 mod operations;
 pub(crate) mod receipts;
 pub(crate) mod scans;
-mod strong;
+pub(crate) mod strong;
 pub(crate) mod violation_priority;
 pub(crate) mod watches;
 

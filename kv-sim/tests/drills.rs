@@ -148,6 +148,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::ExpiryUnreported => "strong model",
         Bug::CompareSeesOwnWrites | Bug::RenewedLeaseExpires => "transactions",
         Bug::DeletedKeysShown | Bug::DeletionReportedEarly => "large deletes",
+        Bug::PartsAtLatestRevision => "long range",
         Bug::OldValuesKept => "history",
         Bug::DigestsNotCompared => "wrong replica",
         Bug::LateAnswerIgnored => "lost zone",

@@ -3,6 +3,7 @@
 //! | the answer | the next attempt |
 //! | --- | --- |
 //! | busy | Soon, and in the same place. So a slow disk or link fills the window, and further requests are refused. |
+//! | busy for longer | After a pause, if it is a part of a range or of a long list. |
 //! | the reply is too large | At once, with a larger limit. |
 //! | the leader is handing over | After a pause, until the new one leads. |
 //! | unavailable | After a pause, because links come back. [`Patience`] says for how long. |
@@ -34,6 +35,9 @@ const RETRY: Micros = Micros::from_millis(100);
 
 /// For how long a key of a long list is tried again after it was refused as busy.
 const LONG_LIST_WAIT: Micros = Micros::from_millis(5_000);
+
+/// The same for a part of a range. Other ranges may be the reason, and a refusal would waste all earlier parts.
+const PART_WAIT: Micros = Micros::from_millis(10_000);
 
 /// For how long a leader is asked to hand over.
 const HAND_OVER_WAIT: Micros = Micros::from_millis(5_000);
@@ -216,10 +220,18 @@ impl Attempts {
             (RequestError::Busy, Patience::List { is_long, .. }) => {
                 is_long && now < self.arrived + LONG_LIST_WAIT
             }
+            (RequestError::Busy, Patience::Timeout) => {
+                self.is_part() && now < self.arrived + PART_WAIT
+            }
             _ => false,
         };
         self.wait = half(classify(&self.request).1, self.usual);
         goes_on.then_some(Retry::After(RETRY))
+    }
+
+    fn is_part(&self) -> bool {
+        matches!(self.request, Request::Strong { request: StrongRequest::Range { .. }, .. })
+            && self.kind() == Some(Kind::Scan)
     }
 
     fn kind(&self) -> Option<Kind> {

@@ -6,7 +6,7 @@
 //! A watch that was compacted leaves a gap. There, [`gaps`] still compares answers with each other.
 
 mod gaps;
-mod model;
+pub(crate) mod model;
 mod replay;
 
 use alloc::format;

@@ -17,6 +17,7 @@ mod copies;
 mod folder_backup;
 mod healthy;
 mod keyspace;
+mod long_range;
 mod namesake;
 mod open_watch;
 mod progress;
@@ -59,6 +60,7 @@ pub const DRILLS: &[Drill] = &[
     drill("answers", "strong model", sequential_model::strong_model),
     drill("answers", "transactions", sequential_model::transactions),
     drill("answers", "large deletes", sequential_model::large_deletes),
+    drill("answers", "long range", long_range::long_range),
     drill("answers", "scan past tombstones", sequential_model::scan_past_tombstones),
     drill("answers", "watch across restarts", sequential_model::watch_across_restarts),
     drill("watches", "watch that is cut off", watches::cut_off),

@@ -16,7 +16,7 @@ use kv_core::model::time::Micros;
 use crate::clients::history::Exchange;
 
 /// The records of one revision. A time to live is zero, because the model has no clock.
-pub(super) type Records = BTreeMap<Bytes, Record>;
+pub(crate) type Records = BTreeMap<Bytes, Record>;
 
 /// A transaction in progress.
 pub(super) struct Run<'a> {
@@ -191,7 +191,7 @@ pub(super) fn apply(records: &mut Records, change: &KeyChange) -> Option<Record>
 }
 
 /// The answer to a range.
-pub(super) fn list(records: &Records, range: &Range) -> Listing {
+pub(crate) fn list(records: &Records, range: &Range) -> Listing {
     let mut found: Vec<_> =
         records.clone().into_iter().filter(|(key, _)| range.keys.contains(key)).collect();
     let count = found.len() as u64;

@@ -207,11 +207,11 @@ pub(crate) fn shard(testbed: &Testbed) -> ShardId {
     testbed.layout().and_then(|layout| layout.shard_of(TAG.as_bytes())).unwrap_or(ShardId(0))
 }
 
-pub(super) fn transact(transaction: Transaction, freshness: Freshness) -> StrongRequest {
+pub(crate) fn transact(transaction: Transaction, freshness: Freshness) -> StrongRequest {
     StrongRequest::Transact { transaction, scope: Scope::ALL, session: None, freshness }
 }
 
-pub(super) fn key(end: &str) -> Bytes {
+pub(crate) fn key(end: &str) -> Bytes {
     format!("{TAG}{end}").into()
 }
 

@@ -78,12 +78,16 @@ pub(super) fn transactions(cluster: &mut Cluster) -> Verdict {
 
 /// The same with such low limits that many deletes take several entries, and many revisions several answers.
 pub(super) fn large_deletes(cluster: &mut Cluster) -> Verdict {
+    lower_limits(cluster)?;
+    transactions(cluster)
+}
+
+pub(super) fn lower_limits(cluster: &mut Cluster) -> Verdict {
     for node in cluster.running() {
         cluster.machine(node).scale = Scale::Divided(10_000);
         cluster.restart(node)?;
     }
-    cluster.settle()?;
-    transactions(cluster)
+    cluster.settle()
 }
 
 /// A scan of `eventual` meets more tombstones than it can pass within its timeout.

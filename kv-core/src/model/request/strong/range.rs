@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Record;
 use crate::collections;
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::id::Revision;
 
@@ -93,6 +94,22 @@ impl Range {
         self.order == Order::Key && !self.descending
     }
 
+    /// What is left to read after a [part](super::StrongReply::Part) with these fields, at the same revision. `None` if
+    /// that was the last part.
+    #[must_use]
+    pub fn rest(mut self, part: &Listing, next: Option<&[u8]>, revision: Revision) -> Option<Self> {
+        let next = next.filter(|_| !part.is_complete(&self))?;
+        self.keys = self.keys.after(next);
+        if !is_injected(Bug::PartsAtLatestRevision) {
+            self.revision.get_or_insert(revision);
+        }
+        if self.is_in_key_order() {
+            self.limit = self.limit.map(|it| it.saturating_sub(part.records.len() as u64));
+            self.detail = if part.more { Detail::Count } else { self.detail };
+        }
+        Some(self)
+    }
+
     /// Whether values must be read, to return them or to sort by them.
     pub(crate) fn needs_values(&self) -> bool {
         self.detail == Detail::Values || self.order == Order::Value
@@ -128,8 +145,7 @@ impl Listing {
     }
 
     /// Whether the rest of the range cannot change the answer.
-    #[must_use]
-    pub fn is_complete(&self, range: &Range) -> bool {
+    pub(crate) fn is_complete(&self, range: &Range) -> bool {
         self.more && range.is_in_key_order() && !range.counts
     }
 

@@ -1,0 +1,135 @@
+//! A range that takes many parts shows one revision or fails, whatever happens between two parts.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::{Conflict, RequestError};
+use kv_core::model::id::{Revision, ShardId};
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::{
+    Detail, Freshness, Lifetime, Listing, Order, Range, Record, Step, StrongReply, StrongRequest,
+    Transaction,
+};
+
+use super::cluster::Cluster;
+use super::keyspace::strong;
+use super::sequential_model::lower_limits;
+use super::{Verdict, require};
+use crate::check::strong::model::{Records, list};
+use crate::clients::mixed::one_of;
+use crate::clients::mixed::transactions::{TAG, key, shard, transact};
+
+const KEYS: u64 = 40;
+const RANGES: u64 = 6;
+
+/// Keys are written and deleted, the leader crashes and the history is compacted, while a client reads ranges.
+pub(super) fn long_range(cluster: &mut Cluster) -> Verdict {
+    lower_limits(cluster)?;
+    let (mut model, mut parts) = (Model::new(shard(&cluster.world)), 0);
+    for _ in 0..RANGES {
+        (0..KEYS).try_for_each(|_| model.put(cluster))?;
+        let rng = &mut cluster.rng;
+        let range = Range {
+            limit: (rng.below(2) == 0).then(|| rng.between(1, KEYS)),
+            detail: one_of(&[Detail::Count, Detail::Keys, Detail::Values, Detail::Values], rng),
+            order: one_of(&[Order::Key, Order::Key, Order::Revision, Order::Value], rng),
+            descending: rng.below(4) == 0,
+            ..Range::of(KeyRange::of_prefix(TAG.as_bytes()))
+        };
+        parts += model.read(cluster, &range)?;
+    }
+    require!(RANGES < parts, "no range takes more than one part");
+    Ok(())
+}
+
+/// What the shard must contain.
+struct Model {
+    shard: ShardId,
+    records: Records,
+    revision: Revision,
+    compacted: Revision,
+}
+
+impl Model {
+    fn new(shard: ShardId) -> Self {
+        Self { shard, records: Records::new(), revision: Revision(0), compacted: Revision(0) }
+    }
+
+    /// Reads each part at any node, and returns how many it has asked for.
+    fn read(&mut self, cluster: &mut Cluster, range: &Range) -> Verdict<u64> {
+        let (expected, began) = (list(&self.records, range), self.revision);
+        let (mut found, mut rest, mut parts) = (Listing::default(), Some(range.clone()), 0);
+        while let Some(asked) = rest {
+            parts += 1;
+            require!(parts < 100 * KEYS, "{range:?} does not end");
+            let (node, freshness) = (cluster.any_node(), Freshness::Linearizable);
+            let request =
+                StrongRequest::Range { shard: self.shard, range: asked.clone().into(), freshness };
+            match cluster.call(node, strong(request))? {
+                Ok(Reply::Strong(StrongReply::Part { listing, next, revision })) => {
+                    rest = asked.rest(&listing, next.as_deref(), revision);
+                    found.append(range, listing);
+                }
+                Err(RequestError::Conflict(Conflict::Compacted { .. }))
+                    if began < self.compacted =>
+                {
+                    return Ok(parts);
+                }
+                other => return Err(format!("a part of a range is answered with {other:?}")),
+            }
+            self.disturb(cluster)?;
+        }
+        let found = found.finished(range);
+        require!(found == expected, "{range:?} gives {found:?}, not {expected:?}");
+        Ok(parts)
+    }
+
+    fn disturb(&mut self, cluster: &mut Cluster) -> Verdict {
+        match cluster.rng.below(40) {
+            0 => {
+                cluster.restart(cluster.leader(self.shard.group())?)?;
+                cluster.settle()
+            }
+            1 if self.compacted < self.revision => {
+                self.compacted = self.revision;
+                let request = StrongRequest::Compact { shard: self.shard, revision: self.revision };
+                cluster.demand(0, strong(request)).map(drop)
+            }
+            2..6 => {
+                let keys =
+                    KeyRange { from: any_key(cluster), ..KeyRange::of_prefix(TAG.as_bytes()) };
+                self.records.retain(|key, _| !keys.contains(key));
+                self.write(cluster, Step::Delete { keys, previous: Detail::Count })
+            }
+            _ => self.put(cluster),
+        }
+    }
+
+    fn put(&mut self, cluster: &mut Cluster) -> Verdict {
+        let (key, value) = (any_key(cluster), cluster.value(20));
+        let (lifetime, previous) = (Lifetime::Unlimited, Detail::Count);
+        let put = Step::Put { key: key.clone(), value: Some(value.clone()), lifetime, previous };
+        self.write(cluster, put)?;
+        let (revision, old) = (self.revision, self.records.get(&key));
+        let (created, version) = old.map_or((revision, 1), |it| (it.created, it.version + 1));
+        let record = Record { revision, created, version, lease: None, value, ttl: None };
+        self.records.insert(key, record);
+        Ok(())
+    }
+
+    fn write(&mut self, cluster: &mut Cluster, step: Step) -> Verdict {
+        let request = transact(Transaction(Vec::from([step])), Freshness::Linearizable);
+        let node = cluster.any_node();
+        match cluster.demand(node, strong(request))? {
+            Reply::Strong(StrongReply::Outcome(outcome)) => self.revision = outcome.revision,
+            other => return Err(format!("a transaction is answered with {other:?}")),
+        }
+        Ok(())
+    }
+}
+
+fn any_key(cluster: &mut Cluster) -> Bytes {
+    key(&format!("{:02}", cluster.rng.below(KEYS)))
+}
