@@ -279,6 +279,8 @@ pub enum Bug {
     DeletionReportedEarly,
     /// Each part of a range is read at the latest revision, instead of that of the first part.
     PartsAtLatestRevision,
+    /// A failed read counts as damage even if the device can read nothing at all.
+    OutageTakenForDamage,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -439,7 +441,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 62] = [
+    pub const PROMISES: [Self; 63] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -449,6 +451,7 @@ impl Bug {
         Self::DeletedKeysShown,
         Self::DeletionReportedEarly,
         Self::PartsAtLatestRevision,
+        Self::OutageTakenForDamage,
         Self::OldValuesKept,
         Self::DigestsNotCompared,
         Self::ZonesIgnored,

@@ -149,6 +149,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::CompareSeesOwnWrites | Bug::RenewedLeaseExpires => "transactions",
         Bug::DeletedKeysShown | Bug::DeletionReportedEarly => "large deletes",
         Bug::PartsAtLatestRevision => "long range",
+        Bug::OutageTakenForDamage => "outage of reads",
         Bug::OldValuesKept => "history",
         Bug::DigestsNotCompared => "wrong replica",
         Bug::LateAnswerIgnored => "lost zone",

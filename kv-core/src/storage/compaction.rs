@@ -175,6 +175,9 @@ impl Compaction {
     /// Skips a block that cannot be read, and returns the keys that become suspect.
     fn lose(&self, merge: &mut Merge, unreadable: Unreadable) -> Result<Suspect, DiskError> {
         let Unreadable { file, offset, error } = unreadable;
+        if let Some(shortage @ DiskError::Exhausted(_)) = error {
+            return Err(shortage);
+        }
         let table = self.inputs().find(|table| table.file == file);
         match (merge.skip(), table) {
             (Some((start, end)), Some(table)) => {

@@ -40,6 +40,10 @@ pub trait Disk {
     /// shell for them ([`Output::Prefetch`](crate::io::Output::Prefetch)). A wrong answer only costs time.
     fn is_cached(&self, file: FileId, offset: u64, length: u64) -> bool;
 
+    /// Tries whether the device can read anything, bypassing all caches. If not, all later reads, writes and syncs must
+    /// fail until the disk is opened again, so that the node halts and changes nothing.
+    fn check_device(&self);
+
     /// The length of a file in bytes.
     fn len(&self, file: FileId) -> Result<u64, DiskError>;
 

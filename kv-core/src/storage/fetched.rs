@@ -153,6 +153,10 @@ impl Disk for NonBlocking<'_> {
         self.disk.is_cached(file, offset, length)
     }
 
+    fn check_device(&self) {
+        self.disk.check_device();
+    }
+
     fn len(&self, file: FileId) -> Result<u64, DiskError> {
         self.disk.len(file)
     }

@@ -140,6 +140,10 @@ impl Disk for FileDisk {
             && self.folder.file(file).map_or(true, |file| file.is_cached(offset, length))
     }
 
+    fn check_device(&self) {
+        self.folder.check_device();
+    }
+
     fn len(&self, file: FileId) -> Result<u64, DiskError> {
         Ok(self.folder.file(file)?.len())
     }

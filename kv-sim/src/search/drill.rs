@@ -99,6 +99,7 @@ pub const DRILLS: &[Drill] = &[
     drill("ready", "links too slow for a request", ready::slow_links),
     drill("copies", "replacement", copies::replacement),
     drill("copies", "unconfirmed copies", copies::unconfirmed),
+    drill("copies", "outage of reads", copies::outage_of_reads),
     drill("copies", "bulk load", copies::bulk_load),
     drill("copies", "rollback among witnesses", rollback::among_witnesses),
     drill("copies", "rollback without a witness", rollback::without_witness),

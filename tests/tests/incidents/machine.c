@@ -32,6 +32,7 @@ ssize_t pwrite64(int file, const void *bytes, size_t length, off64_t offset) {
 
 ssize_t pread64(int file, void *bytes, size_t length, off64_t offset) {
     if (is_on("slow-reads")) usleep(5000);
+    if (is_on("failed-reads")) return fail(EIO);
     ssize_t (*real)(int, void *, size_t, off64_t) = dlsym(RTLD_NEXT, "pread64");
     ssize_t result = real(file, bytes, length, offset);
     // Only the sectors with this text hang.

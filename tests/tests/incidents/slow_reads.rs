@@ -1,8 +1,8 @@
-//! Disks whose reads are slow or hang.
+//! Disks whose reads are slow, hang or fail.
 
 use std::thread;
 
-use kv_tests::{Cluster, eventually};
+use kv_tests::{Cluster, NodeProcess, eventually};
 
 use super::machine;
 
@@ -35,4 +35,34 @@ fn a_node_goes_on_while_a_read_of_its_disk_hangs() {
         assert_eq!(cold.join().unwrap().text(), value("hangs"));
     });
     node.wait_ready();
+}
+
+#[test]
+fn nodes_halt_and_lose_nothing_if_no_disk_can_read() {
+    let mut cluster = machine::cluster();
+    let paths = ["causal", "eventual", "strong"].map(|keyspace| format!("/v1/{keyspace}/keys/k"));
+    let value = "v".repeat(5_000);
+    let require_values = |node: &NodeProcess| {
+        for path in &paths {
+            kv_tests::wait_for("the value", value.as_str(), || node.get(path).text());
+        }
+    };
+    for path in &paths {
+        cluster.nodes[0].store(path, value.as_bytes());
+    }
+    cluster.nodes.iter().for_each(require_values);
+    for node in &cluster.nodes {
+        node.post("/v1/compact", b"").is(200).unwrap();
+    }
+    cluster.nodes.iter().for_each(|node| machine::begin(node, "failed-reads"));
+    for node in &mut cluster.nodes {
+        assert_ne!(node.get(&paths[0]).status, 404);
+        node.wait_for_log("reads keep failing");
+        assert!(!node.wait_exit().success());
+        machine::end(node, "failed-reads");
+    }
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+    cluster.nodes.iter().for_each(require_values);
 }

@@ -89,6 +89,10 @@ struct Faults {
     misread: Cell<bool>,
     /// Whether the next read of a table fails.
     read: Cell<bool>,
+    /// Whether every read fails.
+    all_reads: bool,
+    /// Whether [`Disk::check_device`] has found that out.
+    is_given_up: Cell<bool>,
     /// Whether no byte counts as cached.
     slow_reads: bool,
     /// Whether any bit was ever flipped, or a table has lost bytes.
@@ -138,6 +142,7 @@ impl MemoryDisk {
         }
         self.used = self.files.values().map(|file| file.now().len()).sum();
         self.faults.power = None;
+        self.faults.is_given_up.set(false);
         self.cancel_failures();
     }
 
@@ -149,6 +154,7 @@ impl MemoryDisk {
             self.replace(root, self.files.get(&root).map(|file| file.now().clone()));
         }
         self.faults.power = None;
+        self.faults.is_given_up.set(false);
         self.cancel_failures();
     }
 
@@ -338,6 +344,11 @@ impl MemoryDisk {
         self.faults.read.set(true);
     }
 
+    /// Lets every read fail, or ends that. The files stay intact.
+    pub fn fail_all_reads(&mut self, is_on: bool) {
+        self.faults.all_reads = is_on;
+    }
+
     /// Reads the disk as an observer, which does not use up a pending misread.
     pub fn inspect<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
         let pending = self.faults.misread.take();
@@ -417,9 +428,9 @@ impl MemoryDisk {
         Ok(())
     }
 
-    /// Counts an operation that is about to start. Fails if the power is gone.
+    /// Counts an operation that is about to start. Fails if the power or the device is gone.
     fn operate(&mut self) -> Result<(), DiskError> {
-        self.check_power()?;
+        self.check_usable()?;
         self.operations += 1;
         if let Some(left) = &mut self.faults.power {
             *left -= 1;
@@ -427,15 +438,16 @@ impl MemoryDisk {
         Ok(())
     }
 
-    fn check_power(&self) -> Result<(), DiskError> {
+    fn check_usable(&self) -> Result<(), DiskError> {
         match self.faults.power {
             Some(0) => Err(DiskError::Io("the power has failed".into())),
+            _ if self.faults.is_given_up.get() => Err(DiskError::Io(READ_ERROR.into())),
             Some(_) | None => Ok(()),
         }
     }
 
     fn file(&self, file: FileId) -> Result<&File, DiskError> {
-        self.check_power()?;
+        self.check_usable()?;
         self.files.get(&file).ok_or(DiskError::NotFound)
     }
 
@@ -513,13 +525,17 @@ impl Disk for MemoryDisk {
         let sectors = (file, offset / SECTOR)..(file, (offset + length).div_ceil(SECTOR));
         let is_table = file.kind() == Some(FileKind::Table);
         let is_bad = !bytes.is_empty() && self.faults.unreadable.range(sectors).next().is_some();
-        if is_bad || is_table && self.faults.read.take() {
+        if is_bad || self.faults.all_reads || is_table && self.faults.read.take() {
             return Err(DiskError::Io(READ_ERROR.into()));
         }
         if is_table && self.faults.misread.take() {
             return Ok(self.misread(file, offset, length).unwrap_or(bytes));
         }
         Ok(bytes)
+    }
+
+    fn check_device(&self) {
+        self.faults.is_given_up.update(|it| it || self.faults.all_reads);
     }
 
     fn len(&self, file: FileId) -> Result<u64, DiskError> {
@@ -553,7 +569,7 @@ impl Disk for MemoryDisk {
     }
 
     fn list(&self) -> Result<Vec<FileId>, DiskError> {
-        self.check_power()?;
+        self.check_usable()?;
         Ok(self.files.keys().copied().collect())
     }
 }

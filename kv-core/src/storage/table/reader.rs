@@ -11,6 +11,7 @@ use super::index::{Index, Span};
 use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
 use crate::codec;
+use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::error::Unreadable;
 use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
@@ -257,11 +258,15 @@ fn is_valid(properties: &Properties) -> bool {
     properties.first <= properties.end
 }
 
-/// Tries twice, because a failed read counts as damage, and a whole replica may be rebuilt for it.
+/// A failed read counts as damage, and a repair discards those bytes. So it must fail twice, and the device must work
+/// in between. Otherwise, a short outage of all disks would destroy every copy.
 pub(super) fn read(file: FileId, span: Span, disk: &dyn Disk) -> Result<Bytes, Unreadable> {
     let attempt = || disk.read_at(file, span.offset, span.length);
     let result = match attempt() {
-        Err(DiskError::Io(_)) => attempt(),
+        Err(DiskError::Io(_)) if !is_injected(Bug::OutageTakenForDamage) => {
+            disk.check_device();
+            attempt()
+        }
         result => result,
     };
     result.map(Bytes::from).map_err(|error| failed(file, span.offset, error))

@@ -162,6 +162,13 @@ impl OpenFile {
         Ok(bytes)
     }
 
+    /// Reads the first byte. On Linux, the operating system first forgets what it has cached of the file.
+    pub(super) fn read_from_device(&self) -> Result<(), DiskError> {
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+        self.read(0, 1).map(drop)
+    }
+
     /// Whether the operating system has all of these bytes in its cache. True if it cannot tell.
     #[cfg(target_os = "linux")]
     pub(super) fn is_cached(&self, offset: u64, length: u64) -> bool {

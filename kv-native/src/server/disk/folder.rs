@@ -12,7 +12,7 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::storage::disk::DiskError;
@@ -40,6 +40,8 @@ pub(super) struct Folder {
     /// How many of these creations are durable, or why the folder could not be synced.
     durable: Mutex<Result<u64, DiskError>>,
     next_segment: Mutex<NextSegment>,
+    /// Why nothing may be used any more, after [`Self::check_device`].
+    failed: OnceLock<DiskError>,
     /// The lock ends with the folder, or with the process. `None` in a copy that has no lock file.
     lock: Option<File>,
 }
@@ -94,12 +96,29 @@ impl Folder {
             creations: AtomicU64::new(EXISTING),
             durable: Mutex::new(Ok(0)),
             next_segment: Mutex::default(),
+            failed: OnceLock::new(),
             lock,
         })
     }
 
+    /// Gives up the folder if the device cannot read its roots. One of them may be in the cache because a job is
+    /// writing it, so both count.
+    pub(super) fn check_device(&self) {
+        let read = |root| self.file(root)?.read_from_device();
+        for root in FileId::ROOTS {
+            if let Err(DiskError::Io(reason)) = read(root) {
+                self.failed.get_or_init(|| DiskError::Io(format!("reads keep failing: {reason}")));
+            }
+        }
+    }
+
+    fn check_usable(&self) -> Result<(), DiskError> {
+        self.failed.get().map_or(Ok(()), |error| Err(error.clone()))
+    }
+
     /// An open file; an error if there is none with this id.
     pub(super) fn file(&self, file: FileId) -> Result<Arc<OpenFile>, DiskError> {
+        self.check_usable()?;
         let files = self.files.read().unwrap_or_else(PoisonError::into_inner);
         files.get(&file).map(Arc::clone).ok_or(DiskError::NotFound)
     }
@@ -123,6 +142,7 @@ impl Folder {
     /// Creates a file of zeros, and reserves their space on the device. After an error, the file does not
     /// exist.
     pub(super) fn create(&self, file: FileId, room: u64) -> Result<(), DiskError> {
+        self.check_usable()?;
         let path = self.path_of(file);
         if self.file(file).is_ok() {
             return Err(DiskError::Exists);
@@ -162,6 +182,7 @@ impl Folder {
     }
 
     pub(super) fn remove(&self, file: FileId) -> Result<(), DiskError> {
+        self.check_usable()?;
         if is_log(file) {
             self.name_segment().map_err(disk_error)?;
         }
@@ -197,6 +218,7 @@ impl Folder {
     /// Makes a file durable: its content and its existence. Returns up to where a log is durable
     /// ([`OpenFile::sync`]).
     pub(super) fn sync(&self, file: &OpenFile) -> Result<u64, DiskError> {
+        self.check_usable()?;
         let end = file.sync()?;
         let mut durable = lock(&self.durable);
         if durable.clone()? < file.creation {

@@ -14,12 +14,36 @@ use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
 use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, has, key, put, replicas};
+use super::keyspace::{KEYSPACES, get, has, key, put, replicas};
 use super::recovery::voters_of;
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 
 pub(super) const KEYS: u64 = 64;
+
+/// No disk can read anything for a while, as if all were on one failing network. Afterwards, every key is still there.
+pub(super) fn outage_of_reads(cluster: &mut Cluster) -> Verdict {
+    let (nodes, value) = (cluster.running(), cluster.value(2_000));
+    let keys = || (0..KEYS).flat_map(|number| KEYSPACES.map(|keyspace| (keyspace, key(number))));
+    for (keyspace, key) in keys() {
+        cluster.insist(&put(keyspace, key, value.clone()))?;
+    }
+    nodes.iter().for_each(|node| cluster.machine(*node).disk.fail_all_reads(true));
+    for (keyspace, key) in keys() {
+        let node = cluster.any_node();
+        cluster.send(node, get(keyspace, key));
+        cluster.run_for(Micros::from_millis(20));
+    }
+    cluster.run_for(cluster.span(5_000, 20));
+    nodes.iter().for_each(|node| cluster.machine(*node).disk.fail_all_reads(false));
+    for node in nodes {
+        if cluster.world.node(node).is_some_and(|it| it.halted().is_some()) {
+            cluster.restart(node)?;
+        }
+    }
+    cluster.settle()?;
+    keys().try_for_each(|(keyspace, key)| cluster.require_value(keyspace, &key, Some(&value)))
+}
 
 /// A member is replaced by a new node.
 pub(super) fn replacement(cluster: &mut Cluster) -> Verdict {

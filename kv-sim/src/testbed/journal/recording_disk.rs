@@ -101,6 +101,10 @@ impl Disk for RecordingDisk<'_> {
             == Ok(true)
     }
 
+    fn check_device(&self) {
+        self.disk.check_device();
+    }
+
     fn len(&self, file: FileId) -> Result<u64, DiskError> {
         let answer = self.disk.len(file);
         self.record(Call::of(LEN, file, 0, 0), answer, |length| Answer::Length(*length))

@@ -247,6 +247,9 @@ impl Disk for ReplayDisk {
         self.next(call, |answer| Some(answer == Answer::Cached(true))) == Ok(true)
     }
 
+    /// It shows only in the answers to later calls, which are recorded.
+    fn check_device(&self) {}
+
     fn len(&self, file: FileId) -> Result<u64, DiskError> {
         self.next(Call::of(LEN, file, 0, 0), |answer| match answer {
             Answer::Length(length) => Some(length),
