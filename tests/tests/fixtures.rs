@@ -14,6 +14,9 @@ const TTL_MS: u64 = 1_576_800_000_000;
 /// The last release without stable formats. Only its backups can be used, by importing them.
 const UNSTABLE: &str = "0.1.0";
 
+/// The only stable release whose backups are always folders.
+const WITHOUT_STREAMS: &str = "0.2.0";
+
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
 }
@@ -31,10 +34,12 @@ fn the_folders_and_backups_of_all_stable_releases_open() {
         let mut opened = with_secret(folder.path(), "n1");
         copy(&release.join("data"), &opened.data);
         check(opened.start().wait_healthy());
-        let backup = release.join("backup");
-        let mut restored = with_secret(folder.path(), "restored");
-        restored.add_arguments(&["--restore", backup.to_str().unwrap()]);
-        check(restored.start().wait_healthy());
+        let stream = (!release.ends_with(WITHOUT_STREAMS)).then_some("stream");
+        for backup in stream.into_iter().chain(["backup"]) {
+            let mut restored = with_secret(folder.path(), backup);
+            restored.add_arguments(&["--restore", release.join(backup).to_str().unwrap()]);
+            check(restored.start().wait_healthy());
+        }
     }
 }
 
@@ -83,6 +88,9 @@ fn write_fixture(fixture: &Path) {
 
     let _ = fs::remove_dir_all(fixture);
     node.kv(&["backup", fixture.join("backup").to_str().unwrap(), "--token-file", &token]).ok();
+    let stream = fs::File::create(fixture.join("stream")).unwrap();
+    let mut backup = node.command(&["backup", "-", "--token-file", &token]);
+    assert!(backup.stdout(stream).status().unwrap().success());
     assert!(node.stop().success());
     copy(&node.data, &fixture.join("data"));
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! stream = "kv backup stream 1\n" (page | return)* end
 //! return = 0 u32 | 1 u32 | length u64            discards what follows this many bytes of pages
-//! end    = 0 u32 | 2 u32 | length u64 | manifest
+//! end    = 0 u32 | 2 u32 | length u64 | manifest | its SHA-256 digest
 //! ```
 //!
 //! A [page](super::pages) never begins with a zero. The manifest comes last, so a stream that ends early lacks it. A
@@ -11,6 +11,8 @@
 
 use std::fs::File;
 use std::io::{self, BufRead, ErrorKind, Read, Seek, SeekFrom, Write};
+
+use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 
 const MAGIC: &[u8; 19] = b"kv backup stream 1\n";
 const RETURN: u32 = 1;
@@ -30,7 +32,8 @@ pub(super) fn return_to(stream: &mut impl Write, bytes: u64) -> io::Result<()> {
 
 pub(super) fn end(stream: &mut impl Write, manifest: &[u8]) -> io::Result<()> {
     mark(stream, END, manifest.len() as u64)?;
-    stream.write_all(manifest)
+    stream.write_all(manifest)?;
+    stream.write_all(digest(&SHA256, manifest).as_ref())
 }
 
 fn mark(stream: &mut impl Write, kind: u32, length: u64) -> io::Result<()> {
@@ -74,7 +77,9 @@ pub(super) fn copy(stream: &mut impl BufRead, mut pages: &File) -> Result<Vec<u8
             (END, length @ ..=MANIFEST_BYTES_MAX) => {
                 let mut manifest = Vec::new();
                 copy_exactly(stream, length, &mut manifest)?;
-                return if stream.fill_buf()?.is_empty() {
+                let expected: [u8; SHA256_OUTPUT_LEN] = next(stream)?;
+                let is_intact = digest(&SHA256, &manifest).as_ref() == expected;
+                return if is_intact && stream.fill_buf()?.is_empty() {
                     Ok(manifest)
                 } else {
                     Err(NotCopied::Damaged)
@@ -118,5 +123,8 @@ mod tests {
         }
         assert!(matches!(copied(&stream.repeat(2)), Err(NotCopied::Damaged)));
         assert!(matches!(copied(&stream[1..]), Err(NotCopied::Foreign)));
+        let in_manifest = stream.len() - SHA256_OUTPUT_LEN - 1;
+        stream[in_manifest] ^= 1;
+        assert!(matches!(copied(&stream), Err(NotCopied::Damaged)));
     }
 }
