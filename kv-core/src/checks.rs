@@ -185,14 +185,16 @@ impl Checks {
         self.stops.stop(group, StopReason::Conflicts { at });
     }
 
-    /// Lets a group in which no majority agrees go on with this node's state. Returns false if it is no such group.
-    pub fn trust(&mut self, group: GroupId, out: &mut Outbox) -> bool {
-        let is_disputed = self.agreement(group) == Agreement::Disputed;
-        if is_disputed {
+    /// Lets a group in which no majority agrees go on with this node's state. Returns false if it is no such group,
+    /// or if this replica has no vote: it could then never lead, and so never send its state to the others.
+    pub fn trust(&mut self, group: GroupId, groups: &Groups, out: &mut Outbox) -> bool {
+        let votes = groups.get(group).is_some_and(|it| it.membership().is_voter(it.me()));
+        let is_possible = votes && self.agreement(group) == Agreement::Disputed;
+        if is_possible {
             self.stops.set_trusted(group, true);
             out.event(EventKind::Check { group, event: CheckEvent::Trusted });
         }
-        is_disputed
+        is_possible
     }
 
     /// The groups with a check that waits for an entry to be applied.

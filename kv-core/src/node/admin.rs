@@ -100,7 +100,8 @@ impl Admin {
                 let version = upgrade::version_to_finalize(env.cluster, reachable)?;
                 env.change(id, PendingChange::Version(version));
             }
-            AdminRequest::TrustReplica(group) => match env.checks.trust(group, env.out) {
+            AdminRequest::TrustReplica(group) => match env.checks.trust(group, env.groups, env.out)
+            {
                 true => env.out.reply(id, LogPosition::START, Ok(Reply::Done)),
                 false => return Err(Conflict::NotDisputed { group }.into()),
             },

@@ -116,9 +116,11 @@ impl Metadata {
         }
     }
 
-    /// As the leader, makes sure that the right members vote.
+    /// As the leader, makes sure that the right members vote. During a dispute, the voters stay: an operator stops
+    /// them in turn to compare their data, and can choose only among them.
     fn review_voters(&mut self, env: &mut Env<'_>) {
-        let Some(group) = env.groups.get(METADATA).filter(|group| group.is_leader()) else {
+        let decides = |group: &&Group| group.is_leader() && !env.checks.is_stopped(METADATA);
+        let Some(group) = env.groups.get(METADATA).filter(decides) else {
             self.voters_due = false;
             return;
         };

@@ -132,8 +132,8 @@ pub enum Conflict {
     )]
     SurvivorChanged { shard: ShardId },
     #[error(
-        "this node has no replica of Raft group {} that waits for a choice; nothing was changed. \
-         Ask one of the members that kv status names",
+        "this node has no voting replica of Raft group {} that waits for a choice; nothing was changed. \
+         Ask one of the voters that kv status names",
         group.0
     )]
     NotDisputed { group: GroupId },

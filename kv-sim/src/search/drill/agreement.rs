@@ -101,6 +101,10 @@ pub(super) fn no_majority(cluster: &mut Cluster) -> Verdict {
     }
     cluster.insist(&put(Keyspace::Eventual, key(0), Bytes::new()))?;
 
+    for node in cluster.running().into_iter().filter(|node| !voters.contains(node)) {
+        let outcome = cluster.call(node, trust.clone())?;
+        require!(outcome.is_err(), "n{} has no vote, but accepts a choice", node + 1);
+    }
     cluster.demand(chosen, trust)?;
     cluster.wait(cluster.span(45_000, 200), "the others are rebuilt", |cluster| {
         others.iter().all(|node| agreement(cluster, *node, group) == Agreement::Rebuilt)
