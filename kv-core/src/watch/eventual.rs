@@ -51,6 +51,8 @@ pub struct EventualWatch {
     pages: VecDeque<(NodeId, ChangedKeys)>,
     reads: Option<Reads>,
     pace: Pace,
+    /// Whether the last reads have taken as many keys as they may.
+    has_backlog: bool,
     /// By the hash of each key, the hash of the writes in its last event.
     sent: BTreeMap<u64, u64>,
     steps: VecDeque<Step<Event<Record>>>,
@@ -101,6 +103,7 @@ impl EventualWatch {
             pages: VecDeque::new(),
             reads: None,
             pace: Pace::Together,
+            has_backlog: false,
             sent: BTreeMap::new(),
         })
     }
@@ -114,6 +117,10 @@ impl EventualWatch {
     /// Goes on after everything that was read has been reported. Returns when to do so again.
     fn go_on(&mut self, env: &Env<'_>) -> Result<Option<Mono>, End> {
         let Phase::Following(signs) = &mut self.phase else { return Ok(None) };
+        // Another node would need just as long for many keys or large ones.
+        if self.has_backlog || self.pace != Pace::Together {
+            self.feeds.excuse_answered(env.now);
+        }
         // Nothing is reported while reads are open, because a slow client would keep their places from others.
         if self.reads.is_none() {
             while let Some((member, page)) = self.pages.pop_front_if(|it| it.1.keys.is_empty()) {
@@ -129,6 +136,7 @@ impl EventualWatch {
         }
         self.feeds.ask(env, &mut self.steps);
         let deadline = earliest(signs.next_deadline(), self.feeds.check_touch(env)?);
+        self.has_backlog &= !self.pages.is_empty();
         if self.reads.is_none() && !self.pages.is_empty() {
             self.read(env.now);
         }
@@ -151,6 +159,7 @@ impl EventualWatch {
                 records.push(Record { key: key.clone(), values: Vec::new() });
             }
         }
+        self.has_backlog = records.len() == most;
         self.reads = Some(Reads { awaited: records.len(), records, pages: self.pages.len() });
     }
 

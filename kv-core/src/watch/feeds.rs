@@ -31,6 +31,8 @@ pub(super) struct Feeds {
 #[derive(Clone, Copy, Debug)]
 struct Member {
     state: State,
+    asked_at: Mono,
+    /// When the last answer that was reported still proved that the member could be reached, and had nothing more.
     heard_at: Mono,
     /// Whether it was asked after the latest gap or move was found, and after the round began.
     is_recent: bool,
@@ -91,17 +93,23 @@ impl Feeds {
             steps.push_back(Step::Cancel(Slot::Changes(id.0)));
         }
         let needed = self.cursor.needed_now();
+        let longest = env.settings.span(Setting::ElectionTimeoutMs);
         for &id in env.layout.members.keys() {
-            let new = Member { state: State::Idle, heard_at: env.now, is_recent: true };
+            let new = Member {
+                state: State::Idle,
+                asked_at: env.now,
+                heard_at: env.now,
+                is_recent: true,
+            };
             let member = self.members.entry(id).or_insert(new);
             let (state, wait) = match (member.state, needed(id) || self.unread.contains(&id)) {
+                // Its answer is under way. On a slow link, the watch could lose touch before that of a new request.
+                (State::Waiting, _) if member.asked_at + longest < env.now => continue,
                 (State::Idle | State::Waiting, true) => (State::Asked, Micros(0)),
-                (State::Idle, false) => {
-                    (State::Waiting, env.settings.span(Setting::ElectionTimeoutMs))
-                }
+                (State::Idle, false) => (State::Waiting, longest),
                 _ => continue,
             };
-            (member.state, member.is_recent) = (state, true);
+            (member.state, member.asked_at, member.is_recent) = (state, env.now, true);
             steps.push_back(self.request(id, Some(self.cursor.position(id)), wait));
         }
     }
@@ -124,7 +132,9 @@ impl Feeds {
         mut page: ChangedKeys,
     ) -> Result<(), End> {
         let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
-        (member.state, member.heard_at) = (State::Idle, env.now);
+        // An answer still arrives after the way to the member was cut, and grows old while a slow disk holds up its keys.
+        let lifetime = Micros(env.settings.span(Setting::ElectionTimeoutMs).0 / 2);
+        (member.state, member.heard_at) = (State::Idle, env.now.min(member.asked_at + lifetime));
         page.is_last &= member.is_recent;
         if page.is_last {
             self.unread.remove(&id);
@@ -142,10 +152,17 @@ impl Feeds {
         }
     }
 
+    /// Does not count the time so far against the members whose answers wait to be reported.
+    pub(super) fn excuse_answered(&mut self, now: Mono) {
+        for member in self.members.values_mut().filter(|it| it.state == State::Answered) {
+            (member.asked_at, member.heard_at) = (now, now);
+        }
+    }
+
     /// Fails if the watch is out of touch. Returns when to check again.
     pub(super) fn check_touch(&self, env: &Env<'_>) -> Result<Option<Mono>, End> {
-        let asked = self.members.iter().filter(|(_, it)| it.state != State::Answered);
-        let limits = asked.map(|(id, it)| (*id, it.heard_at + env.settings.watch_patience()));
+        let limits =
+            self.members.iter().map(|(id, it)| (*id, it.heard_at + env.settings.watch_patience()));
         let unheard = limits.clone().filter(|(_, at)| *at <= env.now).map(|(id, _)| id).collect();
         let next = limits.map(|(_, at)| at).filter(|at| env.now < *at).min();
         are_enough_without(env, &unheard).then_some(next).ok_or(End::OUT_OF_TOUCH)

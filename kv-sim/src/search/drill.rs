@@ -66,6 +66,7 @@ pub const DRILLS: &[Drill] = &[
     drill("watches", "watch that is cut off", watches::cut_off),
     drill("watches", "watch that is partly cut", watches::partly_cut),
     drill("watches", "watch with a bad disk", watches::bad_disk),
+    drill("watches", "watch over slow links", watches::slow_links),
     drill("watches", "watch at a removed node", watches::removed),
     drill("watches", "watch across elections", watches::elections),
     drill("progress", "hung disk", progress::hung_disk),

@@ -11,10 +11,12 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::id::ShardId;
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::rng::Ratio;
 
 use super::cluster::Cluster;
 use super::keyspace::{key, put};
@@ -22,6 +24,7 @@ use super::open_watch::{OpenWatch, Position};
 use super::{Verdict, require};
 use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
+use crate::testbed::config::LinkConfig;
 
 /// A node loses all its links, in one direction or both. It must also refuse new watches.
 pub(super) fn cut_off(cluster: &mut Cluster) -> Verdict {
@@ -58,6 +61,24 @@ pub(super) fn bad_disk(cluster: &mut Cluster) -> Verdict {
         Some(millis) => cluster.machine(run.victim).disk_delay = Micros::from_millis(millis),
     }
     run.endure(cluster)
+}
+
+/// All round trips take 1.3 seconds, with which nodes are still ready. An idle watch of `eventual` must stay open.
+pub(super) fn slow_links(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    let latency = Micros::from_millis(650);
+    let own = Some(LinkConfig { latency_min: latency, latency_max: latency, loss: Ratio::ZERO });
+    for (from, to) in (0..3).flat_map(|from| [1, 2].map(|step| (from, (from + step) % 3))) {
+        cluster.act(Action::Link { from, to, own })?;
+    }
+    let has_ended = |end| format!("the watch ends with {end:?}");
+    let mut watch = Position::Eventual(None).open(cluster, 0).map_err(has_ended)?;
+    let until = cluster.world.now() + Micros::from_millis(60_000);
+    while cluster.world.now() < until {
+        while watch.next(cluster).map_err(has_ended)?.is_some() {}
+        cluster.run_for(Micros::from_millis(25));
+    }
+    Ok(())
 }
 
 /// A node is removed, and keeps running.
@@ -143,6 +164,10 @@ impl Run {
         // The fault may come at any time between two signs of life.
         let millis = cluster.rng.between(1_000, 10_000);
         run.pass(cluster, cluster.span(millis, 10))?;
+        if cluster.leader(ShardId(0).group()).is_err() {
+            // The shard is just moving to its preferred leader.
+            run.pass(cluster, cluster.span(100, 4))?;
+        }
         Ok(run)
     }
 
