@@ -543,6 +543,12 @@ impl Group {
         matches!(self.role, Role::Leader(_))
     }
 
+    /// Whether this replica waits for votes. A pre-vote does not count, because the others may still have a leader then.
+    #[must_use]
+    pub fn stands_for_election(&self) -> bool {
+        matches!(&self.role, Role::Candidate(it) if it.stage == Stage::Election)
+    }
+
     /// The leader, as far as this replica knows.
     #[must_use]
     pub fn leader(&self) -> Option<Replica> {

@@ -25,7 +25,7 @@ use self::watch_sources::{Probe, Sources};
 use super::Env;
 use super::shard::Shards;
 use crate::model::error::{ReadFault, RequestError, Unavailable};
-use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
+use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Lane};
 use crate::model::request::strong::{StrongReply, StrongRequest};
@@ -55,6 +55,8 @@ pub(super) struct Operations {
     retries: BTreeSet<(Mono, CorrelationId)>,
     /// The requests sent to other nodes, each with the operation that it is for.
     attempts: BTreeMap<CorrelationId, CorrelationId>,
+    /// For each shard, the replica that was last named as its leader, or has served a request after another had not.
+    ask_first: BTreeMap<ShardId, NodeId>,
     pub(super) outgoing: Outgoing,
 }
 
@@ -67,6 +69,7 @@ impl Operations {
             sources: Sources::default(),
             retries: BTreeSet::new(),
             attempts: BTreeMap::new(),
+            ask_first: BTreeMap::new(),
             outgoing: Outgoing::default(),
         }
     }

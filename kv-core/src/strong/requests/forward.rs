@@ -7,7 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::operation::{Phase, unknown_outcome};
+use super::operation::{Need, Phase, unknown_outcome};
 use super::outgoing::lane_of_request;
 use super::{Answer, Operations};
 use crate::injected_bugs::{Bug, is_injected};
@@ -16,6 +16,7 @@ use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::time::Micros;
+use crate::raft::Group;
 use crate::requests::Origin;
 use crate::strong::Env;
 use crate::strong::shard::Shards;
@@ -58,9 +59,13 @@ impl Operations {
         if operation.tries == 0 && !holders.iter().all(|node| env.impaired.contains(node)) {
             holders.retain(|node| !env.impaired.contains(node));
         }
-        let other = holders.get(operation.tries as usize % holders.len().max(1)).copied();
-        // Try other replicas only if no leader is known.
-        let other = other.filter(|_| leader.is_none());
+        let first = holders.iter().position(|it| self.ask_first.get(&operation.shard) == Some(it));
+        let turn = first.unwrap_or(0) + operation.tries as usize % holders.len().max(1);
+        // During an election, a guess can only lose a write that must not be repeated, on a bad link.
+        let awaits_votes = !operation.is_repeatable()
+            && env.groups.get(operation.shard.group()).is_some_and(Group::stands_for_election);
+        let may_guess = leader.is_none() && !awaits_votes;
+        let other = holders.iter().cycle().nth(turn).copied().filter(|_| may_guess);
         let Some(to) = preferred.filter(is_available).or(other) else {
             self.retry_later(env, id);
             return;
@@ -186,6 +191,12 @@ impl Operations {
             self.on_served(env, shards, id, from);
         }
         let Some(operation) = self.open.get_mut(&id) else { return };
+        let better = match result {
+            Ok(_) if operation.tries > 0 && !operation.is_watch() => Some(from),
+            Err(StrongRefusal::NotHere(leader)) if operation.need() == Need::Leader => leader,
+            _ => None,
+        };
+        self.ask_first.extend(better.map(|node| (operation.shard, node)));
         if operation.overdue.contains(&attempt) {
             return self.on_late_answer(env, id, result);
         }

@@ -164,6 +164,12 @@ impl Operations {
             Err(NotProposed::NotLeader(leader)) => {
                 self.on_failed_attempt(env, shards, id, false, leader)
             }
+            // Until the successor stands, the sender would only send the value here again.
+            Err(NotProposed::Busy)
+                if env.groups.get(shard.group()).is_some_and(Group::is_handing_over) =>
+            {
+                self.retry_later(env, id);
+            }
             Err(NotProposed::Busy) => self.on_failed_attempt(env, shards, id, false, None),
         }
     }

@@ -7,15 +7,16 @@ use super::Answer;
 use super::operation::{Operation, bytes_of};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::NodeId;
-use crate::model::message::strong::StrongMessage;
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{Lane, Message};
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::StrongRequest;
 use crate::outbox::Outbox;
 use crate::strong::Env;
 
-/// The approximate size of values at which a message is sent without waiting for more.
-const MESSAGE_BYTES: u64 = 256 << 10;
+/// The approximate size of values at which a message is sent without waiting for more. The receiver can begin only once
+/// all of it has arrived.
+const MESSAGE_BYTES: u64 = 64 << 10;
 
 /// The approximate size of a request or answer without its values.
 const MESSAGE_HEAD: u64 = 32;
@@ -79,6 +80,7 @@ pub(super) fn lane_of_request(env: &Env<'_>, operation: &Operation) -> Lane {
 }
 
 /// A replica that no majority needs can be seconds behind. The small answers for its clients must not wait that long.
+/// Nor must a refusal wait behind large answers, because its request needs the time for another attempt.
 pub(super) fn lane_of_answer(
     env: &Env<'_>,
     operation: &Operation,
@@ -86,7 +88,8 @@ pub(super) fn lane_of_answer(
     answer: &Answer,
 ) -> Lane {
     let group = env.groups.get(operation.shard.group());
-    let overtakes = group.is_some_and(|group| MANY_ENTRIES <= group.bytes_under_way(to))
+    let is_behind = group.is_some_and(|group| MANY_ENTRIES <= group.bytes_under_way(to));
+    let overtakes = (is_behind || matches!(answer, Err(StrongRefusal::NotHere(_))))
         && answer.as_ref().map_or(0, |reply| reply.bytes()) <= SMALL_ANSWER
         // This answer tells a watch that no changes are on their way to it.
         && !matches!(operation.request, StrongRequest::Watch { after: None, .. });
