@@ -272,10 +272,8 @@ impl Gossip {
         self.performance.is_impaired()
     }
 
-    /// Whether it still does.
-    #[must_use]
-    pub fn still_does_worse(&self, now: Mono) -> bool {
-        self.performance.still_does_worse(now)
+    pub(crate) fn performance(&self) -> &Performance {
+        &self.performance
     }
 
     /// Whether a member would be a better leader than an impaired one.

@@ -31,6 +31,8 @@ pub(super) struct Allowance {
     finished: u64,
     /// How long a request takes that waits for no other.
     fastest: Option<Micros>,
+    /// It does not grow before this time. Requests on other links may be fast while the queue of one link grows.
+    held_until: Mono,
 }
 
 /// A request's own bytes, and the state of the [`Allowance`] when it began.
@@ -46,7 +48,7 @@ pub(super) struct Measurement {
 impl Allowance {
     pub(super) fn new(timeout: Micros) -> Self {
         let bytes = (FIRST_PER_MS * timeout.as_millis()).clamp(LEAST, MOST);
-        Self { bytes, open: 0, finished: 0, fastest: None }
+        Self { bytes, open: 0, finished: 0, fastest: None, held_until: Mono(0) }
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -73,7 +75,8 @@ impl Allowance {
             |bytes: u64| (bytes.min(of.allowed) * target.0 / took.0).min(bytes * GROWTH).min(MOST);
         if target < took && LEAST < of.open {
             self.bytes = self.bytes.min(in_time(of.open)).max(LEAST);
-        } else if has_succeeded {
+            self.held_until = self.held_until.max(now + Micros(took.0 - target.0));
+        } else if has_succeeded && self.held_until <= now {
             // A small request may have overtaken the large ones, so it proves little.
             let most = self.bytes + of.own * (GROWTH - 1);
             self.bytes = in_time(self.finished - of.finished).clamp(self.bytes, most);

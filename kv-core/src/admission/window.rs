@@ -91,7 +91,10 @@ impl<W> Window<W> {
         reply_bytes: Option<u64>,
         now: Mono,
     ) -> Vec<(W, Place)> {
-        self.last_reply = reply_bytes.unwrap_or(self.last_reply);
+        // The reply to a causal write repeats its value, which says nothing about the next write.
+        if place.gate.kind.returns_values() {
+            self.last_reply = reply_bytes.unwrap_or(self.last_reply);
+        }
         self.allowance.end(place.measurement, reply_bytes.is_some(), place.usual, now);
         let done = reply_bytes.map_or(0, |_| place.work);
         self.pool.set_capacity(capacity(self.finished.add(done, now, Micros(place.usual.0 / 8))));

@@ -21,6 +21,7 @@ use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::{CausalMessage, Update};
+use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 
 /// A repair is large if its size times this exceeds that of a full message.
@@ -67,13 +68,8 @@ struct Repair {
 impl Backlog {
     /// Whether to send a large repair with these counters. On a slow link, a replica also lacks what is still under way
     /// to it. Sending that again would fill the link.
-    fn is_repair_due(
-        &mut self,
-        peer: NodeId,
-        counters: Range<u64>,
-        now: Mono,
-        is_crowded: bool,
-    ) -> bool {
+    fn is_repair_due(&mut self, env: &Env<'_>, peer: NodeId, counters: Range<u64>) -> bool {
+        let now = env.now.mono;
         let first =
             Repair { lacked: counters.start, sent_until: counters.start, since: now, due: now };
         let repair = self.repairs.entry(peer).or_insert(first);
@@ -86,8 +82,9 @@ impl Backlog {
         if !is_stuck {
             repair.since = now;
         }
-        let is_due = match is_crowded {
-            true => IDLE_TICK < now - repair.since,
+        let is_due = match env.crowded.contains(&peer) {
+            // What a node admits may take a good part of that time on the link.
+            true => env.settings.span(Setting::RequestTimeoutMs) < now - repair.since,
             false => is_stuck || repair.sent_until == counters.start,
         };
         if is_due {
@@ -206,12 +203,7 @@ impl Broadcast {
                 let is_small =
                     bytes * LARGE_PER_MESSAGE <= env.settings.limit(MESSAGE_BYTES) as u64;
                 if is_small && !env.slow.contains(&from) && !env.crowded.contains(&from)
-                    || backlog.is_repair_due(
-                        from,
-                        counters,
-                        env.now.mono,
-                        env.crowded.contains(&from),
-                    )
+                    || backlog.is_repair_due(env, from, counters)
                 {
                     send(env.out, from, claims.state_at(), CausalMessage::Updates(updates));
                 }

@@ -19,6 +19,9 @@ use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
 
+/// How many small writes a replica may make that a straggler has yet to confirm, if no other can keep their second copy.
+const LEAD_MAX: u64 = 256;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Replica {
     claims: Claims,
@@ -57,6 +60,18 @@ impl Replica {
 
     pub(super) fn held(&self) -> usize {
         self.broadcast.held(self.claims.state()).count()
+    }
+
+    /// Whether a slow replica is a straggler that still gets nearly all writes of this one onto its disk.
+    pub(super) fn may_lead(&self, env: &Env<'_>, node: NodeId) -> bool {
+        let lead = || {
+            let me = self.claims.actor()?;
+            let theirs = self.stability.report_of(node, me.generation)?.next(me).counter;
+            Some(self.claims.state().next(me).counter.saturating_sub(theirs))
+        };
+        env.straggler == Some(node)
+            && !env.crowded.contains(&node)
+            && lead().is_some_and(|writes| writes < LEAD_MAX)
     }
 
     /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.

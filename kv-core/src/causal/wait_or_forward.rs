@@ -391,13 +391,14 @@ impl Operation {
         let outrun = local.claims().outrun(env);
         let awaited =
             || env.layout.causal.replicas(self.partition).filter(move |it| Some(*it) != outrun);
-        if env.store.is_behind() || awaited().any(|node| env.slow.contains(&node)) {
+        let is_large = LARGE_WRITE < value_bytes(&self.request);
+        let holds = |node| env.slow.contains(&node) && (is_large || !local.may_lead(env, node));
+        if env.store.is_behind() || awaited().any(holds) {
             return true;
         }
         let log = [env.store.durable(), env.store.end()];
         let is_crowded = || awaited().any(|node| env.crowded.contains(&node));
-        LARGE_WRITE < value_bytes(&self.request)
-            && local.pacing.holds(env.now.mono, is_crowded(), log)
+        is_large && local.pacing.holds(env.now.mono, is_crowded(), log)
     }
 
     fn is_crowded_out(&self, env: &Env<'_>, to: NodeId) -> bool {

@@ -39,6 +39,11 @@ impl Delays {
         worst::<REPEATS>(&self.0[..LATELY])
     }
 
+    /// The delay that was reached in half of the seconds lately.
+    pub(super) fn usual(&self) -> Millis {
+        worst::<{ LATELY / 2 }>(&self.0[..LATELY])
+    }
+
     /// The delay that only one second has exceeded. Noise raises this sooner and for longer than [`Self::repeated`].
     pub(super) fn ceiling(&self) -> Millis {
         worst::<2>(&self.0)

@@ -35,7 +35,7 @@ const HOLDS_MAX: u32 = 3;
 
 /// What one node knows about its own work and that of the others.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Performance {
+pub(crate) struct Performance {
     /// How long its syncs have taken, and how late its timers were.
     own: Delays,
     peers: Pairs<NodeId, Peer>,
@@ -60,8 +60,11 @@ impl Peer {
     }
 
     /// Whether a write, which needs a sync and a round trip, would take less than half as long with this leader.
-    fn does_better(&self, theirs: Timing, own: Millis) -> bool {
-        exceeds(own, theirs.disk, self.link.current())
+    ///
+    /// An idle member syncs so seldom that three slow syncs can be bad luck. They count only if they are far slower.
+    fn does_better(&self, theirs: Timing, own: &Delays) -> bool {
+        exceeds(own.usual(), theirs.disk, self.link.current())
+            || exceeds(own.repeated(), theirs.disk.saturating_mul(2), self.link.current())
             || exceeds(self.link.repeated(), theirs.other_links, theirs.disk)
     }
 }
@@ -120,14 +123,14 @@ impl Performance {
             }
         }
         self.ceilings.clear();
-        let (own, mut heard, mut compared, mut better) = (self.own.repeated(), 0, 0, 0);
+        let (mut heard, mut compared, mut better) = (0, 0, 0);
         for (node, peer) in self.peers.iter() {
             let Some(theirs) = peer.fresh(now) else { continue };
             self.ceilings.extend(Some((peer.link.ceiling(), node)).filter(|(it, _)| *it > 0));
             heard += 1;
             if !is_impaired(node) {
                 compared += 1;
-                better += u32::from(peer.does_better(theirs, own));
+                better += u32::from(peer.does_better(theirs, &self.own));
             }
         }
         collections::sort(&mut self.ceilings);
@@ -139,8 +142,13 @@ impl Performance {
         self.standing.is_impaired && !is_injected(Bug::SlowLeaderStays)
     }
 
+    /// Whether it is impaired, or will be unless the others report the same trouble soon.
+    pub(crate) fn seems_impaired(&self) -> bool {
+        self.is_impaired() || self.standing.does_worse
+    }
+
     /// Whether it is impaired, and not merely waiting for the end of its probation.
-    pub(super) fn still_does_worse(&self, now: Mono) -> bool {
+    pub(crate) fn still_does_worse(&self, now: Mono) -> bool {
         self.is_impaired() && now - self.standing.bad_at <= DOUBT
     }
 
@@ -181,6 +189,8 @@ pub(super) fn outruns_stragglers() -> bool {
 #[derive(Clone, Debug, Default)]
 struct Standing {
     is_impaired: bool,
+    /// The result of the last comparison.
+    does_worse: bool,
     /// When the member last did as well as the others, if it has since it started.
     good_at: Option<Mono>,
     /// When it last did worse, while it was impaired.
@@ -191,7 +201,8 @@ struct Standing {
 impl Standing {
     /// `does_worse` is `None` if there is nobody to compare with.
     fn update(&mut self, now: Mono, does_worse: Option<bool>) {
-        if does_worse != Some(true) {
+        self.does_worse = does_worse == Some(true);
+        if !self.does_worse {
             self.good_at = (does_worse.is_some() || self.good_at.is_some()).then_some(now);
             self.is_impaired &= now - self.bad_at < self.probation;
         } else if self.is_impaired {

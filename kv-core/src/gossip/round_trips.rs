@@ -52,7 +52,11 @@ impl RoundTrips {
                     self.delays.note_losses(probe.missed.wrapping_sub(last.missed).min(LOST_MAX));
                 }
                 _ if probe.sent <= last.sent => return, // It was overtaken, or is a duplicate.
-                _ => self.breaks.note(),
+                _ => {
+                    self.breaks.note();
+                    // Heavy loss looks the same, so one further loss settles it.
+                    self.delays.note(LAPSE);
+                }
             }
         }
         self.received = Some((probe, now));

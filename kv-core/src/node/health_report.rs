@@ -48,7 +48,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         disk_hangs: condition.is_stalled(),
         disk_full: condition.is_full(),
         lacks_files: node.store.lacks_files(),
-        impaired: gossip.still_does_worse(now),
+        impaired: gossip.performance().still_does_worse(now),
         settings_digest: format!("{:016x}", view.choices.digest()),
         damaged_ranges: view.storage.suspects.len() as u64,
         clock_error_ms: view.clock_error_ms,

@@ -130,7 +130,7 @@ fn out_of_reach(Node { gossip, groups, settings, .. }: &Node, members: usize) ->
     let first = far().next().filter(|_| !is_injected(Bug::ReadyBehindSlowLink))?;
     let near = gossip.reachable().iter().filter(|it| far().all(|node| node != **it)).count();
     if 2 * near < members {
-        return gossip.is_impaired().then_some(first);
+        return gossip.performance().seems_impaired().then_some(first);
     }
     let leads = |node| groups.iter().any(|it| it.leader().is_some_and(|it| it.node == node));
     far().find(|node| leads(*node) && !gossip.impaired().contains(node))
