@@ -44,12 +44,10 @@ impl Operations {
         let replica = shards.get(operation.shard).filter(|_| serves);
         let need = operation.need();
         let tries_again = stays_here(env, operation);
-        // A follower that is behind, or has just failed to read, leaves any other read to the leader.
+        // A follower that is behind or full, or has just failed to read, leaves any other read to the leader.
         let keeps_up = need == Need::Fresh
-            && !env.stalled
             && (operation.hint.is_none() || tries_again)
-            && env.groups.unapplied(operation.shard.group()) == 0
-            && env.groups.get(operation.shard.group()).is_some_and(Group::is_caught_up);
+            && follows_closely(env, operation.shard);
         match (need, replica) {
             (Need::Leader, Some(replica))
                 if replica.leader() == Some(self.me)
@@ -296,6 +294,14 @@ fn may_serve(env: &Env<'_>, shard: ShardId) -> Result<bool, RequestError> {
         Agreement::Disputed => Err(Unavailable::Disputed { group }.into()),
         agreement => Ok(!agreement.is_wrong()),
     }
+}
+
+/// Whether the replica on this node can be expected to apply the next entries without delay.
+fn follows_closely(env: &Env<'_>, shard: ShardId) -> bool {
+    !env.stalled
+        && !env.store.is_full()
+        && env.groups.unapplied(shard.group()) == 0
+        && env.groups.get(shard.group()).is_some_and(Group::is_caught_up)
 }
 
 /// Whether the leader must refuse a new write, because it or every majority is behind with the earlier ones. If it
