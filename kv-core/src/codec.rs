@@ -42,6 +42,10 @@ impl Flavor for AppendTo<'_> {
     }
 
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        // Without room for the fields behind a large value, the first of them would make the vector copy it.
+        if self.0.capacity() - self.0.len() < bytes.len() {
+            self.0.reserve(bytes.len() + bytes.len() / 256);
+        }
         self.0.extend_from_slice(bytes);
         Ok(())
     }

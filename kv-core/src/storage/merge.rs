@@ -3,6 +3,8 @@
 //! The sources are sorted by their next version. The first source yields that version, and is then sorted
 //! in again. Versions are sorted by ascending key and then by descending serial number; when going
 //! backward, the order is reversed.
+//!
+//! Only the first source keeps a large value in memory. The others read theirs again when its turn has come.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -81,8 +83,7 @@ impl Merge {
         self.sources[*self.order.last()?].value()
     }
 
-    /// Advances by one version. After an error, call [`Self::settle`] to try again, or [`Self::skip`]
-    /// first.
+    /// Advances by one version. To go on after an error, call [`Self::skip`] and then [`Self::settle`].
     pub(super) fn step(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
         let Some(&first) = self.order.last() else { return Ok(()) };
         if let Err(unreadable) = self.sources[first].step(disk) {
@@ -92,15 +93,15 @@ impl Merge {
         }
         // Usually the next version comes from the same source.
         let next = self.order.len().checked_sub(2).map(|next| &self.sources[self.order[next]]);
-        let stays = match (self.sources[first].current(), next.and_then(Source::current)) {
-            (Some(version), Some(other)) => compare(&version, &other, self.direction).is_lt(),
+        let stays = match (self.sources[first].position(), next.and_then(Source::position)) {
+            (Some(version), Some(other)) => compare(version, other, self.direction).is_lt(),
             (version, _) => version.is_some(),
         };
         if !stays {
             self.order.pop();
             self.enter(first);
         }
-        Ok(())
+        self.reload_first(disk)
     }
 
     /// Advances the sources that are not sorted in yet.
@@ -110,7 +111,13 @@ impl Merge {
             self.late.pop();
             self.enter(source);
         }
-        Ok(())
+        self.reload_first(disk)
+    }
+
+    fn reload_first(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
+        let walk = self.order.last().and_then(|first| self.sources[*first].walk());
+        walk.map_or(Ok(()), |it| it.reload(disk))
+            .inspect_err(|_| self.late.extend(self.order.pop()))
     }
 
     /// Ends the merge after an error. The sources behind the one that has failed try their first read, too, so that a
@@ -119,6 +126,7 @@ impl Merge {
         self.late.pop();
         for source in self.late.drain(..) {
             let _ = self.sources[source].step(disk);
+            self.sources[source].drop_large();
         }
     }
 
@@ -132,21 +140,26 @@ impl Merge {
     }
 
     fn enter(&mut self, source: usize) {
-        let Some(version) = self.sources[source].current() else { return };
+        let Some(version) = self.sources[source].position() else { return };
         let mut at = self.order.len();
         while let Some(before) = at.checked_sub(1) {
-            let other = self.sources[self.order[before]].current();
-            if other.is_none_or(|other| compare(&version, &other, self.direction).is_lt()) {
+            let other = self.sources[self.order[before]].position();
+            if other.is_none_or(|other| compare(version, other, self.direction).is_lt()) {
                 break;
             }
             at = before;
+        }
+        let waits = if at == self.order.len() { self.order.last() } else { Some(&source) };
+        if let Some(&waits) = waits {
+            self.sources[waits].drop_large();
         }
         self.order.insert(at, source);
     }
 }
 
-fn compare(a: &Version<'_>, b: &Version<'_>, direction: Direction) -> Ordering {
-    let forward = a.key.cmp(b.key).then(b.serial.cmp(&a.serial));
+/// Compares versions by their keys and serial numbers.
+fn compare(a: (&[u8], u64), b: (&[u8], u64), direction: Direction) -> Ordering {
+    let forward = a.0.cmp(b.0).then(b.1.cmp(&a.1));
     match direction {
         Direction::Forward => forward,
         Direction::Backward => forward.reverse(),
@@ -193,6 +206,22 @@ impl Source {
         }
     }
 
+    fn position(&self) -> Option<(&[u8], u64)> {
+        match self {
+            Self::Memory { .. } => self.current().map(|version| (version.key, version.serial)),
+            Self::Level(level) => level.walk.as_ref()?.position(),
+        }
+    }
+
+    fn walk(&mut self) -> Option<&mut TableWalk> {
+        let Self::Level(level) = self else { return None };
+        level.walk.as_mut()
+    }
+
+    fn drop_large(&mut self) {
+        self.walk().into_iter().for_each(TableWalk::drop_large);
+    }
+
     fn value(&self) -> Option<Bytes> {
         match self {
             Self::Memory { table, at, .. } => table.at((*at)?)?.value.map(Bytes::copy_from_slice),
@@ -223,7 +252,7 @@ impl LevelWalk {
             Some(walk) => walk.step(disk)?,
             None => self.open_table(disk)?,
         }
-        while self.walk.as_ref().is_some_and(|walk| walk.current().is_none()) {
+        while self.walk.as_ref().is_some_and(|walk| walk.position().is_none()) {
             self.next_table();
             self.open_table(disk)?;
         }
@@ -267,5 +296,74 @@ impl LevelWalk {
             self.next_table();
         }
         Some(lost)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::FileId;
+    use crate::storage::disk::memory::MemoryDisk;
+    use crate::storage::options::TableForm;
+    use crate::storage::range_tombstones::Ranges;
+    use crate::storage::table::writer::TableWriter;
+
+    fn value_of(key: u8) -> Option<Vec<u8>> {
+        let bytes = [Some(5), None, Some(0), Some(2 << 20), Some(2 << 20), Some(5)];
+        bytes[usize::from(key / 3)].map(|bytes| alloc::vec![key; bytes])
+    }
+
+    /// Three tables whose keys alternate. Each has two large blocks and a small one.
+    fn merge(direction: Direction, disk: &mut MemoryDisk) -> Merge {
+        let form = TableForm { block_bytes: 4_096, filter_bits: 10, compress: true };
+        let sources = (0..3_u8).map(|first| {
+            let mut writer = TableWriter::create(FileId::table(first.into()), form, disk).unwrap();
+            for key in (first..18).step_by(3) {
+                let value = value_of(key);
+                writer
+                    .add(Version { key: &[key], serial: 1, value: value.as_deref() }, disk)
+                    .unwrap();
+            }
+            let table = Table::open(writer.finish(Ranges::default(), disk).unwrap().unwrap(), disk);
+            let bounds = Bounds { start: Bytes::new(), end: None };
+            Source::level(Arc::new([Arc::new(table)].into()), &bounds, direction, true)
+        });
+        Merge::new(sources.collect(), direction)
+    }
+
+    #[test]
+    fn large_values_that_were_dropped_return_in_both_directions() {
+        for direction in [Direction::Forward, Direction::Backward] {
+            let mut disk = MemoryDisk::default();
+            let mut merge = merge(direction, &mut disk);
+            let before = disk.reads();
+            merge.settle(&disk).unwrap();
+            for step in 0..18 {
+                let key = if direction == Direction::Forward { step } else { 17 - step };
+                let version = merge.current().unwrap();
+                assert!(version.key == [key] && version.value == value_of(key).as_deref(), "{key}");
+                merge.step(&disk).unwrap();
+            }
+            assert!(merge.current().is_none());
+            assert_eq!(disk.reads() - before, 9 + 6, "each large block is read twice");
+        }
+    }
+
+    #[test]
+    fn a_large_value_that_cannot_be_read_again_is_reported_as_lost() {
+        let mut disk = MemoryDisk::default();
+        let (mut merge, mut keys, mut lost) =
+            (merge(Direction::Forward, &mut disk), Vec::new(), None);
+        merge.settle(&disk).unwrap();
+        disk.fail_reads(FileId::table(1), 0);
+        while let Some(version) = merge.current() {
+            keys.push(version.key[0]);
+            if merge.step(&disk).is_err() {
+                lost = merge.skip();
+                merge.settle(&disk).unwrap();
+            }
+        }
+        assert_eq!(keys, Vec::from_iter((0..18).filter(|key| *key != 10)));
+        assert!(lost.is_some_and(|(start, end)| (start..end).contains(&Bytes::from_static(&[10]))));
     }
 }

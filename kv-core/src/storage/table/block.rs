@@ -21,6 +21,7 @@ use bytes::Bytes;
 
 use super::super::memtable::Version;
 use super::super::varint;
+use super::section::TRAILER;
 
 /// Every version with a multiple of this number is a restart.
 const RESTART: u64 = 8;
@@ -64,7 +65,10 @@ impl Builder {
         varint::put(&mut self.bytes, version.value.map_or(0, |value| value.len() as u64 * 2 + 1));
         varint::put(&mut self.bytes, version.serial);
         self.bytes.extend_from_slice(&key[shared..]);
-        self.bytes.extend_from_slice(version.value.unwrap_or_default());
+        let value = version.value.unwrap_or_default();
+        // With room for what ends the block, a large value is not copied again.
+        self.bytes.reserve(value.len() + 4 * (self.restarts.len() + 1) + TRAILER as usize);
+        self.bytes.extend_from_slice(value);
         self.last_key.truncate(shared);
         self.last_key.extend_from_slice(&key[shared..]);
         self.versions += 1;
@@ -256,6 +260,10 @@ impl Walk {
     /// Whether the whole block was read without finding invalid bytes.
     pub(super) fn is_done(&self) -> bool {
         self.at == self.block.end
+    }
+
+    pub(super) fn block(&self) -> &Block {
+        &self.block
     }
 
     pub(super) fn key(&self) -> &[u8] {

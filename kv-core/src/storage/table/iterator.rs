@@ -7,7 +7,7 @@ use core::ops::Range;
 use bytes::Bytes;
 
 use super::super::memtable::Version;
-use super::block::{Block, Walk};
+use super::block::Walk;
 use super::index::Span;
 use super::reader::{Table, Unreadable, read};
 use super::successor;
@@ -19,16 +19,22 @@ pub(in super::super) struct TableWalk {
     table: Arc<Table>,
     /// The current block, or the one that could not be read.
     block: usize,
+    is_forward: bool,
     way: Way,
     ahead: ReadAhead,
 }
 
-/// Forward, versions are decoded one by one. Backward, the whole block is decoded first, because the
-/// encoding of a key depends on the previous one.
 #[derive(Clone, Debug)]
 enum Way {
+    /// Versions are decoded one by one.
     Forward(Walk, bool),
-    Backward { block: Block, rows: Vec<Row> },
+    /// The rest of the block is decoded, with the current version last. That is the only way backward, because the
+    /// encoding of a key depends on the previous one. `bytes` may lack a value that was [dropped](TableWalk::drop_large).
+    Decoded { bytes: Bytes, rows: Vec<Row> },
+}
+
+impl Way {
+    const EMPTY: Self = Self::Decoded { bytes: Bytes::new(), rows: Vec::new() };
 }
 
 #[derive(Clone, Debug)]
@@ -50,6 +56,9 @@ struct ReadAhead {
 /// The smallest and the greatest number of bytes to read at once.
 const WINDOW: Range<u64> = 16 * 1_024..256 * 1_024;
 
+/// A block of more bytes than these ends with a large value.
+const LARGE_BLOCK: usize = 1 << 20;
+
 impl TableWalk {
     /// Starts at the first key that is not less than `start`.
     pub(in super::super) fn forward(
@@ -63,7 +72,8 @@ impl TableWalk {
         let mut walk = Self {
             table: Arc::clone(table),
             block,
-            way: Way::Forward(Walk::default(), false),
+            is_forward: true,
+            way: Way::EMPTY,
             ahead: ReadAhead { window, ..ReadAhead::default() },
         };
         let mut result = walk.enter(disk);
@@ -85,8 +95,8 @@ impl TableWalk {
             (Some(end), Ok(index)) => index.seek(end).min(blocks.saturating_sub(1)),
             _ => blocks.saturating_sub(1),
         };
-        let way = Way::Backward { block: Block::default(), rows: Vec::new() };
-        let mut walk = Self { table: Arc::clone(table), block, way, ahead: ReadAhead::default() };
+        let (table, ahead) = (Arc::clone(table), ReadAhead::default());
+        let mut walk = Self { table, block, is_forward: false, way: Way::EMPTY, ahead };
         let mut result = walk.enter(disk);
         while result.is_ok()
             && end.is_some_and(|end| walk.current().is_some_and(|version| end <= version.key))
@@ -103,10 +113,10 @@ impl TableWalk {
                 Some(Version { key: walk.key(), serial: walk.serial(), value: walk.value() })
             }
             Way::Forward(_, false) => None,
-            Way::Backward { block, rows } => rows.last().map(|row| Version {
+            Way::Decoded { bytes, rows } => rows.last().map(|row| Version {
                 key: &row.key,
                 serial: row.serial,
-                value: row.value.clone().map(|range| &block.bytes()[range]),
+                value: row.value.clone().map(|range| &bytes[range]),
             }),
         }
     }
@@ -115,11 +125,49 @@ impl TableWalk {
     pub(in super::super) fn value(&self) -> Option<Bytes> {
         match &self.way {
             Way::Forward(walk, _) => walk.shared_value(),
-            Way::Backward { block, rows } => {
-                let range = rows.last()?.value.clone()?;
-                Some(block.bytes().slice(range))
+            Way::Decoded { bytes, rows } => Some(bytes.slice(rows.last()?.value.clone()?)),
+        }
+    }
+
+    /// The key and the serial number of the current version.
+    pub(in super::super) fn position(&self) -> Option<(&[u8], u64)> {
+        match &self.way {
+            Way::Forward(walk, valid) => valid.then(|| (walk.key(), walk.serial())),
+            Way::Decoded { rows, .. } => rows.last().map(|row| (&row.key[..], row.serial)),
+        }
+    }
+
+    /// Frees the large value of the current block, if it has one. From then on, call [`Self::reload`] before asking for
+    /// more than the position.
+    pub(in super::super) fn drop_large(&mut self) {
+        if self.ahead.bytes.len() <= LARGE_BLOCK {
+            return;
+        }
+        if let Way::Forward(walk, true) = &self.way {
+            let mut rows = alloc::vec![Row::at(walk)];
+            if decode_versions(walk.clone(), &mut rows) {
+                rows.reverse();
+                self.way = Way::Decoded { bytes: walk.block().bytes().clone(), rows };
             }
         }
+        if let Way::Decoded { bytes, rows } = &mut self.way {
+            let ends = rows.iter().filter_map(|row| Some(row.value.as_ref()?.end));
+            let kept = ends.filter(|end| *end <= LARGE_BLOCK).max().unwrap_or(0);
+            (*bytes, self.ahead.bytes) = (Bytes::copy_from_slice(&bytes[..kept]), Bytes::new());
+        }
+    }
+
+    /// Reads the current value again if it was dropped. An error has the same effect as one of [`Self::step`].
+    pub(in super::super) fn reload(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
+        let Way::Decoded { bytes, rows } = &mut self.way else { return Ok(()) };
+        let end = rows.last().and_then(|row| row.value.as_ref()).map_or(0, |range| range.end);
+        if bytes.len() < end
+            && let Some(span) = self.table.index()?.span(self.block)
+        {
+            let section = self.ahead.read(&self.table, span, None, disk)?;
+            *bytes = self.table.unseal(span.offset, &section)?.bytes().clone();
+        }
+        Ok(())
     }
 
     /// Advances by one version. After an error, the position is before the block that could not be read.
@@ -133,21 +181,18 @@ impl TableWalk {
                 if !walk.is_done() {
                     return Err(self.broken_block());
                 }
-                self.block += 1;
-                self.enter(disk)
             }
-            Way::Backward { rows, .. } => {
+            Way::Decoded { rows, .. } => {
                 rows.pop();
                 if !rows.is_empty() {
                     return Ok(());
                 }
-                match self.block.checked_sub(1) {
-                    Some(block) => self.block = block,
-                    None => return Ok(()),
-                }
-                self.enter(disk)
             }
         }
+        let next = self.block.checked_add_signed(if self.is_forward { 1 } else { -1 });
+        let Some(block) = next else { return Ok(()) };
+        self.block = block;
+        self.enter(disk)
     }
 
     /// After an error, skips the block that could not be read. Returns the range of keys that it may have
@@ -163,43 +208,42 @@ impl TableWalk {
         };
         let end = successor(index.separator(self.block));
         // An empty block, so that the next step enters the block after it.
-        match &mut self.way {
-            Way::Forward(walk, valid) => (*walk, *valid) = (Walk::default(), false),
-            Way::Backward { rows, .. } => rows.clear(),
-        }
+        self.way = Way::EMPTY;
         (start, end)
     }
 
     /// Reads the current block.
     fn enter(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
+        if LARGE_BLOCK < self.ahead.bytes.len() {
+            (self.way, self.ahead.bytes) = (Way::EMPTY, Bytes::new());
+        }
         let index = self.table.index()?;
         let Some(span) = index.span(self.block) else {
-            self.way = Way::Forward(Walk::default(), false);
+            self.way = Way::EMPTY;
             return Ok(());
         };
-        let blocks_end = index.blocks_end();
-        let sequential = matches!(self.way, Way::Forward(..));
-        let section = self.ahead.read(&self.table, span, sequential.then_some(blocks_end), disk)?;
+        let upto = self.is_forward.then(|| index.blocks_end());
+        let section = self.ahead.read(&self.table, span, upto, disk)?;
         let entered = self.table.unseal(span.offset, &section)?;
+        if self.is_forward && matches!(self.way, Way::Decoded { .. }) {
+            self.way = Way::Forward(Walk::default(), false);
+        }
         let is_valid = match &mut self.way {
             Way::Forward(walk, valid) => {
                 walk.enter(entered);
                 *valid = walk.step();
                 *valid
             }
-            Way::Backward { block, rows } => {
-                *block = entered;
-                decode_versions(block, rows)
+            Way::Decoded { bytes, rows } => {
+                *bytes = entered.bytes().clone();
+                decode_versions(Walk::new(entered), rows)
             }
         };
         if is_valid { Ok(()) } else { Err(self.broken_block()) }
     }
 
     fn broken_block(&mut self) -> Unreadable {
-        self.way = match self.way {
-            Way::Forward(..) => Way::Forward(Walk::default(), false),
-            Way::Backward { .. } => Way::Backward { block: Block::default(), rows: Vec::new() },
-        };
+        self.way = Way::EMPTY;
         let span = self.table.index().ok().and_then(|index| index.span(self.block));
         self.table.damaged(span.map_or(0, |span| span.offset))
     }
@@ -236,13 +280,16 @@ impl ReadAhead {
     }
 }
 
-/// Decodes all versions of a block. Returns false if the block is empty or contains invalid bytes.
-fn decode_versions(block: &Block, rows: &mut Vec<Row>) -> bool {
-    rows.clear();
-    let mut walk = Walk::new(block.clone());
+impl Row {
+    fn at(walk: &Walk) -> Self {
+        Self { key: walk.key().to_vec(), serial: walk.serial(), value: walk.value_range() }
+    }
+}
+
+/// Adds the remaining versions of a block. Returns false if the block is empty or contains invalid bytes.
+fn decode_versions(mut walk: Walk, rows: &mut Vec<Row>) -> bool {
     while walk.step() {
-        let value = walk.value_range();
-        rows.push(Row { key: walk.key().to_vec(), serial: walk.serial(), value });
+        rows.push(Row::at(&walk));
     }
     walk.is_done() && !rows.is_empty()
 }

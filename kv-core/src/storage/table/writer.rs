@@ -172,7 +172,12 @@ impl TableWriter {
     fn section(&mut self, payload: Vec<u8>, compress: bool) -> u64 {
         let offset = self.offset();
         assert!(payload.len() as u64 + TRAILER < u64::from(u32::MAX));
-        self.buffer.extend_from_slice(&section::seal(self.file, offset, payload, compress));
+        let sealed = section::seal(self.file, offset, payload, compress);
+        if self.buffer.is_empty() && BUFFER < sealed.len() {
+            self.buffer = sealed;
+        } else {
+            self.buffer.extend_from_slice(&sealed);
+        }
         offset
     }
 
@@ -184,6 +189,8 @@ impl TableWriter {
         disk.append(self.file, &self.buffer)?;
         self.written += self.buffer.len() as u64;
         self.buffer.clear();
+        // It may have grown for a large value.
+        self.buffer.shrink_to(2 * BUFFER);
         Ok(())
     }
 }
