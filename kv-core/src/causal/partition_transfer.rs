@@ -109,11 +109,59 @@ impl Copies {
     }
 }
 
+/// The last page that was sent to each replica.
+///
+/// A replica does not know how large the page is that it waits for, and soon asks again. Each answer would put another
+/// copy of it into the queue of the link.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SentPages(BTreeMap<NodeId, SentPage>);
+
+#[derive(Clone, Copy, Debug)]
+struct SentPage {
+    correlation: CorrelationId,
+    at: Mono,
+    bytes: u64,
+}
+
+impl SentPages {
+    pub(super) fn note(
+        &mut self,
+        at: Mono,
+        (to, correlation): (NodeId, CorrelationId),
+        bytes: u64,
+    ) {
+        self.0.insert(to, SentPage { correlation, at, bytes });
+    }
+
+    /// Whether the page would not have arrived yet at 4 MB/s, or at 1 MB/s on a link that is known to be full.
+    pub(super) fn is_under_way(
+        &self,
+        now: Mono,
+        (to, correlation): (NodeId, CorrelationId),
+        is_link_full: bool,
+    ) -> bool {
+        let bytes_per_micro = if is_link_full { 1 } else { 4 };
+        let sent = self.0.get(&to).filter(|it| it.correlation == correlation);
+        sent.is_some_and(|it| now < it.at + Micros(it.bytes / bytes_per_micro))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::model::causality::Span;
     use crate::model::id::Generation;
+
+    #[test]
+    fn a_large_page_is_not_repeated_at_once_but_the_next_one_follows() {
+        let (mut sent, to) = (SentPages::default(), NodeId::default());
+        sent.note(Mono(0), (to, 7), 8_000_000);
+        let waits = |second: u64, page, is_full| {
+            sent.is_under_way(Mono(second * 1_000_000), (to, page), is_full)
+        };
+        assert!(waits(1, 7, false) && waits(7, 7, true));
+        assert!(!waits(2, 7, false) && !waits(8, 7, true) && !waits(0, 8, true));
+    }
 
     #[test]
     fn a_copy_claims_only_what_its_source_had_at_the_first_page() {

@@ -9,12 +9,13 @@ mod serve;
 use super::broadcast::Broadcast;
 use super::lag::Lag;
 use super::pacing::Pacing;
-use super::partition_transfer::Copies;
+use super::partition_transfer::{Copies, SentPages};
 use super::stable_writes::Stability;
 use super::state::Claims;
 use super::timers::Timers;
 use super::tombstones::Tombstones;
 use super::{Env, stored};
+use crate::model::causality::{Actor, Vector};
 use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
@@ -27,6 +28,7 @@ pub(super) struct Replica {
     claims: Claims,
     broadcast: Broadcast,
     copies: Copies,
+    sent_pages: SentPages,
     stability: Stability,
     tombstones: Tombstones,
     lag: Lag,
@@ -64,14 +66,14 @@ impl Replica {
 
     /// Whether a slow replica is a straggler that still gets nearly all writes of this one onto its disk.
     pub(super) fn may_lead(&self, env: &Env<'_>, node: NodeId) -> bool {
-        let lead = || {
+        let unconfirmed = || {
             let me = self.claims.actor()?;
-            let theirs = self.stability.report_of(node, me.generation)?.next(me).counter;
-            Some(self.claims.state().next(me).counter.saturating_sub(theirs))
+            let theirs = self.stability.report_of(node, me.generation)?;
+            Some(lead(me, self.claims.state().seen.at(me.span.start), theirs))
         };
         env.straggler == Some(node)
             && !env.crowded.contains(&node)
-            && lead().is_some_and(|writes| writes < LEAD_MAX)
+            && unconfirmed().is_some_and(|writes| writes < LEAD_MAX)
     }
 
     /// Enters the generation of the layout. If that is not possible yet, the next tick tries again.
@@ -141,6 +143,7 @@ impl Replica {
         self.claims.stop();
         self.broadcast.clear();
         self.copies = Copies::default();
+        self.sent_pages = SentPages::default();
         self.stability = Stability::default();
         self.tombstones.forget_reports();
         self.lag = Lag::default();
@@ -159,5 +162,30 @@ impl Replica {
         if self.claims.salvage(env) {
             self.timers.end_turn(env.now.mono);
         }
+    }
+}
+
+/// How many of a replica's own writes another one lacks, including those that it made as a temporary actor.
+fn lead(me: Actor, mine: &Vector, theirs: &Vector) -> u64 {
+    let own = mine.latest().map(|dot| dot.actor).filter(|actor| actor.usual() == me);
+    let lacked = own.map(|it| mine.next(it).counter.saturating_sub(theirs.next(it).counter));
+    lacked.fold(0, u64::saturating_add)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::causality::{CausalDot, Span};
+
+    #[test]
+    fn the_lead_counts_the_writes_after_a_restart_but_not_those_of_others() {
+        let me = Actor { generation: Generation::FIRST, span: Span::ALL, replica: 0 };
+        let (mut mine, mut theirs) = <(Vector, Vector)>::default();
+        for (actor, counter) in [(me, 5), (me.temporary(7), 20), (Actor { replica: 1, ..me }, 100)]
+        {
+            mine.add(CausalDot { actor, counter });
+        }
+        theirs.add(CausalDot { actor: me, counter: 2 });
+        assert_eq!(lead(me, &mine, &theirs), 23);
     }
 }

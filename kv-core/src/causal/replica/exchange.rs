@@ -86,12 +86,18 @@ impl Replica {
         waits: &mut Waits,
     ) {
         let Some(actor) = env.layout.causal.actor(from) else { return };
+        let is_link_full = env.crowded.contains(&from) || env.slow.contains(&from);
+        if self.sent_pages.is_under_way(env.now.mono, (from, correlation), is_link_full) {
+            return;
+        }
         let lacks = |update: &Update| !theirs.covers(&update.key, update.version.dot);
         let page = self.claims.attempt(env, waits, |source| {
             stored::page(source, start, actor.span.end, false, &lacks)
         });
         self.stop_after_damage(env.now.mono);
         if let Poll::Ready(Ok((updates, next))) = page {
+            let bytes = updates.iter().map(|update| update.bytes()).sum();
+            self.sent_pages.note(env.now.mono, (from, correlation), bytes);
             let seen = Box::new(self.claims.state().seen.clone());
             let page = CausalMessage::Page { correlation, updates, next, seen };
             send(env.out, from, self.claims.state_at(), page);
