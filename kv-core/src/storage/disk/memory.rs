@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::Rolling;
 use crate::model::id::{FileId, FileKind, LogPosition};
-use crate::rng::Rng;
+use crate::rng::{Ratio, Rng};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 
 /// The files of one simulated node, and the faults of its disk.
@@ -89,8 +89,8 @@ struct Faults {
     misread: Cell<bool>,
     /// Whether the next read of a table fails.
     read: Cell<bool>,
-    /// Whether every read fails.
-    all_reads: bool,
+    /// The share of all reads that fail, and the seed that chooses them.
+    failing_reads: Cell<Option<(Ratio, u64)>>,
     /// Whether [`Disk::check_device`] has found that out.
     is_given_up: Cell<bool>,
     /// Whether no byte counts as cached.
@@ -99,6 +99,16 @@ struct Faults {
     flipped: bool,
     /// Sectors that cannot be read, by file and sector number.
     unreadable: BTreeSet<(FileId, u64)>,
+}
+
+impl Faults {
+    fn fails_read(&self) -> bool {
+        self.failing_reads.get().is_some_and(|(share, seed)| {
+            let mut rng = Rng::new(seed);
+            self.failing_reads.set(Some((share, rng.any())));
+            rng.chance(share)
+        })
+    }
 }
 
 impl MemoryDisk {
@@ -344,9 +354,9 @@ impl MemoryDisk {
         self.faults.read.set(true);
     }
 
-    /// Lets every read fail, or ends that. The files stay intact.
-    pub fn fail_all_reads(&mut self, is_on: bool) {
-        self.faults.all_reads = is_on;
+    /// Lets a share of all reads fail at random. The files stay intact.
+    pub fn fail_share_of_reads(&mut self, share: Ratio, seed: u64) {
+        self.faults.failing_reads.set(Some((share, seed)));
     }
 
     /// Reads the disk as an observer, which does not use up a pending misread.
@@ -525,7 +535,7 @@ impl Disk for MemoryDisk {
         let sectors = (file, offset / SECTOR)..(file, (offset + length).div_ceil(SECTOR));
         let is_table = file.kind() == Some(FileKind::Table);
         let is_bad = !bytes.is_empty() && self.faults.unreadable.range(sectors).next().is_some();
-        if is_bad || self.faults.all_reads || is_table && self.faults.read.take() {
+        if is_bad || self.faults.fails_read() || is_table && self.faults.read.take() {
             return Err(DiskError::Io(READ_ERROR.into()));
         }
         if is_table && self.faults.misread.take() {
@@ -535,7 +545,8 @@ impl Disk for MemoryDisk {
     }
 
     fn check_device(&self) {
-        self.faults.is_given_up.update(|it| it || self.faults.all_reads);
+        let fails = FileId::ROOTS.iter().any(|_| self.faults.fails_read());
+        self.faults.is_given_up.update(|it| it || fails);
     }
 
     fn len(&self, file: FileId) -> Result<u64, DiskError> {

@@ -258,17 +258,20 @@ fn is_valid(properties: &Properties) -> bool {
     properties.first <= properties.end
 }
 
-/// A failed read counts as damage, and a repair discards those bytes. So it must fail twice, and the device must work
-/// in between. Otherwise, a short outage of all disks would destroy every copy.
+/// A failed read counts as damage, and a repair discards those bytes. So it must fail several times, and the device must
+/// work between any two of them. Otherwise, trouble that hits all disks for a while would destroy every copy.
 pub(super) fn read(file: FileId, span: Span, disk: &dyn Disk) -> Result<Bytes, Unreadable> {
+    /// Random failures, at whatever rate, look like a bad sector for fewer than one read in 30,000.
+    const RETRIES: u32 = 5;
     let attempt = || disk.read_at(file, span.offset, span.length);
-    let result = match attempt() {
-        Err(DiskError::Io(_)) if !is_injected(Bug::OutageTakenForDamage) => {
-            disk.check_device();
-            attempt()
+    let mut result = attempt();
+    for _ in 0..RETRIES {
+        if !matches!(result, Err(DiskError::Io(_))) || is_injected(Bug::OutageTakenForDamage) {
+            break;
         }
-        result => result,
-    };
+        disk.check_device();
+        result = attempt();
+    }
     result.map(Bytes::from).map_err(|error| failed(file, span.offset, error))
 }
 

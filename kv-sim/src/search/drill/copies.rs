@@ -12,30 +12,38 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
+use kv_core::rng::Ratio;
 
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, get, has, key, put, replicas};
 use super::recovery::voters_of;
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::testbed::action::Action;
 
 pub(super) const KEYS: u64 = 64;
 
-/// No disk can read anything for a while, as if all were on one failing network. Afterwards, every key is still there.
+/// All disks fail some or all reads for a while, as if they were on one failing network. Afterwards, no key is missing.
 pub(super) fn outage_of_reads(cluster: &mut Cluster) -> Verdict {
     let (nodes, value) = (cluster.running(), cluster.value(2_000));
     let keys = || (0..KEYS).flat_map(|number| KEYSPACES.map(|keyspace| (keyspace, key(number))));
     for (keyspace, key) in keys() {
         cluster.insist(&put(keyspace, key, value.clone()))?;
     }
-    nodes.iter().for_each(|node| cluster.machine(*node).disk.fail_all_reads(true));
+    let share = Ratio::per_mille(one_of(&[100, 300, 600, 1_000], &mut cluster.rng));
+    for &node in &nodes {
+        let seed = cluster.rng.any();
+        cluster.machine(node).disk.fail_share_of_reads(share, seed);
+    }
     for (keyspace, key) in keys() {
         let node = cluster.any_node();
         cluster.send(node, get(keyspace, key));
         cluster.run_for(Micros::from_millis(20));
     }
     cluster.run_for(cluster.span(5_000, 20));
-    nodes.iter().for_each(|node| cluster.machine(*node).disk.fail_all_reads(false));
+    nodes.iter().for_each(|node| cluster.machine(*node).disk.fail_share_of_reads(Ratio::ZERO, 0));
+    // A node that has just given up its disk halts at its next sync.
+    cluster.run_for(Micros::from_millis(2_000));
     for node in nodes {
         if cluster.world.node(node).is_some_and(|it| it.halted().is_some()) {
             cluster.restart(node)?;
