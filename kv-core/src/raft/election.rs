@@ -94,6 +94,7 @@ impl Group {
     }
 
     pub(super) fn tick_election(&mut self, now: Mono) {
+        self.core.deadline = self.core.deadline.max(self.core.retreat.yields_until());
         if now < self.core.deadline {
             return;
         }

@@ -19,6 +19,14 @@ const HEAD_START: u64 = 3;
 pub(super) struct Retreat {
     term: Term,
     rests_until: Mono,
+    yields_until: Mono,
+}
+
+impl Retreat {
+    /// The replica does not stand before this time, even if a vote for another one has restarted its timer.
+    pub(super) fn yields_until(self) -> Mono {
+        self.yields_until
+    }
 }
 
 impl Group {
@@ -62,10 +70,11 @@ impl Group {
             // The entries may have arrived although their confirmation has not. If not, it only loses the election.
             self.core.send(to, After::Nothing, RaftBody::TimeoutNow);
             self.follow(now, None);
-            self.core.deadline = after(HEAD_START);
+            self.core.retreat.yields_until = after(HEAD_START);
             self.core.retreat.rests_until = after(REST_AFTER_RESIGNING);
         } else if self.core.retreat.rests_until <= now && self.transfer(now, to).is_ok() {
-            self.core.retreat = Retreat { term, rests_until: after(REST_AFTER_TRANSFER) };
+            self.core.retreat =
+                Retreat { term, rests_until: after(REST_AFTER_TRANSFER), yields_until: now };
         }
     }
 

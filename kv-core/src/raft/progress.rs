@@ -22,6 +22,12 @@ use crate::model::time::Mono;
 /// A replica is stuck if it lacks something, and has accepted nothing for this many heartbeats.
 const STUCK_AFTER: u32 = 100;
 
+/// How many bytes of committed entries may always be in flight.
+const CATCH_UP_MIN: u64 = 128 << 10;
+
+/// About how many heartbeats count as "lately".
+const LATELY: u64 = 8;
+
 /// The leader's view of one replica.
 #[derive(Clone, Debug)]
 pub(super) struct Progress {
@@ -45,6 +51,8 @@ pub(super) struct Progress {
     unmoved: u32,
     /// Whether that has lasted so long that a message may have been lost.
     stalled: bool,
+    /// The bytes that the replica has acknowledged lately.
+    acknowledged: u64,
 }
 
 /// How entries are sent to a replica.
@@ -97,6 +105,7 @@ impl Progress {
             idle: 0,
             unmoved: 0,
             stalled: false,
+            acknowledged: 0,
         }
     }
 
@@ -112,6 +121,7 @@ impl Progress {
         self.unmoved = if is_unmoved { self.unmoved.saturating_add(1) } else { 0 };
         self.stalled = timeout <= self.unmoved;
         self.checkpoint = checkpoint;
+        self.acknowledged -= self.acknowledged / LATELY;
         self.idle = if is_behind { self.idle.saturating_add(1) } else { 0 };
     }
 
@@ -124,7 +134,7 @@ impl Progress {
     pub(super) fn advance(&mut self, matched: Index) -> bool {
         self.next = self.next.max(matched.next());
         if let Flow::Replicate(in_flight) = &mut self.flow {
-            in_flight.acknowledge(matched);
+            self.acknowledged += in_flight.acknowledge(matched);
         }
         let is_new = self.matched < matched;
         if is_new {
@@ -165,6 +175,13 @@ impl Progress {
 
     pub(super) fn bytes_under_way(&self) -> u64 {
         if let Flow::Replicate(in_flight) = &self.flow { in_flight.bytes } else { 0 }
+    }
+
+    /// How many more bytes the link has room for. Admission limits only new entries. Committed ones could form a queue
+    /// behind which requests time out.
+    pub(super) fn room(&self, commit: Index) -> u64 {
+        let catch_up = (CATCH_UP_MIN + self.acknowledged).saturating_sub(self.bytes_under_way());
+        if self.next <= commit { catch_up } else { u64::MAX }
     }
 
     /// Whether entries may be sent now.
@@ -224,9 +241,29 @@ impl Progress {
 }
 
 impl InFlight {
-    fn acknowledge(&mut self, upto: Index) {
+    /// Returns the bytes that are no longer in flight.
+    fn acknowledge(&mut self, upto: Index) -> u64 {
+        let before = self.bytes;
         while let Some((_, bytes)) = self.messages.pop_front_if(|(last, _)| *last <= upto) {
             self.bytes -= bytes;
         }
+        before - self.bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_for_committed_entries_follows_what_was_acknowledged_lately() {
+        let (mut progress, commit) = (Progress::new(Index(1), Mono(0)), Index(9));
+        progress.replicate();
+        progress.sent(Index(1), CATCH_UP_MIN);
+        assert_eq!([progress.room(commit), progress.room(Index(1))], [0, u64::MAX]);
+        progress.advance(Index(1));
+        assert_eq!(progress.room(commit), 2 * CATCH_UP_MIN);
+        (0..100).for_each(|_| progress.check_stalled(commit, 1));
+        assert!(progress.room(commit) < CATCH_UP_MIN + LATELY);
     }
 }

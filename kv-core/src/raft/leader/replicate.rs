@@ -28,6 +28,7 @@ impl Leader {
         for (&peer, progress) in self.peers.iter_mut() {
             while progress.next <= core.log.last().index
                 && progress.may_send(core.limits.in_flight_max, core.limits.in_flight_bytes_max)
+                && progress.room(core.commit) > 0
             {
                 if !send_entries(core, peer, progress, usize::MAX) {
                     progress.need_snapshot();
@@ -303,8 +304,9 @@ fn send_entries(core: &mut Core, peer: Replica, progress: &mut Progress, count_m
     let Some(term) = core.log.term(before) else { return false };
     let prev = EntryId { term, index: before };
     let (mut count, mut bytes) = (0, 0);
+    let bytes_max = core.limits.append_bytes_max.min(progress.room(core.commit));
     for entry in core.log.from(progress.next).take(count_max) {
-        if 0 < count && core.limits.append_bytes_max < bytes + entry.bytes() {
+        if 0 < count && bytes_max < bytes + entry.bytes() {
             break;
         }
         bytes += entry.bytes();
