@@ -50,7 +50,7 @@ impl<W> Admission<W> {
         (limit > REPLY_LIMIT_MIN.0).then_some(ReplyLimit(limit))
     }
 
-    /// Asks for a place. A request that is still queued after [`Ticket::wait`] must be withdrawn.
+    /// Asks for a place. A request that is still queued after [`Self::wait`] must be withdrawn.
     pub fn enter(
         &mut self,
         client: &Client,
@@ -60,6 +60,12 @@ impl<W> Admission<W> {
     ) -> Turn<Place> {
         let window = self.0.entry(ticket.gate).or_insert_with(|| Window::new(ticket.usual, now));
         window.enter(client, ticket, now, waiter)
+    }
+
+    /// For how long a request may wait that has just been queued.
+    #[must_use]
+    pub fn wait(&self, ticket: &Ticket) -> Micros {
+        self.0.get(&ticket.gate).map_or(ticket.wait, |it| it.wait(ticket))
     }
 
     /// Removes a request from its queue. Returns those that are admitted instead.

@@ -37,7 +37,7 @@ pub enum Kind {
 pub struct Ticket {
     /// Its window.
     pub gate: Gate,
-    /// For how long it may wait.
+    /// For how long it usually may wait.
     pub wait: Micros,
     /// The size of its values, and of a large reply.
     pub(super) bytes: u64,

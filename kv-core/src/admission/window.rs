@@ -62,6 +62,12 @@ impl<W> Window<W> {
         self.last_reply
     }
 
+    /// On a long link, the allowance needs more than the usual wait to grow from its first guess.
+    pub(super) fn wait(&self, ticket: &Ticket) -> Micros {
+        let more = if self.allowance.is_guess(ticket.usual) { ticket.wait.0 / 2 } else { 0 };
+        Micros(ticket.wait.0 + more)
+    }
+
     pub(super) fn enter(
         &mut self,
         client: &Client,

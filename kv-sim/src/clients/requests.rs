@@ -251,7 +251,7 @@ impl Requests {
         let admission = self.admissions.entry(open.node).or_default();
         let wait = match admission.enter(&open.client, ticket, testbed.now(), || id) {
             Turn::Now(place) => return Some(open.ask(testbed, reminders, id, Some(place))),
-            Turn::Queued => ticket.wait,
+            Turn::Queued => admission.wait(&ticket),
             Turn::Refused => Micros(0),
         };
         open.begin(testbed, reminders, id, Stage::Queued, Some(wait));

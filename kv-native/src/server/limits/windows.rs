@@ -42,8 +42,11 @@ impl Windows {
                 lock(&self.admission).withdraw(ticket.gate, client, now(), Sender::is_closed);
             self.wake(admitted);
         });
-        let turn = lock(&self.admission).enter(client, ticket, now(), || waiting.begin());
-        waiting.end(turn.map(|place| self.guard(place)), ticket.wait).await
+        let (turn, wait) = {
+            let mut admission = lock(&self.admission);
+            (admission.enter(client, ticket, now(), || waiting.begin()), admission.wait(&ticket))
+        };
+        waiting.end(turn.map(|place| self.guard(place)), wait).await
     }
 
     fn guard(self: &Arc<Self>, place: Place) -> Admitted {
