@@ -65,10 +65,14 @@ impl Members {
             self.replicas = Some(number);
         }
         self.before(&cluster.world, &action);
+        // A node that has missed an earlier change gets both by gossip. After its start, it might carry out this one so
+        // late that it undoes the next.
+        let is_current =
+            |node| cluster.world.node(node).map(|it| it.settings()) == self.settings(cluster);
+        let others = cluster.awake().filter(|it| *it != operator && is_current(*it));
+        let others: Vec<_> = others.filter(|_| !changes.is_empty()).take(SMALL.into()).collect();
         cluster.world.act(action)?;
-        let others = cluster.awake().filter(|it| *it != operator && !changes.is_empty());
-        for node in others.take(SMALL.into()).collect::<Vec<_>>() {
-            // A node that has missed an earlier change may refuse this one, until gossip brings it both.
+        for node in others {
             drop(cluster.world.act(Action::Set { node, changes: changes.clone() }));
         }
         Ok(())

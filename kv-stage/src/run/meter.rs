@@ -133,15 +133,26 @@ impl Tally {
         latencies
     }
 
+    /// How the next seconds differ between a world with a change and one without it, as clauses.
+    pub(crate) fn effects_of_change(mut worlds: [World; 2]) -> Vec<String> {
+        let [mut new, mut old] = worlds.each_mut().map(Self::forecast);
+        // Chance can hide a small effect, so denying any takes more requests.
+        if new.effects(&old).is_empty() && (new.reads, new.writes) != (old.reads, old.writes) {
+            for (tally, world) in [&mut new, &mut old].into_iter().zip(&mut worlds) {
+                tally.measure_from(world, world.now());
+            }
+        }
+        new.effects(&old)
+    }
+
     /// What would happen next if nobody did anything. Messages are counted first. Then the clients send enough
     /// requests for chance to matter little, to as many more keys.
-    pub(crate) fn forecast(mut world: World) -> Self {
+    fn forecast(world: &mut World) -> Self {
         // A higher rate would make the nodes of a small cluster busy, and busy nodes read differently.
-        let (seconds, per_second) =
-            if world.nodes() > SMALL { ((1, 3), 100) } else { ((1, 4), 50) };
+        let per_second = if world.nodes() > SMALL { 100 } else { 50 };
         // A new setting first has to spread.
         world.run_until(world.now() + Micros(PERIOD.0 / 2), u64::MAX);
-        let (end, mut tally) = (world.now() + Micros(seconds.0 * PERIOD.0), Self::default());
+        let (end, mut tally) = (world.now() + PERIOD, Self::default());
         let mut latest = world.in_flight().last().map_or(0, |it| it.number);
         while let Some(due) = world.next_due().filter(|due| *due <= end) {
             world.run_until(due, u64::MAX);
@@ -155,9 +166,15 @@ impl Tally {
             Workload { per_second: usual.per_second * factor, keys: usual.keys * factor, ..usual };
         // If the run has too many actions or keys for this, the forecast is only less exact.
         drop(world.act(Action::Workload(busier)));
-        world.run_until(end + Micros(seconds.1 * PERIOD.0), u64::MAX);
-        tally.add(&world, end);
+        tally.measure_from(world, end);
         tally
+    }
+
+    /// Adds the operations of a few more seconds.
+    fn measure_from(&mut self, world: &mut World, start: Mono) {
+        let seconds = if world.nodes() > SMALL { 3 } else { 4 };
+        world.run_until(start + Micros(seconds * PERIOD.0), u64::MAX);
+        self.add(world, start);
     }
 
     /// How this differs from another period of the same length, as clauses, the most important first.

@@ -56,8 +56,7 @@ impl Pins {
         let actions = cluster.world.actions().len();
         let without = (is_measured && with_forecast).then(|| cluster.world.clone());
         turn(cluster, members, knob, value)?;
-        let effects = without
-            .map(|world| Tally::forecast(cluster.world.clone()).effects(&Tally::forecast(world)));
+        let effects = without.map(|world| Tally::effects_of_change([cluster.world.clone(), world]));
         let sentence = knob.report((old, value), effects, cluster.setup.keyspace);
         let topic = Topic::Slider((actions..cluster.world.actions().len()).next_back(), knob.name);
         Ok(Some(News::new(topic, Tone::Plain.word(knob.at(value)), sentence)))

@@ -141,7 +141,13 @@ fn watch(tape: &mut Tape, frames: u64, checked: &mut Vec<&'static str>) {
             // An older sentence was checked in its own frame.
             let is_new = |it: &kv_stage::scene::Mark| it.frame == scene.frame;
             for mark in tape.overview().marks.into_iter().filter(is_new) {
-                checked.extend(check(tape.world(), &mark.sentence));
+                let client =
+                    scene.picture.clients.iter().position(|it| mark.sentence.contains(&*it.name));
+                checked.extend(check(
+                    tape.world(),
+                    &mark.sentence,
+                    client.map(|it| 1_000 + 2 * it as u16),
+                ));
             }
             shown = scene.sentence;
         }
@@ -152,7 +158,7 @@ fn watch(tape: &mut Tape, frames: u64, checked: &mut Vec<&'static str>) {
 }
 
 /// Checks a sentence, and returns its claim if it makes one that is known here.
-fn check(world: &World, sentence: &str) -> Option<&'static str> {
+fn check(world: &World, sentence: &str, client: Option<u16>) -> Option<&'static str> {
     let claims = [
         "did not have it on disk",
         "had it on disk",
@@ -166,9 +172,11 @@ fn check(world: &World, sentence: &str) -> Option<&'static str> {
     let is_true = match claim {
         "did not have it on disk" => {
             let hasty = nodes_in(sentence.split_once("but").unwrap().1);
-            is_on_disks(world, &|node, has| !named.contains(&node) || has != hasty.contains(&node))
+            is_on_disks(world, client, &|node, has| {
+                !named.contains(&node) || has != hasty.contains(&node)
+            })
         }
-        "had it on disk" => is_on_disks(world, &|node, has| has || !named.contains(&node)),
+        "had it on disk" => is_on_disks(world, client, &|node, has| has || !named.contains(&node)),
         "committed" => {
             let index =
                 Index(numbers_in(sentence.split_once("at index").unwrap().1).next().unwrap());
@@ -201,9 +209,9 @@ fn check(world: &World, sentence: &str) -> Option<&'static str> {
     Some(claim)
 }
 
-/// Whether the disks agree with a claim about the write that a named client has had confirmed last.
-fn is_on_disks(world: &World, claim: &dyn Fn(u16, bool) -> bool) -> bool {
-    let writes = world.operations().filter(|it| it.client >= Some(1_000));
+/// Whether the disks agree with a claim about the write that this client has had confirmed last.
+fn is_on_disks(world: &World, client: Option<u16>, claim: &dyn Fn(u16, bool) -> bool) -> bool {
+    let writes = world.operations().filter(|it| client.is_some() && it.client == client);
     let writes = writes.filter_map(|record| match &record.outcome {
         Some((at, Ok(Reply::Eventual(EventualReply::Written { dot, .. })))) => {
             Some((*at, record, *dot))
