@@ -13,7 +13,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::{fs, thread};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use clap::ValueEnum;
 
 use crate::{shell, workspace};
@@ -133,7 +133,7 @@ impl Selection<'_> {
         let shown: Vec<_> =
             log.lines().filter(|line| result.is_err() || is_notable(line)).collect();
         println!("--- {name}\n{}", shown.join("\n"));
-        result.map_err(|error| error.context(name))
+        result.map_err(|error| anyhow!("{name}: {error:#}{}", panics(&log)))
     }
 
     fn test(&self, area: Area, artifacts: &Artifacts<'_>) -> Result<()> {
@@ -162,6 +162,13 @@ impl Selection<'_> {
 /// How many cores this process may use.
 fn cores() -> usize {
     thread::available_parallelism().map_or(1, NonZero::get)
+}
+
+/// The first panics in a log with their messages. They are repeated at the end, because CI services shorten long output.
+fn panics(log: &str) -> String {
+    let pairs = log.lines().zip(log.lines().skip(1));
+    let panics = pairs.filter(|(line, _)| line.contains(" panicked at ")).take(5);
+    panics.flat_map(|(place, message)| ["\n    ", place, "\n      ", message]).collect()
 }
 
 /// Whether a line of a log is the total of a test program that has tests, or a test's warning.
