@@ -10,8 +10,7 @@
 //! that time against the others. A new member starts out as trusted. A shorter allowed time applies only to
 //! silence that begins after the change. In a large cluster, heartbeats get extra time to spread.
 //!
-//! In a large cluster, each member gossips to fixed [`partners`] instead of random ones. In case the links
-//! between partners are cut, it also gossips to members that show that they have not heard of it lately.
+//! In a large cluster, the [`receivers`] are mostly fixed instead of random.
 //!
 //! A heartbeat also carries its member's [`Condition`]. One that is stopping, hears nobody, or whose disk hangs
 //! does not count as reachable. Each message carries its sender's time, from which nodes learn the [`clocks`] of others.
@@ -24,6 +23,7 @@ mod clocks;
 mod delays;
 mod partners;
 mod performance;
+mod receivers;
 mod round_trips;
 
 use alloc::collections::BTreeSet;
@@ -31,6 +31,7 @@ use alloc::vec::Vec;
 
 use self::clocks::Clocks;
 use self::performance::Performance;
+use self::receivers::Receivers;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
@@ -49,9 +50,6 @@ const FAN_OUT: u64 = 3;
 
 /// After this many intervals without news of a partner, a node gossips around it.
 const PARTNER_SILENCE: u64 = 3;
-
-/// For how many rounds a node gossips to a member that has not heard of it.
-const EXTRA_ROUNDS: u64 = 10;
 
 /// The gossip machine of one node.
 #[derive(Clone, Debug)]
@@ -81,11 +79,7 @@ pub struct Gossip {
     is_timed: bool,
     clocks: Clocks,
     clock_error_ms: Option<i64>,
-    /// All members in ascending order, if the cluster is large.
-    large: Option<Vec<NodeId>>,
-    /// The members that have sent an outdated heartbeat of this node lately, each with the round of this node in
-    /// which it did.
-    uninformed: Pairs<NodeId, u64>,
+    receivers: Receivers,
     document: SettingsDocument,
     document_at: LogPosition,
 }
@@ -173,8 +167,7 @@ impl Gossip {
             is_timed: false,
             clocks: Clocks::default(),
             clock_error_ms: None,
-            large: None,
-            uninformed: Pairs::default(),
+            receivers: Receivers::default(),
             document,
             document_at: LogPosition::START,
         }
@@ -195,7 +188,7 @@ impl Gossip {
         self.clocks.retain(|node| layout.members.contains_key(&node));
         self.performance.retain(|node| layout.members.contains_key(&node));
         self.is_timed = ClusterVersion::CROSS_CHECKS <= layout.version;
-        self.large = layout.is_large(settings).then(|| layout.members.keys().copied().collect());
+        self.receivers.adopt(layout, settings);
         if self.heartbeat_timer.deadline().is_none() {
             self.last_heartbeat = now.mono;
             let phase = self.rng.below(settings.span(Setting::GossipIntervalMs).0);
@@ -471,31 +464,11 @@ impl Gossip {
 
     /// The members to gossip to in this round.
     fn choose_receivers(&mut self, now: Mono, interval: Micros) -> Vec<NodeId> {
-        let Some(members) = &self.large else {
-            return self.rng.draw(&mut self.others.clone(), FAN_OUT);
-        };
+        self.performance.faster_disks().iter().for_each(|it| self.receivers.inform(self.me, *it));
         let is_heard = |peer: &Peer| (now - peer.renewed).0 <= PARTNER_SILENCE * interval.0;
         let is_up =
             |node| self.reachable.contains(&node) && self.peers.get(node).is_some_and(is_heard);
-        let mut partners = partners::of(self.me.node, members, is_up);
-        partners.retain(|node| self.linked.contains(node));
-        self.uninformed.retain(|node, round| {
-            self.me.version <= round + EXTRA_ROUNDS && !partners.contains(&node)
-        });
-        // Silent partners are drawn apart from the others, so that they cannot crowd them out.
-        let (mut up, mut silent) = partners.into_iter().partition(|node| is_up(*node));
-        let mut receivers = self.rng.draw(&mut up, 2 * FAN_OUT);
-        receivers.extend(self.rng.draw(&mut silent, FAN_OUT));
-        receivers.extend(self.rng.draw(&mut self.uninformed.keys().collect(), FAN_OUT));
-        receivers
-    }
-
-    /// Whether these heartbeats lack one of this node that has had enough time to spread.
-    fn is_missing_from(&self, beats: &[Heartbeat]) -> bool {
-        let Some(members) = &self.large else { return false };
-        let own = beats.iter().find(|beat| (beat.node, beat.boot) == (self.me.node, self.me.boot));
-        let rounds = self.me.version.saturating_sub(own.map_or(0, |beat| beat.version));
-        rounds > u64::from(members.len().ilog2())
+        self.receivers.choose(self.me, &self.others, is_up, &mut self.rng)
     }
 
     /// Sends the latest heartbeats to one node now.
@@ -562,9 +535,7 @@ impl Gossip {
         if has_changed {
             self.refresh_reachable();
         }
-        if self.is_missing_from(beats) {
-            self.uninformed.insert(from, self.me.version);
-        }
+        self.receivers.on_heartbeats(self.me, from, beats);
         if digest.settings != self.document.digest() {
             self.send_settings(from, true, out);
         }

@@ -183,6 +183,8 @@ pub enum Bug {
     GapNeverForgotten,
     /// A watch of `eventual` goes on however many members are silent.
     SilentFeedsIgnored,
+    /// A watch of `eventual` stays at a slow node for as long as it has a backlog.
+    BacklogExcusesSlowNode,
     /// A watch of `strong` waits at a replica without checking that it still gets changes.
     WatchedReplicaTrusted,
     /// Writes do not wait for a replica whose link or disk is behind.
@@ -441,7 +443,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 63] = [
+    pub const PROMISES: [Self; 64] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -473,6 +475,7 @@ impl Bug {
         Self::UnsentReportedAsUnknown,
         Self::GapNeverForgotten,
         Self::SilentFeedsIgnored,
+        Self::BacklogExcusesSlowNode,
         Self::WatchedReplicaTrusted,
         Self::SlowReplicaIgnored,
         Self::StragglerHoldsWrites,

@@ -489,6 +489,9 @@ impl Node {
             &self.settings,
             &mut self.out,
         );
+        if self.gossip.performance().needs_samples() {
+            self.condition.hurry_probe();
+        }
         if let Some(failure) = self.store.failure().cloned() {
             self.halt_with(Halt::Disk, &failure);
         } else if self.condition.wants_sync(now.mono, &self.store) && self.halted.is_none() {

@@ -61,6 +61,8 @@ pub struct Env<'a> {
     pub now: Mono,
     pub layout: &'a Layout,
     pub settings: &'a Settings,
+    /// Whether the client would be better off at another node.
+    pub is_slower_than_others: bool,
 }
 
 /// What a follower wants from its shell.

@@ -12,7 +12,7 @@ const MEMORY: usize = u32::BITS as usize;
 const LATELY: usize = 10;
 
 /// In how many of those a trouble must show. Fewer are a hiccup.
-const REPEATS: usize = 3;
+pub(super) const REPEATS: usize = 3;
 
 /// The worst delay of each second, the current one first; 0 if none was measured.
 #[derive(Clone, Debug, Default)]
@@ -39,9 +39,9 @@ impl Delays {
         worst::<REPEATS>(&self.0[..LATELY])
     }
 
-    /// The delay that was reached in half of the seconds lately.
-    pub(super) fn usual(&self) -> Millis {
-        worst::<{ LATELY / 2 }>(&self.0[..LATELY])
+    /// How many seconds have been spoilt lately.
+    pub(super) fn lapses(&self) -> usize {
+        self.0[..LATELY].iter().filter(|delay| **delay == LAPSE).count()
     }
 
     /// The delay that only one second has exceeded. Noise raises this sooner and for longer than [`Self::repeated`].

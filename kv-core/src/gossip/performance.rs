@@ -2,13 +2,14 @@
 //!
 //! No time is too long by itself. A member is impaired if most others do much better: their disks sync sooner than
 //! its own, or their other links are faster than the one to it. It compares what it suffers again and again with nearly
-//! the worst that they have seen for a longer time, so noise that hits all of them impairs nobody.
+//! the worst that they have seen for a longer time, so noise that hits all of them impairs nobody. An idle member
+//! syncs too seldom to see such noise, so it tries its disk more often while that of another seems much slower.
 //!
 //! Left out: the round trips of large clusters, in which heartbeats travel in only one direction.
 
 use alloc::vec::Vec;
 
-use super::delays::{Delays, LAPSE, Seconds};
+use super::delays::{Delays, LAPSE, REPEATS, Seconds};
 use super::round_trips::{RoundTrips, millis};
 use crate::collections;
 use crate::collections::pairs::Pairs;
@@ -41,6 +42,10 @@ pub(crate) struct Performance {
     peers: Pairs<NodeId, Peer>,
     /// The ceilings of the measured links, ascending.
     ceilings: Vec<(Millis, NodeId)>,
+    /// The members whose disks seem much faster, unless this one is known to be impaired.
+    faster_disks: Vec<NodeId>,
+    /// Whether the reverse is true for any member.
+    knows_slower_disk: bool,
     second: u64,
     standing: Standing,
 }
@@ -61,11 +66,12 @@ impl Peer {
 
     /// Whether a write, which needs a sync and a round trip, would take less than half as long with this leader.
     ///
-    /// An idle member syncs so seldom that three slow syncs can be bad luck. They count only if they are far slower.
-    fn does_better(&self, theirs: Timing, own: &Delays) -> bool {
-        exceeds(own.usual(), theirs.disk, self.link.current())
-            || exceeds(own.repeated(), theirs.disk.saturating_mul(2), self.link.current())
-            || exceeds(self.link.repeated(), theirs.other_links, theirs.disk)
+    /// A link carries few probes. So one loss on it is enough if the links of this node are lossy on average.
+    fn does_better(&self, theirs: Timing, own: Millis, are_links_lossy: bool) -> bool {
+        let is_lossy = are_links_lossy && self.link.lapses() > 1;
+        let link = if is_lossy { LAPSE } else { self.link.repeated() };
+        exceeds(own, theirs.disk, self.link.current())
+            || exceeds(link, theirs.other_links, theirs.disk)
     }
 }
 
@@ -123,6 +129,11 @@ impl Performance {
             }
         }
         self.ceilings.clear();
+        self.faster_disks.clear();
+        self.knows_slower_disk = false;
+        let lapses: usize = self.peers.values().map(|peer| peer.link.lapses()).sum();
+        let are_links_lossy = lapses >= REPEATS * self.peers.len();
+        let (own, ceiling) = (self.own.repeated(), self.own.ceiling());
         let (mut heard, mut compared, mut better) = (0, 0, 0);
         for (node, peer) in self.peers.iter() {
             let Some(theirs) = peer.fresh(now) else { continue };
@@ -130,7 +141,11 @@ impl Performance {
             heard += 1;
             if !is_impaired(node) {
                 compared += 1;
-                better += u32::from(peer.does_better(theirs, &self.own));
+                better += u32::from(peer.does_better(theirs, own, are_links_lossy));
+                self.knows_slower_disk |= exceeds(theirs.disk, ceiling, peer.link.current());
+                if !self.is_impaired() && exceeds(ceiling, theirs.disk, peer.link.current()) {
+                    self.faster_disks.push(node);
+                }
             }
         }
         collections::sort(&mut self.ceilings);
@@ -140,6 +155,21 @@ impl Performance {
 
     pub(super) fn is_impaired(&self) -> bool {
         self.standing.is_impaired && !is_injected(Bug::SlowLeaderStays)
+    }
+
+    /// The members that must hear of this one, so that they try their disks.
+    pub(super) fn faster_disks(&self) -> &[NodeId] {
+        &self.faster_disks
+    }
+
+    /// Whether the verdict on another member depends on the times of this one's disk.
+    pub(crate) fn needs_samples(&self) -> bool {
+        self.knows_slower_disk
+    }
+
+    /// The result of the last comparison.
+    pub(crate) fn does_worse(&self) -> bool {
+        self.standing.does_worse
     }
 
     /// Whether it is impaired, or will be unless the others report the same trouble soon.

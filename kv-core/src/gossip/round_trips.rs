@@ -103,6 +103,11 @@ impl RoundTrips {
         if self.is_said_to_break { LAPSE } else { self.delays.repeated() }
     }
 
+    /// See [`Delays::lapses`].
+    pub(super) fn lapses(&self) -> usize {
+        self.delays.lapses()
+    }
+
     /// See [`Delays::ceiling`].
     pub(super) fn ceiling(&self) -> Millis {
         if self.keeps_breaking() { LAPSE } else { self.delays.ceiling() }

@@ -27,6 +27,7 @@ use crate::raft::Group;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::strong::{self};
+use crate::watch;
 
 impl Node {
     /// What this node sends first on every link.
@@ -75,6 +76,19 @@ impl Node {
     /// members, and that it has caught up.
     pub fn readiness(&self) -> Result<(), NotReady> {
         readiness::check(self)
+    }
+
+    /// Whether its disk or its links have lately been much slower than those of most other members.
+    #[must_use]
+    pub fn is_slower_than_others(&self) -> bool {
+        self.gossip.performance().does_worse()
+    }
+
+    /// What the watches at this node need to know; `None` while it has no layout.
+    #[must_use]
+    pub fn watch_env(&self, now: Mono) -> Option<watch::Env<'_>> {
+        let (layout, is_slower_than_others) = (self.layout()?, self.is_slower_than_others());
+        Some(watch::Env { now, layout, settings: &self.settings, is_slower_than_others })
     }
 
     /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).

@@ -33,6 +33,9 @@ const BEHIND_MAX: Micros = Micros::from_millis(5_000);
 /// How long after its last sync an idle node tries its disk.
 const PROBE: Micros = Micros::from_millis(1_500);
 
+/// The least time between two such syncs while their times are needed.
+const PROBE_MIN: Micros = Micros::from_millis(100);
+
 /// What keeps a node from working as usual, if anything.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Condition {
@@ -130,6 +133,13 @@ impl Condition {
     pub(super) fn wants_sync(&mut self, now: Mono, store: &Store) -> bool {
         store.durable() < store.end()
             || self.probe_timer.take_due(now) && !is_injected(Bug::IdleDiskNotProbed)
+    }
+
+    /// Lets an idle node try its disk soon.
+    pub(super) fn hurry_probe(&mut self) {
+        if self.probe_timer.deadline().is_some() {
+            self.probe_timer.set(self.sync_began + PROBE_MIN);
+        }
     }
 
     /// Returns how long the sync has taken.

@@ -117,9 +117,11 @@ impl EventualWatch {
     /// Goes on after everything that was read has been reported. Returns when to do so again.
     fn go_on(&mut self, env: &Env<'_>) -> Result<Option<Mono>, End> {
         let Phase::Following(signs) = &mut self.phase else { return Ok(None) };
-        // Another node would need just as long for many keys or large ones.
-        if self.has_backlog || self.pace != Pace::Together {
+        if self.pace != Pace::Together {
+            // Another node would need just as long for large values.
             self.feeds.excuse_answered(env.now);
+        } else if self.has_backlog {
+            self.feeds.note_backlog(env.now);
         }
         // Nothing is reported while reads are open, because a slow client would keep their places from others.
         if self.reads.is_none() {

@@ -34,6 +34,8 @@ struct Member {
     asked_at: Mono,
     /// When the last answer that was reported still proved that the member could be reached, and had nothing more.
     heard_at: Mono,
+    /// Until when the watch was busy with a backlog of its keys. That counts as hearing it, unless this node is slow.
+    backlog_at: Mono,
     /// Whether it was asked after the latest gap or move was found, and after the round began.
     is_recent: bool,
 }
@@ -99,6 +101,7 @@ impl Feeds {
                 state: State::Idle,
                 asked_at: env.now,
                 heard_at: env.now,
+                backlog_at: env.now,
                 is_recent: true,
             };
             let member = self.members.entry(id).or_insert(new);
@@ -134,7 +137,11 @@ impl Feeds {
         let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
         // An answer still arrives after the way to the member was cut, and grows old while a slow disk holds up its keys.
         let lifetime = Micros(env.settings.span(Setting::ElectionTimeoutMs).0 / 2);
-        (member.state, member.heard_at) = (State::Idle, env.now.min(member.asked_at + lifetime));
+        member.state = State::Idle;
+        member.backlog_at = env.now.min(member.asked_at.max(member.backlog_at) + lifetime);
+        if page.is_last {
+            member.heard_at = env.now.min(member.asked_at + lifetime);
+        }
         page.is_last &= member.is_recent;
         if page.is_last {
             self.unread.remove(&id);
@@ -154,15 +161,24 @@ impl Feeds {
 
     /// Does not count the time so far against the members whose answers wait to be reported.
     pub(super) fn excuse_answered(&mut self, now: Mono) {
-        for member in self.members.values_mut().filter(|it| it.state == State::Answered) {
-            (member.asked_at, member.heard_at) = (now, now);
-        }
+        self.answered().for_each(|it| (it.asked_at, it.heard_at, it.backlog_at) = (now, now, now));
+    }
+
+    /// The same, for as long as no other node would be much faster.
+    pub(super) fn note_backlog(&mut self, now: Mono) {
+        self.answered().for_each(|it| it.backlog_at = now);
+    }
+
+    fn answered(&mut self) -> impl Iterator<Item = &mut Member> {
+        self.members.values_mut().filter(|it| it.state == State::Answered)
     }
 
     /// Fails if the watch is out of touch. Returns when to check again.
     pub(super) fn check_touch(&self, env: &Env<'_>) -> Result<Option<Mono>, End> {
+        let is_slow = env.is_slower_than_others && !is_injected(Bug::BacklogExcusesSlowNode);
+        let since = |it: &Member| if is_slow { it.heard_at } else { it.backlog_at };
         let limits =
-            self.members.iter().map(|(id, it)| (*id, it.heard_at + env.settings.watch_patience()));
+            self.members.iter().map(|(id, it)| (*id, since(it) + env.settings.watch_patience()));
         let unheard = limits.clone().filter(|(_, at)| *at <= env.now).map(|(id, _)| id).collect();
         let next = limits.map(|(_, at)| at).filter(|at| env.now < *at).min();
         are_enough_without(env, &unheard).then_some(next).ok_or(End::OUT_OF_TOUCH)

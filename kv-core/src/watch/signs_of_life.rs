@@ -54,8 +54,9 @@ impl SignsOfLife {
         let limit = env.settings.span(Setting::RequestTimeoutMs);
         let is_recent = self.round.take().is_some_and(|began| env.now - began <= limit);
         if !is_recent {
-            // The node may be overloaded, so the next round must not follow at once.
-            self.due = env.now + self.interval;
+            // The node may be overloaded, so the next round must not follow at once. But the client has waited
+            // a whole interval already.
+            self.due = env.now + Micros(self.interval.0 / 2);
         }
         is_recent
     }

@@ -23,7 +23,12 @@ impl<F: Follower> Shell<F> {
     /// The next event; `None` if the node is silent for a while.
     fn next(&mut self, net: &mut Net) -> Result<Option<F::Event>, End> {
         let (Self(follower, open), layout) = (self, net.layout(0).expect("the node is a member"));
-        let env = Env { now: Mono(0), layout: &layout, settings: &Settings::default() };
+        let env = Env {
+            now: Mono(0),
+            layout: &layout,
+            settings: &Settings::default(),
+            is_slower_than_others: false,
+        };
         loop {
             match follower.poll(&env)? {
                 Step::Ask(slot, request, _) => _ = open.insert(slot, net.request(0, *request)),

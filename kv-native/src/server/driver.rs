@@ -510,8 +510,7 @@ impl Driver {
 
     /// Publishes the status if it has changed.
     fn publish(&mut self) {
-        self.status_stale |=
-            self.status.latest().first_shard != PublishedState::first_shard_of(&self.node);
+        self.status_stale |= self.status.latest().differs_from(&self.node);
         if std::mem::take(&mut self.status_stale) {
             let now = self.clock.mono();
             self.status.replace(PublishedState::of(&self.node, &self.links, now));

@@ -123,7 +123,8 @@ impl<F: Follower> Running<F> {
     fn call<T>(&mut self, f: impl FnOnce(&mut F, &Env<'_>) -> Result<T, End>) -> Result<T, Error> {
         let (status, now) = (self.service.status(), Mono(self.origin.elapsed().as_micros() as u64));
         let layout = status.layout.as_ref().ok_or(Unavailable::NotMember)?;
-        Ok(f(&mut self.follower, &Env { now, layout, settings: &status.settings })?)
+        let (settings, is_slower_than_others) = (&status.settings, status.is_slower_than_others);
+        Ok(f(&mut self.follower, &Env { now, layout, settings, is_slower_than_others })?)
     }
 }
 

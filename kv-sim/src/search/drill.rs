@@ -67,6 +67,7 @@ pub const DRILLS: &[Drill] = &[
     drill("watches", "watch that is partly cut", watches::partly_cut),
     drill("watches", "watch with a bad disk", watches::bad_disk),
     drill("watches", "watch over slow links", watches::slow_links),
+    drill("watches", "watch with a backlog", watches::backlog),
     drill("watches", "watch at a removed node", watches::removed),
     drill("watches", "watch across elections", watches::elections),
     drill("progress", "hung disk", progress::hung_disk),

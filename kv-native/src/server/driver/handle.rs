@@ -79,6 +79,7 @@ pub(crate) struct PublishedState {
     pub(crate) dormant: usize,
     /// The term and the leader of the first shard, if this node has a replica of it.
     pub(crate) first_shard: Option<(Term, Option<NodeId>)>,
+    pub(crate) is_slower_than_others: bool,
 }
 
 impl PublishedState {
@@ -93,10 +94,17 @@ impl PublishedState {
             waking: links.waking().collect(),
             dormant: links.dormant_count(),
             first_shard: Self::first_shard_of(node),
+            is_slower_than_others: node.is_slower_than_others(),
         }
     }
 
-    pub(super) fn first_shard_of(node: &Node) -> Option<(Term, Option<NodeId>)> {
+    /// Whether something has changed that no event announces.
+    pub(super) fn differs_from(&self, node: &Node) -> bool {
+        self.first_shard != Self::first_shard_of(node)
+            || self.is_slower_than_others != node.is_slower_than_others()
+    }
+
+    fn first_shard_of(node: &Node) -> Option<(Term, Option<NodeId>)> {
         let group = node.raft_group(ShardId(0).group())?;
         Some((group.term(), group.leader().map(|leader| leader.node)))
     }

@@ -69,7 +69,7 @@ impl Client for Watcher {
     fn choose_node(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Option<u16> {
         let index = world.any_node(rng, |node| node.readiness().is_ok())?;
         let node = world.testbed.node(index)?;
-        let env = Env { now: Mono(0), layout: node.layout()?, settings: node.settings() };
+        let env = node.watch_env(Mono(0))?;
         while let Err(end) = self.follow(&env) {
             let has_begun = self.has_begun && end != End::Missed;
             let after = self.watch.as_ref().filter(|_| has_begun).map(|it| it.position(env.layout));

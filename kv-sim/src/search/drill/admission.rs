@@ -4,7 +4,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::admission::Client;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{LeaseId, ShardId};
@@ -69,13 +68,13 @@ fn endure(
     for step in 0..TIMEOUTS * STEPS {
         let open = flood.iter().filter(|it| cluster.is_open(**it)).count();
         for key in keys.by_ref().take((4 << 20) / bytes - open) {
-            flood.push(send(cluster, "flood", node, request(key)));
+            flood.push(cluster.send_as("flood", node, request(key)));
         }
         if step % 5 == 1 {
             for at in [node, cluster.any_node()] {
-                others.push(send(cluster, "flood", at, lease(cluster, LeaseAction::Renew)));
+                others.push(cluster.send_as("flood", at, lease(cluster, LeaseAction::Renew)));
                 for (keyspace, key) in KEYSPACES.into_iter().zip(&mut keys) {
-                    others.push(send(cluster, "other", at, put(keyspace, key, "small".into())));
+                    others.push(cluster.send_as("other", at, put(keyspace, key, "small".into())));
                 }
             }
         }
@@ -115,8 +114,8 @@ pub(super) fn renewal_behind_value(cluster: &mut Cluster) -> Verdict {
     if let Some(own) = write.timeout_mut() {
         *own = Some(Micros(10 * timeout.0));
     }
-    let write = send(cluster, "holder", node, write);
-    let renewal = send(cluster, "holder", node, lease(cluster, LeaseAction::Renew));
+    let write = cluster.send_as("holder", node, write);
+    let renewal = cluster.send_as("holder", node, lease(cluster, LeaseAction::Renew));
     cluster.wait(cluster.span(100, 5), "the lease is renewed", |it| !it.is_open(renewal))?;
     [renewal, write].into_iter().try_for_each(|number| require_success(cluster, number))
 }
@@ -127,7 +126,7 @@ pub(super) fn burst(cluster: &mut Cluster) -> Verdict {
     let (node, keyspace) = (cluster.any_node(), one_of(&KEYSPACES, &mut cluster.rng));
     let (count, bytes) = one_of(&[(1_000, 100), (16, 64 << 10)], &mut cluster.rng);
     let value = Bytes::from(vec![1; bytes]);
-    let write = |key| send(cluster, "burst", node, put(keyspace, key, value.clone()));
+    let write = |key| cluster.send_as("burst", node, put(keyspace, key, value.clone()));
     let sent: Vec<u64> = (0..count).map(key).map(write).collect();
     sent.into_iter().try_for_each(|number| require_success(cluster, number))
 }
@@ -158,14 +157,6 @@ fn narrow(cluster: &mut Cluster, bandwidth: u64) -> Verdict<Micros> {
 fn lease(cluster: &Cluster, action: LeaseAction) -> Request {
     let id = LeaseId(cluster.setup.shards.into());
     strong(StrongRequest::Lease { id, action, scope: Scope::ALL })
-}
-
-fn send(cluster: &mut Cluster, user: &str, node: u16, request: Request) -> u64 {
-    let world = &mut cluster.world;
-    let exchange = Exchange::new(Exchange::OF_DRILL, node, request, world.now());
-    let call = world.clients_mut().exchange(None, exchange);
-    world.ask_as(Some(Client::User(user.into())), call);
-    world.clients().exchanges().len() as u64 - 1
 }
 
 fn require_success(cluster: &mut Cluster, number: u64) -> Verdict {

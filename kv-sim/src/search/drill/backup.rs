@@ -150,6 +150,12 @@ fn change(
 
 /// Wipes all disks, loads the backup on one of them, and lets the other nodes join.
 pub(super) fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
+    let nodes = restore_one_node(cluster, pages)?;
+    cluster.join_one_by_one(&nodes)
+}
+
+/// The first half of [`found_again`]. Returns the nodes of the former cluster.
+pub(super) fn restore_one_node(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict<Vec<u16>> {
     let (nodes, first) = (cluster.running(), cluster.any_node());
     nodes.iter().try_for_each(|&node| cluster.act(Action::Wipe { node }))?;
     let now = cluster.world.machines()[usize::from(first)].clocks.at(cluster.world.now()).wall;
@@ -160,8 +166,7 @@ pub(super) fn found_again(cluster: &mut Cluster, pages: &[Bytes]) -> Verdict {
     })?;
     cluster.act(Action::Restart { node: first })?;
     cluster.run_for(cluster.span(0, 1));
-    cluster.restart(first)?;
-    cluster.join_one_by_one(&nodes)
+    cluster.restart(first).map(|()| nodes)
 }
 
 fn revision_of(cluster: &mut Cluster, key: &Bytes) -> Verdict<Option<Revision>> {

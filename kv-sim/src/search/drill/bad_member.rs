@@ -88,7 +88,7 @@ impl Flaw {
         }
     }
 
-    fn set(self, cluster: &mut Cluster, node: u16, is_on: bool) -> Verdict {
+    pub(super) fn set(self, cluster: &mut Cluster, node: u16, is_on: bool) -> Verdict {
         let delay = if is_on { cluster.span(200, 4) } else { Micros(0) };
         let loss = |per_mille| Ratio::per_mille(if is_on { per_mille } else { 0 });
         match self {

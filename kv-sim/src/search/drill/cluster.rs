@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use kv_core::admission;
 use kv_core::links::AddressCheck;
 use kv_core::model::error::{Invalid, RequestError};
 use kv_core::model::id::{GroupId, NodeId};
@@ -190,7 +191,12 @@ impl Cluster {
 
     /// Sends a request without waiting. Returns the number for [`Self::outcome`].
     pub(super) fn send(&mut self, node: u16, request: Request) -> u64 {
-        self.begin(Exchange::OF_DRILL, node, request)
+        self.begin(None, Exchange::OF_DRILL, node, request)
+    }
+
+    /// The same as a server does it for a user: with a limit on the reply, and again if it has changed nothing.
+    pub(super) fn send_as(&mut self, user: &str, node: u16, request: Request) -> u64 {
+        self.begin(Some(user), Exchange::OF_DRILL, node, request)
     }
 
     /// Like [`Self::send`], for the next request of a client.
@@ -200,14 +206,20 @@ impl Cluster {
         Ok(match client.next_request(&world, &mut self.rng) {
             Question::Operation(operation) => self.send(node, request(&operation)),
             Question::OfUser(..) => return Err("the requests of users are no exchanges".into()),
-            Question::Other(kind, request) => self.begin(kind, node, request),
+            Question::Other(kind, request) => self.begin(None, kind, node, request),
         })
     }
 
-    fn begin(&mut self, kind: &'static str, node: u16, request: Request) -> u64 {
+    fn begin(
+        &mut self,
+        user: Option<&str>,
+        kind: &'static str,
+        node: u16,
+        request: Request,
+    ) -> u64 {
         let exchange = Exchange::new(kind, node, request, self.world.now());
         let call = self.world.clients_mut().exchange(None, exchange);
-        self.world.ask(call);
+        self.world.ask_as(user.map(|it| admission::Client::User(it.into())), call);
         self.world.clients().exchanges().len() as u64 - 1
     }
 

@@ -15,7 +15,7 @@ use kv_core::storage::StoreOptions;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 
-use super::backup::found_again;
+use super::backup::restore_one_node;
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, key, put, replicas, request};
 use super::{Verdict, require};
@@ -49,14 +49,22 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     if let Some((bytes, file)) = largest.filter(|_| is_damaged) {
         disk.write_at(file, cluster.rng.below(bytes), &[0x55; 8]).map_err(|it| it.to_string())?;
     }
-    let pages = match save(&disk, now) {
+    let (pages, Contents { caveats, .. }) = match save(&disk, now) {
         // The damage has left nothing to read.
         Err(Unusable::Unreadable(_)) if is_damaged => return Ok(()),
-        saved => saved.map_err(|error| error.to_string())?.0,
+        saved => saved.map_err(|error| error.to_string())?,
     };
 
     let id = cluster.world.node_id(node);
-    found_again(cluster, &pages)?;
+    let nodes = restore_one_node(cluster, &pages)?;
+    if is_damaged && caveats.iter().any(|it| it.contains("settings have their defaults")) {
+        // The operator has been told, and chooses them again.
+        cluster.run_for(cluster.span(5_000, 10));
+        for (setting, value) in cluster.world.config().settings.clone() {
+            cluster.set(setting, value)?;
+        }
+    }
+    cluster.join_one_by_one(&nodes)?;
     let mut expected = vec![(Keyspace::Strong, last.clone())];
     for key in (0..KEYS).map(key) {
         let held = KEYSPACES.into_iter().filter(|it| replicas(&layout, *it, &key).contains(&id));

@@ -151,7 +151,7 @@ impl<F: Follower, T: Fn(&F, &Env<'_>, F::Event) -> Result<Seen, End>> OpenWatch 
 
 fn env(cluster: &Cluster, node: u16) -> Result<Env<'_>, End> {
     let (now, node) = (cluster.world.now(), cluster.world.node(node));
-    let env = node.and_then(|it| Some(Env { now, layout: it.layout()?, settings: it.settings() }));
+    let env = node.and_then(|it| it.watch_env(now));
     env.ok_or_else(|| End::Failed(Unavailable::Stopped.into()))
 }
 

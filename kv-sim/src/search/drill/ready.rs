@@ -239,7 +239,13 @@ fn send_probes(cluster: &mut Cluster) -> Verdict<Vec<Probe>> {
         };
         requests.push((request, has_majority));
         for (request, has_quorum) in requests {
-            let number = cluster.send(node, request.clone());
+            // If the dormant links to all owners turn out to be cut, only a further attempt finds the detours.
+            let is_repeated =
+                cluster.world.links().has_dormant_links && matches!(request, Request::Eventual(_));
+            let number = match is_repeated {
+                true => cluster.send_as("probe", node, request.clone()),
+                false => cluster.send(node, request.clone()),
+            };
             probes.push(Probe { number, node, request, must_succeed: is_ready && has_quorum });
         }
     }

@@ -18,6 +18,7 @@ use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::rng::Ratio;
 
+use super::bad_member::Flaw;
 use super::cluster::Cluster;
 use super::keyspace::{key, put};
 use super::open_watch::{OpenWatch, Position};
@@ -77,6 +78,32 @@ pub(super) fn slow_links(cluster: &mut Cluster) -> Verdict {
     while cluster.world.now() < until {
         while watch.next(cluster).map_err(has_ended)?.is_some() {}
         cluster.run_for(Micros::from_millis(25));
+    }
+    Ok(())
+}
+
+/// Keys of `eventual` change faster than a slow node may read them. Its watch must end before it is five seconds behind.
+pub(super) fn backlog(cluster: &mut Cluster) -> Verdict {
+    const STEP_MS: u64 = 10;
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    let mut watch = Position::Eventual(None).open(cluster, 0).map_err(|end| format!("{end:?}"))?;
+    let flaw = one_of(&[Flaw::SlowDisk, Flaw::SlowLinks], &mut cluster.rng);
+    let (first_write, fault, mut seen) = (100, cluster.rng.between(300, 400), BTreeSet::new());
+    for step in 0..2_000 {
+        flaw.set(cluster, 0, fault <= step)?;
+        if first_write <= step {
+            cluster.send(1, put(Keyspace::Eventual, key(step), key(step)));
+        }
+        cluster.run_for(Micros::from_millis(STEP_MS));
+        while let Some(event) = watch.next(cluster).transpose() {
+            match event {
+                Ok((keys, _)) => seen.extend(keys),
+                Err(_) if fault <= step => return Ok(()),
+                Err(end) => return Err(format!("the watch ends with {end:?}")),
+            }
+        }
+        let due = step.saturating_sub(5_000 / STEP_MS);
+        require!(due < first_write || seen.contains(&key(due)), "{flaw:?} holds up key {due}");
     }
     Ok(())
 }
