@@ -489,7 +489,7 @@ impl Node {
             &self.settings,
             &mut self.out,
         );
-        if self.gossip.performance().needs_samples() {
+        if self.gossip.performance().needs_samples(now.mono) {
             self.condition.hurry_probe();
         }
         if let Some(failure) = self.store.failure().cloned() {

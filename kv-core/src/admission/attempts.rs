@@ -153,8 +153,13 @@ impl Attempts {
         Some(Ticket { gate: self.gate?, wait: self.wait, bytes, usual: self.usual })
     }
 
-    /// Notes that the current attempt goes to the node.
+    /// Notes that the current attempt goes to the node. If it was [allowed](super::Admission::wait) to wait for longer
+    /// than usual, that counts towards its timeout, so the client gets its answer no later.
     pub fn on_admitted(&mut self, now: Mono) {
+        let overtime = (now - (self.began + self.wait)).min(Micros(self.wait.0 / 2));
+        if overtime.0 > 0 && self.admitted.is_none() {
+            self.request.deduct(overtime, self.usual);
+        }
         self.admitted = Some(now);
     }
 

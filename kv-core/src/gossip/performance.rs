@@ -27,6 +27,9 @@ const FRESH: Micros = Micros::from_millis(10_000);
 /// How long the others get to report that they have the same trouble.
 const DOUBT: Micros = Micros::from_millis(1_500);
 
+/// For how long a member tries its disk more often. The slower one may never count as impaired.
+const SAMPLING: Micros = Micros::from_millis(15_000);
+
 /// For how long an impaired member must work well. That doubles with each relapse, because leading may be the cause.
 const PROBATION: Micros = Micros::from_millis(30_000);
 const PROBATION_MAX: Micros = Micros::from_millis(960_000);
@@ -44,8 +47,8 @@ pub(crate) struct Performance {
     ceilings: Vec<(Millis, NodeId)>,
     /// The members whose disks seem much faster, unless this one is known to be impaired.
     faster_disks: Vec<NodeId>,
-    /// Whether the reverse is true for any member.
-    knows_slower_disk: bool,
+    /// Since when the reverse has been true for some member.
+    slower_disk_since: Option<Mono>,
     second: u64,
     standing: Standing,
 }
@@ -130,7 +133,7 @@ impl Performance {
         }
         self.ceilings.clear();
         self.faster_disks.clear();
-        self.knows_slower_disk = false;
+        let mut knows_slower_disk = false;
         let lapses: usize = self.peers.values().map(|peer| peer.link.lapses()).sum();
         let are_links_lossy = lapses >= REPEATS * self.peers.len();
         let (own, ceiling) = (self.own.repeated(), self.own.ceiling());
@@ -142,12 +145,13 @@ impl Performance {
             if !is_impaired(node) {
                 compared += 1;
                 better += u32::from(peer.does_better(theirs, own, are_links_lossy));
-                self.knows_slower_disk |= exceeds(theirs.disk, ceiling, peer.link.current());
+                knows_slower_disk |= exceeds(theirs.disk, ceiling, peer.link.current());
                 if !self.is_impaired() && exceeds(ceiling, theirs.disk, peer.link.current()) {
                     self.faster_disks.push(node);
                 }
             }
         }
+        self.slower_disk_since = self.slower_disk_since.or(Some(now)).filter(|_| knows_slower_disk);
         collections::sort(&mut self.ceilings);
         // Two members need each other for every write, whichever of them leads.
         self.standing.update(now, (heard > 1).then_some(2 * better > compared));
@@ -163,8 +167,8 @@ impl Performance {
     }
 
     /// Whether the verdict on another member depends on the times of this one's disk.
-    pub(crate) fn needs_samples(&self) -> bool {
-        self.knows_slower_disk
+    pub(crate) fn needs_samples(&self, now: Mono) -> bool {
+        self.slower_disk_since.is_some_and(|since| now < since + SAMPLING)
     }
 
     /// The result of the last comparison.
@@ -259,6 +263,21 @@ mod tests {
             returns.extend((was_impaired && !standing.is_impaired).then_some(second));
         }
         assert_eq!(returns, [30, 92, 214, 456, 938, 1_900, 2_862]);
+    }
+
+    #[test]
+    fn a_disk_that_is_always_slower_asks_for_samples_only_at_first() {
+        let (mut fast, mut slow) = <(Performance, Performance)>::default();
+        let sampled = (0..100).filter(|second| {
+            let now = Mono(second * 1_000_000);
+            for (member, millis) in [(&mut fast, 1), (&mut slow, 90)] {
+                member.review(now, |_| false);
+                member.note_own_delay(Micros::from_millis(millis));
+            }
+            fast.on_timing(now, NodeId(2), slow.timing(now, NodeId(1)));
+            fast.needs_samples(now)
+        });
+        assert_eq!(Vec::from_iter(sampled), Vec::from_iter(2..17));
     }
 
     #[test]

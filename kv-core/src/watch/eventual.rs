@@ -191,6 +191,7 @@ impl EventualWatch {
             let dots = hash::of_value(&record.values.iter().map(|it| it.dot).collect::<Vec<_>>());
             if self.sent.insert(hash::of(&record.key), dots) != Some(dots) {
                 self.steps.push_back(Step::Report(Event::Changed(record)));
+                self.feeds.on_change_reported();
             }
         }
     }

@@ -26,6 +26,8 @@ pub(super) struct Feeds {
     silent: BTreeSet<NodeId>,
     /// The members whose feeds have yet to be read to their ends in this round.
     unread: BTreeSet<NodeId>,
+    /// Whether the client has a position after the first answers of the members.
+    has_progressed: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +40,8 @@ struct Member {
     backlog_at: Mono,
     /// Whether it was asked after the latest gap or move was found, and after the round began.
     is_recent: bool,
+    /// Whether none of its answers has been reported yet.
+    is_new: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +58,7 @@ enum State {
 impl Feeds {
     pub(super) fn new(prefix: Bytes, cursor: Cursor) -> Self {
         let (members, silent, unread) = Default::default();
-        Self { prefix, cursor, members, silent, unread }
+        Self { prefix, cursor, members, silent, unread, has_progressed: false }
     }
 
     pub(super) fn cursor(&self) -> &Cursor {
@@ -103,6 +107,7 @@ impl Feeds {
                 heard_at: env.now,
                 backlog_at: env.now,
                 is_recent: true,
+                is_new: true,
             };
             let member = self.members.entry(id).or_insert(new);
             let (state, wait) = match (member.state, needed(id) || self.unread.contains(&id)) {
@@ -137,7 +142,7 @@ impl Feeds {
         let Some(member) = self.members.get_mut(&id) else { return Ok(()) };
         // An answer still arrives after the way to the member was cut, and grows old while a slow disk holds up its keys.
         let lifetime = Micros(env.settings.span(Setting::ElectionTimeoutMs).0 / 2);
-        member.state = State::Idle;
+        (member.state, member.is_new) = (State::Idle, false);
         member.backlog_at = env.now.min(member.asked_at.max(member.backlog_at) + lifetime);
         if page.is_last {
             member.heard_at = env.now.min(member.asked_at + lifetime);
@@ -169,13 +174,22 @@ impl Feeds {
         self.answered().for_each(|it| it.backlog_at = now);
     }
 
+    /// Notes that the client gets a change, and with it the cursor.
+    pub(super) fn on_change_reported(&mut self) {
+        self.has_progressed = self.has_progressed
+            || self.members.iter().all(|(id, it)| !it.is_new || self.silent.contains(id));
+    }
+
     fn answered(&mut self) -> impl Iterator<Item = &mut Member> {
         self.members.values_mut().filter(|it| it.state == State::Answered)
     }
 
     /// Fails if the watch is out of touch. Returns when to check again.
     pub(super) fn check_touch(&self, env: &Env<'_>) -> Result<Option<Mono>, End> {
-        let is_slow = env.is_slower_than_others && !is_injected(Bug::BacklogExcusesSlowNode);
+        // A client that knows no other node must get further with each watch.
+        let is_slow = env.is_slower_than_others
+            && self.has_progressed
+            && !is_injected(Bug::BacklogExcusesSlowNode);
         let since = |it: &Member| if is_slow { it.heard_at } else { it.backlog_at };
         let limits =
             self.members.iter().map(|(id, it)| (*id, since(it) + env.settings.watch_patience()));

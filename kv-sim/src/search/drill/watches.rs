@@ -7,6 +7,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
@@ -86,7 +87,8 @@ pub(super) fn slow_links(cluster: &mut Cluster) -> Verdict {
 pub(super) fn backlog(cluster: &mut Cluster) -> Verdict {
     const STEP_MS: u64 = 10;
     *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
-    let mut watch = Position::Eventual(None).open(cluster, 0).map_err(|end| format!("{end:?}"))?;
+    let mut position = Position::Eventual(None);
+    let mut watch = position.open(cluster, 0).map_err(|end| format!("{end:?}"))?;
     let flaw = one_of(&[Flaw::SlowDisk, Flaw::SlowLinks], &mut cluster.rng);
     let (first_write, fault, mut seen) = (100, cluster.rng.between(300, 400), BTreeSet::new());
     for step in 0..2_000 {
@@ -97,14 +99,44 @@ pub(super) fn backlog(cluster: &mut Cluster) -> Verdict {
         cluster.run_for(Micros::from_millis(STEP_MS));
         while let Some(event) = watch.next(cluster).transpose() {
             match event {
-                Ok((keys, _)) => seen.extend(keys),
-                Err(_) if fault <= step => return Ok(()),
+                Ok((keys, next)) => {
+                    seen.extend(keys);
+                    position = next;
+                }
+                Err(_) if fault <= step => {
+                    return finish_backlog(cluster, position, seen, first_write..step);
+                }
                 Err(end) => return Err(format!("the watch ends with {end:?}")),
             }
         }
         let due = step.saturating_sub(5_000 / STEP_MS);
         require!(due < first_write || seen.contains(&key(due)), "{flaw:?} holds up key {due}");
     }
+    Ok(())
+}
+
+/// A client that keeps returning to the slow node gets all keys in the end.
+fn finish_backlog(
+    cluster: &mut Cluster,
+    mut position: Position,
+    mut seen: BTreeSet<Bytes>,
+    mut written: Range<u64>,
+) -> Verdict {
+    let until = cluster.world.now() + Micros::from_millis(60_000);
+    while cluster.world.now() < until {
+        let mut watch = position.open(cluster, 0).map_err(|end| format!("{end:?}"))?;
+        while let Some(event) = watch.next(cluster).ok().filter(|_| cluster.world.now() < until) {
+            if let Some((keys, next)) = event {
+                seen.extend(keys);
+                position = next;
+            } else {
+                cluster.run_for(Micros::from_millis(10));
+            }
+        }
+        cluster.run_for(Micros::from_millis(100));
+    }
+    let missed = written.find(|number| !seen.contains(&key(*number)));
+    require!(missed.is_none(), "the watches at the slow node never get to key {missed:?}");
     Ok(())
 }
 
