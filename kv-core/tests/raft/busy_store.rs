@@ -1,7 +1,9 @@
-//! Groups whose writes must wait, because the store is busy.
+//! Groups whose writes or snapshots must wait, because the store is busy.
 
 use kv_core::model::id::{Era, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
-use kv_core::model::message::raft::{EntryId, Manifest, Membership, RaftBody, RaftMessage};
+use kv_core::model::message::raft::{
+    Appended, EntryId, Manifest, Membership, RaftBody, RaftMessage,
+};
 use kv_core::model::time::{Mono, Now};
 use kv_core::outbox::Outbox;
 use kv_core::raft::groups::Groups;
@@ -44,4 +46,38 @@ fn a_leader_stays_while_its_store_is_busy() {
     assert_eq!(refused, Some(StoreError::Busy));
     groups.settle(now, &mut store, &mut disk, &mut out);
     assert!(groups.get(id).is_some_and(|it| it.is_leader() && it.write(&mut batch)));
+}
+
+#[test]
+fn replicas_are_offered_the_snapshot_that_a_slow_leader_has_made_last() {
+    let [me, one, other] =
+        [1, 2, 3].map(|it| Replica { node: NodeId(it), incarnation: Incarnation(1) });
+    let (group, now, at) = (GroupId(1), Mono(0), LogPosition::default());
+    let membership = Membership { learners: [one, other].into(), ..Membership::of([me]) };
+    let base = EntryId { term: Term(1), index: Index(9) };
+    let opened = Opened::starting_after(group, me, base, membership, at);
+    let mut leader = Group::open(opened, Limits::default(), 7, now);
+    let offers = |leader: &mut Group| {
+        leader.written(at);
+        leader.synced(now, at);
+        leader.settle(now);
+        leader.written(at);
+        let sent = std::iter::from_fn(|| leader.next_message());
+        sent.filter(|(.., message)| matches!(message.body, RaftBody::Offer(_))).count()
+    };
+    leader.campaign(now);
+    offers(&mut leader);
+    for from in [one, other] {
+        let hint = EntryId { term: Term(0), index: Index(0) };
+        let body = RaftBody::AppendReply(Appended::Missing { prev: base.index, hint });
+        let (to, term) = (me.incarnation, leader.term());
+        leader.step(now, from, RaftMessage { group, era: Era(0), to, term, body });
+        assert_eq!(offers(&mut leader), 0);
+        // The second request arrives while the snapshot is being made.
+        assert!(from == other || leader.take_snapshot_request());
+    }
+    for hash in [1, 2] {
+        leader.offer_snapshot(base.index, vec![hash]).unwrap();
+        assert_eq!((offers(&mut leader), leader.take_snapshot_request()), (2, false));
+    }
 }

@@ -212,9 +212,15 @@ impl Leader {
         }
     }
 
-    /// Offers a snapshot that the state machine has just made.
+    /// Offers a snapshot that the state machine has just made. It no longer has the chunks of an earlier one.
     pub(in crate::raft) fn on_snapshot(&mut self, core: &mut Core, manifest: Manifest) {
-        self.snapshot = Some((manifest.id(), Arc::new(manifest)));
+        let id = manifest.id();
+        if self.snapshot.as_ref().is_some_and(|(earlier, _)| *earlier != id) {
+            self.withdraw_snapshot();
+        }
+        // This also answers the requests that were repeated while it was being made.
+        core.out.snapshot_requested = false;
+        self.snapshot = Some((id, Arc::new(manifest)));
         self.offer_snapshot(core);
     }
 

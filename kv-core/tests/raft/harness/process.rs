@@ -80,8 +80,8 @@ pub(crate) struct Member {
     installed: bool,
     /// Whether the state machine lost its state and waits for a snapshot.
     state_lost: bool,
-    /// Snapshots for other replicas, in chunks, by their ids.
-    snapshots: BTreeMap<u64, Vec<Bytes>>,
+    /// The id and the chunks of the latest snapshot. Like a node, it keeps no earlier one.
+    snapshot: Option<(u64, Vec<Bytes>)>,
 }
 
 /// What a host has in memory, and loses in a crash.
@@ -308,8 +308,8 @@ impl Process {
 impl Member {
     fn new(group: Group, state_machine: StateMachine) -> Self {
         let saved = state_machine.index;
-        let (saving, installed, state_lost, snapshots) = (None, false, false, BTreeMap::new());
-        Self { group, state_machine, saved, saving, installed, state_lost, snapshots }
+        let (saving, installed, state_lost, snapshot) = (None, false, false, None);
+        Self { group, state_machine, saved, saving, installed, state_lost, snapshot }
     }
 
     fn wants_to_save(&self, every: u64) -> bool {
@@ -350,16 +350,19 @@ impl Member {
     /// Makes a snapshot if one is wanted, and hands out chunks.
     fn serve_snapshots(&mut self, chunk_bytes: usize) {
         if self.group.drop_idle_snapshot() {
-            self.snapshots.clear();
+            self.snapshot = None;
         }
         if self.group.take_snapshot_request() {
             let chunks = self.state_machine.chunks(chunk_bytes);
             let hashes = chunks.iter().map(|chunk| hash::of(chunk)).collect();
             if let Some(manifest) = self.group.offer_snapshot(self.group.applied(), hashes) {
-                self.snapshots.insert(manifest.id(), chunks);
+                self.snapshot = Some((manifest.id(), chunks));
             }
         }
-        let chunk = |id, number: u32| self.snapshots.get(&id)?.get(number as usize).cloned();
+        let chunk = |id, number: u32| {
+            let (_, chunks) = self.snapshot.as_ref().filter(|(kept, _)| *kept == id)?;
+            chunks.get(number as usize).cloned()
+        };
         self.group.send_chunks(|id, number| chunk(id, number).into());
     }
 }
