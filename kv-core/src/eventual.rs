@@ -421,6 +421,20 @@ impl Eventual {
     }
 }
 
+/// Like [`deliver`], for a request that has been under way and times out at `deadline`.
+fn deliver_by(
+    env: &mut Env<'_>,
+    origin: Origin,
+    partition: Option<PartitionId>,
+    (after, deadline): (LogPosition, Mono),
+    result: Outcome,
+) {
+    if let Origin::Client(id) = origin {
+        env.out.limit_wait(id, after, deadline, env.settings);
+    }
+    deliver(env, origin, partition, after, result);
+}
+
 /// Sends an answer to a client or another node.
 fn deliver(
     env: &mut Env<'_>,

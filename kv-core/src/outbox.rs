@@ -14,7 +14,7 @@ use core::mem::{Discriminant, discriminant};
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Output;
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unknown};
 use crate::model::event::{Cause, DropReason, Event, EventKind};
 use crate::model::id::{
     ClusterId, EventId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId,
@@ -22,8 +22,12 @@ use crate::model::id::{
 };
 use crate::model::message::{Envelope, Lane, Message};
 use crate::model::request::Reply;
-use crate::model::time::Now;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono, Now};
 use crate::storage::{Job, Prefetch};
+
+/// How long a reply may wait for a sync after its request has timed out.
+const LAST_SYNC: Micros = Micros::from_millis(200);
 
 /// The outputs of one node, ready to leave or held.
 #[derive(Clone, Debug)]
@@ -39,6 +43,8 @@ pub struct Outbox {
     durable: LogPosition,
     ready: VecDeque<Output>,
     held: BTreeMap<(LogPosition, u64), Output>,
+    /// When clients give up on held replies, and what these wait for.
+    deadlines: BTreeMap<(Mono, RequestId), LogPosition>,
     flows: BTreeMap<Flow, LogPosition>,
     emitted: u64,
     messages: u64,
@@ -66,6 +72,7 @@ impl Outbox {
             durable: LogPosition::START,
             ready: VecDeque::new(),
             held: BTreeMap::new(),
+            deadlines: BTreeMap::new(),
             flows: BTreeMap::new(),
             emitted: 0,
             messages: 0,
@@ -137,6 +144,45 @@ impl Outbox {
         self.event(EventKind::Answered { request: id, error });
     }
 
+    /// Makes the time that a request has already spent count while its reply waits for `after`.
+    ///
+    /// The node gives up on a sync after the request timeout or the election timeout, whichever is longer. That would
+    /// be too late for a request that is much older than the sync.
+    pub fn limit_wait(
+        &mut self,
+        id: RequestId,
+        after: LogPosition,
+        deadline: Mono,
+        settings: &Settings,
+    ) {
+        if self.durable < after {
+            let timeout = settings.span(Setting::RequestTimeoutMs);
+            let for_sync = timeout.max(settings.span(Setting::ElectionTimeoutMs));
+            let end = deadline.max(self.now.mono) + Micros(for_sync.0 - timeout.0) + LAST_SYNC;
+            if end < self.now.mono + for_sync {
+                self.deadlines.insert((end, id), after);
+            }
+        }
+    }
+
+    /// When [`Self::on_timer`] is due.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first_key_value().map(|((at, _), _)| *at)
+    }
+
+    /// Answers the clients who have waited for the disk for too long.
+    pub fn on_timer(&mut self, now: Mono) {
+        while let Some(due) = self.deadlines.first_entry().filter(|it| it.key().0 <= now) {
+            let ((_, late), after) = due.remove_entry();
+            let is_late =
+                |_: &_, it: &mut Output| matches!(it, Output::Reply { id, .. } if *id == late);
+            if self.held.extract_if((after, 0)..=(after, u64::MAX), is_late).next().is_some() {
+                self.refuse(late, Unknown::DiskStalled);
+            }
+        }
+    }
+
     /// Answers a client with an error, at once.
     pub fn refuse(&mut self, id: RequestId, error: impl Into<RequestError>) {
         self.reply(id, LogPosition::START, Err(error.into()));
@@ -180,6 +226,7 @@ impl Outbox {
         }
         let durable = self.durable;
         self.flows.retain(|_, position| *position > durable);
+        self.deadlines.retain(|_, position| *position > durable);
     }
 
     /// Sets the newest batch of the log on which the messages that may leave depend.
@@ -210,6 +257,7 @@ impl Outbox {
 
     /// Answers the clients whose replies are held with an error instead, because the disk hangs.
     pub fn fail_held_replies(&mut self, error: &RequestError) {
+        self.deadlines.clear();
         let replies = self.held.extract_if(.., |_, output| matches!(output, Output::Reply { .. }));
         for (_, output) in replies.collect::<Vec<_>>() {
             if let Output::Reply { id, .. } = output {
@@ -221,6 +269,7 @@ impl Outbox {
     /// Drops all held outputs, because the log will never become durable.
     pub fn drop_held(&mut self) {
         self.held.clear();
+        self.deadlines.clear();
         self.flows.clear();
     }
 
@@ -306,6 +355,23 @@ mod tests {
         outbox.release(at(30));
         assert_eq!(poll_replies(&mut outbox), [1]);
         assert_eq!(outbox.held(), 0);
+    }
+
+    #[test]
+    fn a_request_that_has_used_its_time_does_not_wait_for_a_hung_sync() {
+        let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        let settings = Settings::default();
+        let fresh = Mono(0) + settings.span(Setting::RequestTimeoutMs);
+        for (id, offset, deadline) in [(1, 10, Mono(1)), (2, 20, fresh), (3, 20, Mono(2))] {
+            outbox.limit_wait(RequestId(id), at(offset), deadline, &settings);
+            outbox.reply(RequestId(id), at(offset), Ok(Reply::Done));
+        }
+        outbox.release(at(10));
+        assert_eq!(outbox.next_deadline(), Some(Mono(2) + LAST_SYNC));
+        outbox.on_timer(Mono(2) + LAST_SYNC);
+        assert_eq!((poll_replies(&mut outbox), outbox.next_deadline()), ([1, 3].into(), None));
+        outbox.release(at(20));
+        assert_eq!(poll_replies(&mut outbox), [2]);
     }
 
     #[test]

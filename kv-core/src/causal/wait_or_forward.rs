@@ -180,7 +180,12 @@ impl Router {
         }
         let replica = if local.serves(partition) {
             match operation.serve_when_allowed(env, local) {
-                Ok(Some((reply, after))) => return answer(env.out, origin, after, Ok(reply)),
+                Ok(Some((reply, after))) => {
+                    if let Origin::Client(id) = origin {
+                        env.out.limit_wait(id, after, operation.deadline, env.settings);
+                    }
+                    return answer(env.out, origin, after, Ok(reply));
+                }
                 Ok(None) if operation.waits.awaited().is_some() => None,
                 // A long copy should not keep clients waiting for what its source already has.
                 Ok(None) => {

@@ -23,7 +23,7 @@ use self::operation::{Call, Entry, Operation, Phase, Purpose, find};
 use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
-use super::{Env, OPERATIONS_MAX, Outcome, deliver};
+use super::{Env, OPERATIONS_MAX, Outcome, deliver, deliver_by};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
@@ -230,7 +230,8 @@ impl Steps<'_, '_> {
             Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
             _ => None,
         };
-        deliver(self.env, call.origin, Some(call.plan.partition), call.after, result);
+        let when = (call.after, call.plan.deadline);
+        deliver_by(self.env, call.origin, Some(call.plan.partition), when, result);
         match operation {
             Operation::Read(read) if call.awaits_readers(self.env.reachable) => {
                 read.phase = Phase::Answered;

@@ -23,7 +23,7 @@ use super::coordinator::plan::{check_nodes, timeout};
 use super::merge_copies::{Copy, merge_all, values_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
-use super::{Env, deliver};
+use super::{Env, deliver, deliver_by};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
@@ -435,9 +435,8 @@ impl Scans {
         }
         let partitions = env.layout.ring.partitions();
         if next.partition.0 >= partitions {
-            let (origin, after, records) = (scan.origin, scan.after, scan.records);
-            let page = EventualReply::Page { records, next: None };
-            return deliver(env, origin, None, after, Ok(page));
+            let page = EventualReply::Page { records: scan.records, next: None };
+            return deliver_by(env, scan.origin, None, (scan.after, scan.deadline), Ok(page));
         }
         if scan.is_full() {
             return end_page(env, scan);
@@ -520,13 +519,13 @@ fn end_too_large(env: &mut Env<'_>, scan: &Scan, cause: Unavailable) {
 /// Answers with the records found so far. The next page continues after the last key that was examined.
 fn end_page(env: &mut Env<'_>, scan: Scan) {
     let reply = EventualReply::Page { records: scan.records, next: scan.examined };
-    deliver(env, scan.origin, None, scan.after, Ok(reply));
+    deliver_by(env, scan.origin, None, (scan.after, scan.deadline), Ok(reply));
 }
 
 /// Answers a scan that cannot continue: with a short page, or with an error if it has made no progress.
 fn end_early(env: &mut Env<'_>, scan: Scan, error: RequestError) {
     if scan.examined.is_none() {
-        deliver(env, scan.origin, None, scan.after, Err(error));
+        deliver_by(env, scan.origin, None, (scan.after, scan.deadline), Err(error));
     } else {
         end_page(env, scan);
     }
