@@ -158,7 +158,11 @@ impl Service {
 
     /// Asks the node for its current state, if the caller may see it.
     pub(crate) async fn view(&self) -> Result<NodeView, RequestError> {
-        self.handle.view().await
+        let mut view = self.handle.view().await?;
+        if let Some((_, reason)) = self.shared.transport.refusals().pop_first() {
+            view.explain_missing_links(&reason);
+        }
+        Ok(view)
     }
 
     /// What the node last published about itself. No rights are checked.

@@ -11,7 +11,7 @@ use std::thread;
 
 use kv_tests::{
     Cluster, Execute, NodeProcess, assert_contains, call, command, command_of, eventually, kv_path,
-    new_secret, python, wait_for, wait_until,
+    new_secret, python, wait_for, wait_for_text, wait_until,
 };
 use serde_json::Value;
 use tempfile::TempDir;
@@ -58,7 +58,8 @@ fn links_without_the_cluster_secret_are_refused() {
         let mut outsider = NodeProcess::new(folder.path(), name, &arguments);
         outsider.start();
         outsider.wait_for_log(expected_error);
-        assert_eq!(outsider.get("/health").status, 503);
+        outsider.get("/health").says(503, expected_error);
+        outsider.get("/ready").says(503, expected_error);
     }
     // The other direction: a member of a cluster with a secret connects to a node without one.
     let unsecured = Cluster::start_separately(1);
@@ -66,6 +67,18 @@ fn links_without_the_cluster_secret_are_refused() {
     cluster.nodes[0].post("/v1/members", body.as_bytes()).says(502, "--secret-file");
     assert_contains(&unsecured.nodes[0].log(), "this one has none");
     assert_eq!(cluster.nodes[0].get("/v1/status").json()["cluster"]["members"], 3);
+}
+
+#[test]
+fn both_sides_say_that_a_member_has_another_secret() {
+    let (mut cluster, folder) = secured();
+    cluster.nodes[2].kill();
+    fs::rename(new_secret(folder.path(), "other"), folder.path().join("n3")).unwrap();
+    let (member, reason) = (cluster.nodes[2].start(), "has a different cluster secret");
+    wait_for_text(reason, || member.get("/ready").text());
+    for node in &cluster.nodes {
+        wait_for_text(reason, || node.command(&["status"]).run().out);
+    }
 }
 
 #[test]

@@ -346,7 +346,7 @@ impl Cluster {
                 false => format!(
                     "it is waiting for a cluster to join, but {} cannot offer one: start the members \
                      of the cluster, or wait for the node that restores a backup. Only if there is \
-                     no cluster yet, start one node without --join",
+                     no cluster yet, start one node with neither --join nor --restore",
                     list(&mut self.linked.keys().copied())
                 ),
             };

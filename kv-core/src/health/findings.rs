@@ -117,6 +117,13 @@ fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
         names if names.is_empty() => names,
         names => format!("Keep {names} running. "),
     };
+    let refusal = |member: &u16| {
+        seen.reports().find_map(|(_, report)| report.refused_dials.get(seen.name(*member)))
+    };
+    let remedy = match members.iter().find_map(refusal) {
+        Some(reason) => format!("Links are refused: {}", crate::text::line(reason)),
+        None => format!("Check the process and the network of {}", seen.names(&members)),
+    };
     Some(Finding {
         problem: Problem::Silent,
         summary,
@@ -124,7 +131,7 @@ fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
             "Replicas are missing in {}.",
             count(so_far.under_replicated_partitions, "partition")
         ),
-        advice: format!("{keep}Check the process and the network of {}.", seen.names(&members)),
+        advice: format!("{keep}{remedy}."),
         evidence,
         members,
         cause: None,

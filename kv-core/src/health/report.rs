@@ -62,6 +62,9 @@ pub struct MemberReport {
     /// The linked members that do not answer when it dials them, each with its address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cannot_dial: BTreeMap<String, String>,
+    /// The members at whose address something answers but makes no link, each with the reason and the remedy.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub refused_dials: BTreeMap<String, String>,
     /// The Raft groups in which it votes.
     pub groups: Vec<GroupReport>,
     /// Its replicas that do not agree with the others of their Raft groups, or did not recently.

@@ -4,10 +4,11 @@
 //! serve them better. A load balancer that dropped all nodes would turn a partial outage into a total one.
 
 use alloc::boxed::Box;
+use alloc::format;
 
 use thiserror::Error;
 
-use super::Node;
+use super::{Node, NodeView};
 use crate::gossip::Gossip;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Code;
@@ -37,6 +38,8 @@ pub enum NotReady {
         "this node reaches only {reached} of {members} members, including itself; check the network and the other nodes"
     )]
     Disconnected { reached: usize, members: usize },
+    #[error("this node reaches too few members, and links are refused: {reason}")]
+    Refused { reason: Box<str> },
     #[error(
         "other members have founded a second cluster; keep all data folders, and see kv status"
     )]
@@ -66,10 +69,26 @@ impl NotReady {
         match self {
             Self::Joining { .. } | Self::Leaving | Self::Removed => Code::NotMember,
             Self::Stopping | Self::DiskStalled => Code::NodeStopped,
-            Self::Disconnected { .. } | Self::TwoClusters | Self::TooFar { .. } => Code::NoQuorum,
+            Self::Disconnected { .. }
+            | Self::Refused { .. }
+            | Self::TwoClusters
+            | Self::TooFar { .. } => Code::NoQuorum,
             Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
             Self::UsersUnconfirmed => Code::NoLeader,
             Self::ReplicaDiffers(_) => Code::DataUnreadable,
+        }
+    }
+}
+
+impl NodeView {
+    /// Adds why a peer refuses links, which only the server knows, if the node is not ready for lack of links.
+    pub fn explain_missing_links(&mut self, refusal: &str) {
+        let reason = crate::text::line(refusal);
+        if let Some(waits_for) = &mut self.waits_for {
+            *waits_for = format!("links are refused: {reason}. Meanwhile, {waits_for}");
+            self.not_ready = Some(NotReady::Joining { waits_for: waits_for.as_str().into() });
+        } else if let Some(NotReady::Disconnected { .. }) = self.not_ready {
+            self.not_ready = Some(NotReady::Refused { reason: reason.into() });
         }
     }
 }

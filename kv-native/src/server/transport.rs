@@ -16,18 +16,20 @@ mod accept;
 mod dial;
 mod fragmentation;
 mod handshake;
+mod refusals;
 mod simultaneous_dials;
 
 pub(crate) use dial::{DialError, keep_checking_addresses, keep_dialling};
 use fragmentation::{Joiner, Splitter};
 use handshake::Greeter;
+use refusals::Refusals;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::{Sink, SinkExt, Stream, StreamExt};
@@ -71,6 +73,7 @@ pub(crate) struct Transport {
     /// The peers on links with TLS, each with its name and the key that it has authenticated with.
     peer_keys: Arc<Mutex<BTreeMap<ConnectionId, (String, Key)>>>,
     address_check: Arc<Mutex<AddressCheck>>,
+    refusals: Arc<Mutex<Refusals>>,
 }
 
 /// The counters of the transport, since the start of the process.
@@ -148,6 +151,7 @@ impl Transport {
             relay,
             peer_keys: Arc::default(),
             address_check: Arc::default(),
+            refusals: Arc::default(),
         }
     }
 
@@ -159,6 +163,11 @@ impl Transport {
     /// What the checks of addresses have found.
     pub(crate) fn address_check(&self) -> AddressCheck {
         *lock(&self.address_check)
+    }
+
+    /// The addresses of members and seeds that refuse links, each with the reason and the remedy.
+    pub(crate) fn refusals(&self) -> BTreeMap<String, String> {
+        lock(&self.refusals).recent(Instant::now())
     }
 
     /// What the transport has counted so far.

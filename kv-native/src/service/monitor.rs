@@ -170,9 +170,14 @@ impl<'a> Monitor<'a> {
             near_limits: self.0.reservation().limits().near(),
         };
         let outdated = self.outdated_folder().await;
-        let cannot_dial =
-            self.0.shared.transport.address_check().failure(&layout).into_iter().collect();
-        Ok((MemberReport { vitals: Some(vitals), outdated, cannot_dial, ..report }, layout))
+        let transport = &self.0.shared.transport;
+        let cannot_dial = transport.address_check().failure(&layout).into_iter().collect();
+        let (refusals, members) = (transport.refusals(), layout.members.values());
+        let refused_dials = members
+            .filter_map(|it| Some((it.name.clone(), refusals.get(&it.address)?.clone())))
+            .collect();
+        let vitals = Some(vitals);
+        Ok((MemberReport { vitals, outdated, cannot_dial, refused_dials, ..report }, layout))
     }
 
     /// The files that this node has set aside, if they are still there.

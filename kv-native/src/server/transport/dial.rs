@@ -4,7 +4,7 @@ use std::future::ready;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -257,12 +257,13 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
         let result = ended.unwrap_or_else(|error| {
             Err(DialError::Unreachable(format!("dialling failed: {error}")))
         });
-        let outcome = match &result {
-            Ok(hello) => DialOutcome::Answered(hello.node),
-            Err(DialError::Unreachable(_)) => DialOutcome::Unreachable,
-            Err(DialError::Refused(_)) => DialOutcome::Refused,
-            Err(DialError::Myself) => DialOutcome::Myself,
+        let (outcome, refusal) = match &result {
+            Ok(hello) => (DialOutcome::Answered(hello.node), None),
+            Err(DialError::Unreachable(_)) => (DialOutcome::Unreachable, None),
+            Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
+            Err(DialError::Myself) => (DialOutcome::Myself, None),
         };
+        lock(&transport.refusals).on_dialled(Instant::now(), &address, refusal);
         match (result, dialler.on_ended(clock.mono(), &address, outcome)) {
             (Err(DialError::Unreachable(reason)), true) => info!("{reason}; still trying"),
             (Err(DialError::Refused(reason)), true) => warn!("{reason}; still trying"),
