@@ -1,7 +1,8 @@
 #!/bin/sh
 # Installs and starts a node. Run it as root, from the folder that `kv init` has written for this host.
 #
-# A second run replaces the program and the certificates. It keeps the other files in /etc/kv, and restarts nothing.
+# A second run replaces the program and the certificates, and lists added hosts. It keeps all else in /etc/kv, and
+# restarts nothing.
 set -eu
 cd "$(dirname "$0")"
 
@@ -26,6 +27,11 @@ for file in etc/*; do
     esac
     install -m 640 -g kv "$file" /etc/kv
 done
+# A node that loses its disk must know the added hosts. Otherwise it could found a second cluster without them.
+hosts=$(grep ^KV_CLUSTER= etc/kv.env)
+case $hosts in
+"$(grep ^KV_CLUSTER= /etc/kv/kv.env)",*) sed -i "s/^KV_CLUSTER=.*/$hosts/" /etc/kv/kv.env ;;
+esac
 
 systemctl daemon-reload
 systemctl enable --now kv

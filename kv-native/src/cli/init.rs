@@ -115,7 +115,7 @@ impl<'a> Cluster<'a> {
         Ok(Self {
             args,
             also,
-            authority: Authority::open(&args.dir)?,
+            authority: Authority::open(&args.dir, is_new)?,
             secret: secret?,
             password: password?,
         })

@@ -278,7 +278,12 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         kv init second 10.77.0.2 2>&1 | grep -o 'secrets of a new cluster'
         scp -r second/10.77.0.2 root@10.77.0.2:
         ssh root@10.77.0.2 sh 10.77.0.2/install.sh 2>&1 | grep -o 'another authority'
-        cp cluster/ca.key second && kv init second 10.77.0.2 2>&1 | grep -o 'is not the certificate'"#,
+        cp cluster/ca.key second && kv init second 10.77.0.2 2>&1 | grep -o 'is not the certificate'
+        rm second/ca.pem && kv init second 10.77.0.2 2>&1 | grep -o 'ca.pem is missing'
+        for hosts in "$(echo 10.77.0.{{1..4}})" 10.77.0.2; do
+          kv init cluster $hosts > printed 2>&1 && scp -r cluster/10.77.0.2 root@10.77.0.2:
+          ssh root@10.77.0.2 'sh 10.77.0.2/install.sh && grep -o 10.77.0.4:7101 /etc/kv/kv.env'
+        done"#,
         blocks.collect::<String>()
     ));
     let expected =
@@ -289,7 +294,8 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
             &expected[..],
             &["requires a token", "Write https://", "certificate of app expires in"],
             &["a cluster of other hosts", "without a scheme", "secrets of a new cluster"],
-            &["another authority", "is not the certificate"]
+            &["another authority", "is not the certificate", "ca.pem is missing"],
+            &["10.77.0.4:7101"; 2]
         ]
         .concat()
     );

@@ -22,12 +22,17 @@ const NODE_DAYS: u32 = 2 * 365;
 pub(super) struct Authority(Issuer<'static, KeyPair>);
 
 impl Authority {
-    /// Reads `ca.key` in a folder. If there is no `ca.pem`, it creates both.
-    pub(super) fn open(folder: &Path) -> io::Result<Self> {
+    /// Reads `ca.key` in a folder. For a new cluster, it creates that and `ca.pem` if they are missing.
+    pub(super) fn open(folder: &Path, is_new: bool) -> io::Result<Self> {
         let mut params = parameters("kv authority", Vec::new(), AUTHORITY_DAYS)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let [certificate, key] = ["ca.pem", "ca.key"].map(|name| folder.join(name));
+        if !certificate.exists() && !is_new {
+            return Err(io::Error::other(
+                "ca.pem is missing, but every host has a copy in /etc/kv",
+            ));
+        }
         if !certificate.exists() && !key.exists() {
             write_private(&key, &KeyPair::generate().map_err(io::Error::other)?.serialize_pem())?;
         }
