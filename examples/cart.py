@@ -43,7 +43,7 @@ def add(node, path, item, sends_context):
 def pause_or_fail(status, body):
     if 400 <= status < 500:
         raise RuntimeError(body.decode())
-    print(f"status {status}; trying again", file=sys.stderr)
+    print(f"{body.decode()}; trying again", file=sys.stderr)
     time.sleep(0.5)
 
 

@@ -12,5 +12,5 @@ def call(node, method, path, body=None, headers=None):
             return response.status, response.headers, response.read()
     except urllib.error.HTTPError as response:
         return response.code, response.headers, response.read()
-    except OSError:
-        return 0, {}, b""
+    except OSError as error:
+        return 0, {}, f"{request.full_url}: {error}".encode()

@@ -187,6 +187,7 @@ fn an_incomplete_backup_changes_nothing() {
     let (manifest, elsewhere) = (folder.join("manifest.json"), folder.join("elsewhere"));
     fs::rename(&manifest, &elsewhere).unwrap();
     assert_contains(&transfer(node, "restore", &folder, 2), "no complete backup");
+    assert_contains(&transfer(node, "restore", &folder.join("absent"), 2), "does not exist");
     assert_eq!(value(node, PLAIN), "new");
 
     fs::rename(&elsewhere, &manifest).unwrap();

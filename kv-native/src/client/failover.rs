@@ -178,5 +178,17 @@ fn check_health(node: &Node) -> Result<(), Exit> {
 /// One failure for two nodes. Missed changes matter more than a node that is down.
 fn combine(one: Exit, other: Exit) -> Exit {
     let (main, rest) = if other.kind() == Kind::Missed { (other, one) } else { (one, other) };
-    if main.message() == rest.message() { main } else { main.also(rest.message()) }
+    if main.message().contains(rest.message()) { main } else { main.also(rest.message()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_of_several_nodes_is_told_once() {
+        let failures = ["c is down", "no quorum", "no quorum"];
+        let all = failures.into_iter().map(|it| Exit::new(Kind::Unavailable, it)).reduce(combine);
+        assert_eq!(all.unwrap().message(), "c is down; no quorum");
+    }
 }

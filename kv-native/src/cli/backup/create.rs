@@ -187,7 +187,16 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>
         let request =
             Request::get("/v1/backup").option("stale", stale.then_some(1)).option("cursor", cursor);
         let began = Instant::now();
-        let response = client.call_within(&request, if stale { STALE_WAIT } else { Duration::MAX });
+        let response = match stale {
+            true => client.call_within(&request, STALE_WAIT),
+            false => client.call(&request).or_else(|exit| {
+                if exit.kind() != Kind::Unavailable {
+                    return Err(exit);
+                }
+                tell(&format!("the backup waits: {}", exit.message()));
+                client.call_with_retries(&request)
+            }),
+        };
         let took = began.elapsed();
         cursor =
             response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);

@@ -156,6 +156,10 @@ pub(super) fn format_of(folder: &Path) -> Result<u64, Exit> {
 pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
     let path = path_in(folder);
     let bytes = fs::read(&path).map_err(|error| match error.kind() {
+        ErrorKind::NotFound if !folder.exists() => Exit::misuse(format!(
+            "{} does not exist; nothing was restored. Correct the path. A node that already has its data starts without --restore",
+            folder.display()
+        )),
         ErrorKind::NotFound => Exit::misuse(format!(
             "{} contains no complete backup: manifest.json is missing; nothing was restored. Either this is the wrong folder, or kv backup was interrupted",
             folder.display()
