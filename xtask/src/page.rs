@@ -121,7 +121,11 @@ pub(crate) fn kv(profile: Profile) -> Result<PathBuf> {
 
 pub(crate) fn build_kv(profile: Profile) -> Command {
     let mut cargo = workspace::cargo();
-    cargo.args(["build", "--package", "kv-native", "--bin", "kv"]);
+    cargo.args(["build", "--bin=kv"]).args(match profile {
+        // The soak of the simulator selects the same, so the two share their build of the core.
+        Profile::Search => ["--workspace", "--test=sim"],
+        Profile::Debug | Profile::Play | Profile::Release => ["--package", "kv-native"],
+    });
     let name = match profile {
         Profile::Debug => "dev",
         Profile::Play => "play",

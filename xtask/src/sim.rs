@@ -87,7 +87,14 @@ fn injected_bugs(folder: &Path) -> Result<()> {
     let why = "they prove that the checkers can find bugs";
     shell::step("search for injected bugs", why, || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--workspace", "--test", "core", "--test", "sim", "bugs::"]);
+        cargo.args([
+            "test",
+            "--workspace",
+            "--profile=search",
+            "--test=core",
+            "--test=sim",
+            "bugs::",
+        ]);
         shell::run(cargo.args(["--", "--show-output"]).env("KV_SOAK", "1").env("KV_REPORT", folder))
     })
 }
@@ -97,7 +104,7 @@ fn raft(seeds: u64, folder: &Path) -> Result<String> {
     let path = folder.join("raft.md");
     shell::step("attack Raft replicas", "thousands of seeds, on all cores", || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--workspace", "--test", "core", "raft::attacks::"]);
+        cargo.args(["test", "--workspace", "--profile=search", "--test=core", "raft::attacks::"]);
         shell::run(cargo.env("SEEDS", seeds.to_string()).env("KV_RAFT_REPORT", &path))
     })?;
     Ok(fs::read_to_string(&path)?)

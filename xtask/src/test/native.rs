@@ -62,9 +62,14 @@ pub(super) fn core(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Resu
 
 /// Runs the tests in `kv-sim/tests`.
 pub(super) fn simulator(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    artifacts.programs()?;
+    let targets: &[&str] = if selection.is_soak {
+        &["--test=sim", "--profile=search"]
+    } else {
+        artifacts.programs()?;
+        &["--test=sim"]
+    };
     shell::step("test simulated clusters", "scripts, seeds and injected bugs", || {
-        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=sim"])?))
+        shell::run(&mut shell::in_background(&cargo_test(selection, targets)?))
     })
 }
 
