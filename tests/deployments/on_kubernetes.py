@@ -23,10 +23,10 @@ class Release:
     def create(self, kind, name, spec):
         self.kubectl("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
 
-    def upgrade_command(self, values):
+    def upgrade_command(self, values, timeout="10m"):
         self.values |= values
         settings = [f"--set={name}={value}" for name, value in self.values.items()]
-        return [*self.helm_words, "upgrade", "--install", "kv", self.chart, "--timeout", "10m", *settings]
+        return [*self.helm_words, "upgrade", "--install", "kv", self.chart, "--timeout", timeout, *settings]
 
     def upgrade(self, values):
         output(self.upgrade_command(values), timeout=1_300)
@@ -115,6 +115,34 @@ def update_while_a_pod_is_ill(processes, release, load):
         say(f"Kubernetes counted at least {fewest} pods as ready")
 
 
+def roll_back_a_bad_update(release, load):
+    with load.during("an update to pods that cannot start is rolled back", failures_max=2):
+        before = release.pods()
+        # The second attempt must not take the first one's broken pod as done.
+        for _ in range(2):
+            helm = run([*release.upgrade_command({}, timeout="45s"), "--set=env.KV_THREADS=many"])
+            check(helm.returncode != 0, "the update succeeded")
+            untouched = before.items() & release.pods().items()
+            check(len(untouched) == 2, f"the update left {len(untouched)} pods alone")
+        history = json.loads(output([*release.helm_words, "history", "kv", "-o", "json"]))
+        output([*release.helm_words, "rollback", "kv", history[-3]["revision"]])
+        release.wait_until_ready(3)
+
+
+def refuse_to_shrink(release, load):
+    """The last of four members hangs, so it cannot hand its data over."""
+    release.signal("kv-3", "STOP")
+    wait_for("kv-3 not to be ready", lambda: not release.pods()["kv-3"][1])
+    helm = run([*release.upgrade_command({}), "--set=nodes=3"], timeout=700)
+    check(helm.returncode != 0, "the cluster shrank without the data of kv-3")
+    check("so all pods stay" in release.kubectl("logs", "job/kv-shrink"), "the job does not say why it failed")
+    check("deletionTimestamp" not in release.kubectl("get", "pvc", "data-kv-3", "-o", "json"), "the claim is deleted")
+    release.signal("kv-3", "CONT")
+    release.wait_until_ready(4)
+    load.wait_until_healthy(4)
+    say("the cluster refuses to go to 3 nodes while kv-3 hangs")
+
+
 def scale(release, load):
     for nodes, failures_max in [(5, 0), (3, 2), (4, 0)]:
         with load.during(f"the cluster goes to {nodes} nodes", failures_max):
@@ -155,7 +183,9 @@ def chart(processes, options):
         load = start_load(release)
         break_pods(release, load)
         update_while_a_pod_is_ill(processes, release, load)
+        roll_back_a_bad_update(release, load)
         scale(release, load)
+        refuse_to_shrink(release, load)
         back_up_and_restore(release, load)
     finally:
         processes.log("kubernetes").write_text(release.logs())
