@@ -197,7 +197,7 @@ impl Node {
             self.known_users.next_deadline(self.access.is_waiting()),
             self.checks.next_deadline(),
             self.condition.next_deadline(),
-            self.out.next_deadline(),
+            self.out.next_deadline().filter(|_| self.condition.is_stalled()),
             self.upkeep.next_deadline(),
             self.cold_inputs.next_deadline(),
             Some(self.review_at),
@@ -414,7 +414,6 @@ impl Node {
     }
 
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
-        self.out.on_timer(now.mono);
         if self.condition.on_timer(now.mono, &mut self.out) {
             for node in self.dependents().collect::<BTreeSet<_>>() {
                 self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);

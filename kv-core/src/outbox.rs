@@ -26,7 +26,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
 use crate::storage::{Job, Prefetch};
 
-/// How long a reply may wait for a sync after its request has timed out.
+/// How long a reply may wait for a hung disk after its request has timed out.
 const LAST_SYNC: Micros = Micros::from_millis(200);
 
 /// The outputs of one node, ready to leave or held.
@@ -146,8 +146,8 @@ impl Outbox {
 
     /// Makes the time that a request has already spent count while its reply waits for `after`.
     ///
-    /// The node gives up on a sync after the request timeout or the election timeout, whichever is longer. That would
-    /// be too late for a request that is much older than the sync.
+    /// The node gives up on a hung sync when that has lasted for the request timeout. That would be too late for a
+    /// request that is much older than the sync.
     pub fn limit_wait(
         &mut self,
         id: RequestId,
@@ -156,16 +156,14 @@ impl Outbox {
         settings: &Settings,
     ) {
         if self.durable < after {
-            let timeout = settings.span(Setting::RequestTimeoutMs);
-            let for_sync = timeout.max(settings.span(Setting::ElectionTimeoutMs));
-            let end = deadline.max(self.now.mono) + Micros(for_sync.0 - timeout.0) + LAST_SYNC;
-            if end < self.now.mono + for_sync {
+            let end = deadline.max(self.now.mono) + LAST_SYNC;
+            if end < self.now.mono + settings.span(Setting::RequestTimeoutMs) {
                 self.deadlines.insert((end, id), after);
             }
         }
     }
 
-    /// When [`Self::on_timer`] is due.
+    /// When [`Self::on_timer`] is due, if the disk hangs.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
         self.deadlines.first_key_value().map(|((at, _), _)| *at)

@@ -208,6 +208,9 @@ impl Condition {
             out.fail_held_replies(&Unknown::DiskStalled.into());
             self.give_up_timer.set(now + GIVE_UP_AGAIN);
         }
+        if self.is_stalled() {
+            out.on_timer(now);
+        }
         let asks = self.ask_timer.take_due(now);
         if asks {
             self.ask_timer.set(now + ASK_AGAIN);
