@@ -18,6 +18,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::record::Record;
+pub(crate) use self::record::is_log_outdated;
 use alloc::collections::BTreeMap;
 
 use crate::injected_bugs::{Bug, is_injected};

@@ -16,7 +16,7 @@ use super::OpenError;
 use super::metadata::{self, METADATA};
 use super::opening::{check_version, read};
 use crate::cluster::recovery;
-use crate::format::keys::{IDENTITY, LAYOUT};
+use crate::format::keys::{IDENTITY, LAYOUT, PAST};
 use crate::format::node::Identity;
 use crate::model::error::RequestError;
 use crate::model::id::{Incarnation, Index, LogPosition, NodeId, Replica, ShardId, Term};
@@ -24,6 +24,7 @@ use crate::model::message::raft::{EntryId, Membership};
 use crate::model::release::Release;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Mono;
+use crate::outdated_detection::is_log_outdated;
 use crate::raft::{self, Group, Limits, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{Batch, Damage, Store, StoreOptions};
@@ -109,7 +110,9 @@ impl Survivor {
                 shards.extend(ShardId::of_group(group));
             }
         }
-        let is_outdated = damage.is_some();
+        let starts = read(&mut store, disk, PAST, "the record of earlier starts").ok().flatten();
+        let is_outdated = damage.is_some()
+            || starts.is_some_and(|it| is_log_outdated(&it, identity.boot, &store, disk));
         Ok(Self { layout, membership, me, shards, damage, is_outdated, store, identity, end })
     }
 

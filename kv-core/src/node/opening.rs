@@ -36,7 +36,7 @@ use crate::model::ring::layout::{Layout, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::outbox::Outbox;
-use crate::outdated_detection::{self, Record, Witness};
+use crate::outdated_detection::{self, Record, Witness, is_log_outdated};
 use crate::pins::Pins;
 use crate::raft;
 use crate::raft::groups::Groups;
@@ -44,6 +44,8 @@ use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
 use crate::strong::Strong;
+
+const LOG_OUTDATED: &str = "the log is older than the tables";
 
 /// Why a node cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +65,8 @@ pub enum OpenError {
     Unreadable(&'static str),
     /// An entry about the node itself is damaged. Nothing changed.
     Damaged(&'static str, storage::Unreadable),
+    /// A segment of the log is a copy from before a crash, and the tables are newer.
+    LogOutdated,
     /// The first record could not be written.
     Write(storage::StoreError),
     /// This release does not support the version of the folder's cluster. Nothing changed.
@@ -116,6 +120,11 @@ impl fmt::Display for OpenError {
                  {oldest}; nothing was changed. Upgrade by one release at a time, and run kv \
                  upgrade finalize after each"
             ),
+            Self::LogOutdated => write!(
+                f,
+                "{LOG_OUTDATED}, so it may lack acknowledged writes. Put the newer log back, or \
+                 restore a backup. If there is neither, kv recover saves what is left"
+            ),
             Self::RestoreInterrupted => f.write_str(
                 "it contains only part of a backup; nothing was changed. Start the node with \
                  --restore again",
@@ -135,6 +144,7 @@ impl OpenError {
             Self::Storage(storage::OpenError::RootDamaged) => {
                 Some("both copies of the root are damaged".into())
             }
+            Self::LogOutdated => Some(LOG_OUTDATED.into()),
             Self::Damaged(what, fault) if fault.error.is_none() => {
                 Some(format!("{what} cannot be read: {fault}"))
             }
@@ -247,6 +257,10 @@ fn record_start(
     entropy: u64,
 ) -> Result<(Record, LogPosition), OpenError> {
     let stored = read(store, &*disk, PAST, "the record of earlier starts")?;
+    let earlier = BootCount(identity.boot.0 - 1);
+    if stored.as_ref().is_some_and(|it| is_log_outdated(it, earlier, store, &*disk)) {
+        return Err(OpenError::LogOutdated);
+    }
     // The hello of a new folder thus names its start, too.
     let id = if identity.boot == BootCount(1) {
         identity.incarnation.0

@@ -6,12 +6,13 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::format::keys::PAST;
-use crate::format::node::Pasts;
-use crate::model::id::{Incarnation, NodeId, Replica};
+use crate::format;
+use crate::format::keys::{IDENTITY, PAST};
+use crate::format::node::{Identity, Pasts};
+use crate::model::id::{BootCount, Incarnation, NodeId, Replica};
 use crate::model::message::folder::{Mark, Past, Start};
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Store};
+use crate::storage::{Batch, Change, Store};
 
 /// How many of its starts a node remembers.
 const STARTS_MAX: usize = 32;
@@ -128,11 +129,33 @@ impl Record {
     }
 }
 
+/// Whether the log is older than the tables, although it is long enough for them.
+///
+/// After a crash, other batches get the numbers of the lost ones. A copy of a segment from before that crash thus
+/// seems to continue the tables. But it lacks the start that followed the crash. `boot` is from the stored
+/// identity, which still counts that start if the copy has overwritten the list of starts.
+pub(crate) fn is_log_outdated(
+    stored: &Pasts,
+    boot: BootCount,
+    store: &Store,
+    disk: &dyn Disk,
+) -> bool {
+    let Some(start) = stored.starts.last() else { return false };
+    let saves_start = |change: Change<'_>| match change {
+        Change::Put { key: IDENTITY, value } if start.boot < boot => {
+            format::decode(value).is_ok_and(|it: Identity| it.boot == boot)
+        }
+        Change::Put { key: PAST, value } if boot <= start.boot => {
+            format::decode(value).is_ok_and(|it: Pasts| it.starts.contains(start))
+        }
+        _ => false,
+    };
+    store.log_lacks(start.found.saturating_add(1), saves_start, disk)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format;
-    use crate::model::id::BootCount;
     use crate::storage::StoreOptions;
     use crate::storage::disk::memory::MemoryDisk;
 
@@ -140,6 +163,32 @@ mod tests {
 
     fn start(boot: u64) -> Start {
         Start { boot: BootCount(boot), id: boot, found: 0 }
+    }
+
+    #[test]
+    fn a_segment_from_before_a_crash_does_not_continue_the_tables() {
+        let open = |disk: &mut MemoryDisk| Store::open(StoreOptions::SIMULATED, disk).unwrap().0;
+        let run = |id, batches| {
+            let (mut disk, mut batch) = (MemoryDisk::default(), Batch::default());
+            let mut store = open(&mut disk);
+            Record::new(None, Start { id, ..start(1) }).save(&mut store, &mut disk);
+            let (name, incarnation) = ("a".into(), Incarnation(1));
+            batch.put_record(IDENTITY, &Identity { name, incarnation, boot: BootCount(2) });
+            (0..batches).for_each(|_| _ = store.apply(&batch, &mut disk).unwrap());
+            store.load(&batch, true, &mut disk).unwrap();
+            (disk, store.end().segment)
+        };
+        let is_outdated = |disk: &mut MemoryDisk, boot| {
+            let store = open(disk);
+            let stored = format::decode(&store.peek(PAST, disk).unwrap().unwrap()).unwrap();
+            is_log_outdated(&stored, BootCount(boot), &store, disk)
+        };
+        let ((lost, _), (mut disk, segment)) = (run(7, 9), run(8, 2));
+        assert!(!is_outdated(&mut disk, 1));
+        assert!(!is_outdated(&mut disk, 2), "a start need not be listed");
+        assert!(is_outdated(&mut disk, 3), "but it must be in the log");
+        disk.revert(Some(segment), &lost);
+        assert!(is_outdated(&mut disk, 1));
     }
 
     #[test]

@@ -7,9 +7,10 @@ use alloc::vec::Vec;
 use super::scheduler::Work;
 use super::{Store, orphan_files};
 use crate::model::id::{FileId, FileKind};
-use crate::storage::batch::Changes;
+use crate::storage::batch::{Change, Changes};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
-use crate::storage::log_reader::Reader;
+use crate::storage::log_reader::{Item, Reader};
+use crate::storage::log_recovery::{Chain, Part};
 use crate::storage::log_writer::Log;
 use crate::storage::root::{self, Edit, Flushed, Root};
 use crate::storage::{
@@ -94,6 +95,37 @@ impl Store {
             (self.log.last_seq, self.log.end.offset) = (batch.seq, batch.end);
         }
         Ok(true)
+    }
+
+    /// Whether the log certainly lacks a change that the tables have got from it, in batch `from` or later. That cannot
+    /// be said of a log that begins after this batch, or is unreadable.
+    pub(crate) fn log_lacks(
+        &self,
+        from: u64,
+        is_wanted: impl Fn(Change<'_>) -> bool,
+        disk: &dyn Disk,
+    ) -> bool {
+        let Root { log_start: (first, first_seq), flushed_seq, .. } = self.tables.root;
+        if !(first_seq..=flushed_seq).contains(&from) {
+            return false;
+        }
+        let segment_lacks = |part: &Part| {
+            let mut reader = Reader::new(part.segment, part.limit());
+            loop {
+                match reader.next(disk) {
+                    Ok(Item::Batch(batch)) if from <= batch.seq => {
+                        let changes = Changes::decode(&batch.payload, batch.changes);
+                        if changes.is_none_or(|mut it| it.any(&is_wanted)) {
+                            return false;
+                        }
+                    }
+                    Ok(Item::Start { .. } | Item::Batch(_)) => {}
+                    Ok(Item::End | Item::Bad { zeros: true, .. }) => return true,
+                    Ok(Item::Bad { .. }) | Err(_) => return false,
+                }
+            }
+        };
+        Chain::read(first, disk).is_ok_and(|chain| chain.parts.iter().all(segment_lacks))
     }
 
     /// Reads all keys from `start` up to but not including `end`, and returns the first fault.
