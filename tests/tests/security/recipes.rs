@@ -280,7 +280,7 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         ssh root@10.77.0.2 sh 10.77.0.2/install.sh 2>&1 | grep -o 'another authority'
         cp cluster/ca.key second && kv init second 10.77.0.2 2>&1 | grep -o 'is not the certificate'
         rm second/ca.pem && kv init second 10.77.0.2 2>&1 | grep -o 'ca.pem is missing'
-        for hosts in "$(echo 10.77.0.{{1..4}})" 10.77.0.2; do
+        for hosts in "$(seq -f 10.77.0.%g 4)" 10.77.0.2; do
           kv init cluster $hosts > printed 2>&1 && scp -r cluster/10.77.0.2 root@10.77.0.2:
           ssh root@10.77.0.2 'sh 10.77.0.2/install.sh && grep -o 10.77.0.4:7101 /etc/kv/kv.env'
         done"#,
