@@ -64,9 +64,8 @@ pub(super) fn check_failures(run: &Evidence<'_>) -> Option<Violation> {
             }
             // A complete scan may be the first to find damage, and must then fail.
             RequestError::Unavailable(Unavailable::ReplicaMissing { member }) => is_damaged(member),
-            // So may any scan that needs all replicas, until the lost keys are restored. And a leader that finds
-            // damage while it applies a write cannot know its result.
-            _ => it.has_met_damage,
+            // So may any scan that needs all replicas, until the lost keys are restored.
+            _ => it.has_met_lost_keys,
         };
         let guarantee = match error {
             RequestError::Invalid(_) => Guarantee::ValidRequestsAreAccepted,

@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
-use kv_core::model::event::EventKind;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{Step, StrongReply, StrongRequest, WriteOperation};
 use kv_core::model::request::{Reply, Request};
@@ -20,7 +19,7 @@ use crate::clients::Clients;
 use crate::clients::disk_losses::DiskLosses;
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Outcome;
-use crate::testbed::{Testbed, TraceEntry};
+use crate::testbed::Testbed;
 
 /// A time that no run reaches.
 pub(crate) const NEVER: Mono = Mono(u64::MAX);
@@ -129,9 +128,8 @@ pub(crate) struct Exchange {
     /// [`NEVER`] while the client waits. Until then, the outcome is unknown.
     pub(crate) ended: Mono,
     pub(crate) outcome: Outcome,
-    /// Whether it is a scan that timed out while a node was restoring lost keys, or a write to `strong` whose
-    /// outcome is unknown and during which a replica found its state damaged.
-    pub(crate) has_met_damage: bool,
+    /// Whether it is a scan that timed out while a node was restoring lost keys.
+    pub(crate) has_met_lost_keys: bool,
 }
 
 impl Exchange {
@@ -140,24 +138,13 @@ impl Exchange {
 
     pub(crate) fn new(kind: &'static str, node: u16, request: Request, called: Mono) -> Self {
         let outcome = Err(Unknown::NoAnswer.into());
-        Self { kind, node, request, called, ended: NEVER, outcome, has_met_damage: false }
+        Self { kind, node, request, called, ended: NEVER, outcome, has_met_lost_keys: false }
     }
 
     pub(super) fn end(&mut self, testbed: &Testbed, outcome: Outcome) {
         let mut nodes = (0..testbed.nodes()).filter_map(|node| testbed.node(node));
-        self.has_met_damage = match &outcome {
-            Err(RequestError::Unavailable(Unavailable::ScanTimeout)) => {
-                nodes.any(|node| !node.status(testbed.now()).storage.suspects.is_empty())
-            }
-            Err(RequestError::Unknown(Unknown::ShardTimeout)) => {
-                let is_found = |it: &TraceEntry| {
-                    self.called <= it.at && matches!(it.event.kind, EventKind::ShardDamaged(_))
-                };
-                nodes.any(|node| !node.damaged_shards().is_empty())
-                    && testbed.trace_since(0).any(is_found)
-            }
-            _ => false,
-        };
+        self.has_met_lost_keys = outcome == Err(Unavailable::ScanTimeout.into())
+            && nodes.any(|node| !node.status(testbed.now()).storage.suspects.is_empty());
         (self.ended, self.outcome) = (testbed.now(), outcome);
     }
 
