@@ -1,11 +1,9 @@
 //! Healthy nodes keep serving while others hang, crash, restart or join.
 
-use std::fs;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use kv_core::model::status::RaftRole;
-use kv_tests::{Cluster, Events, NodeProcess, eventually, noise, wait_for, while_progressing};
+use kv_tests::{Cluster, Events, NodeProcess, eventually, noise, wait_for};
 use serde_json::json;
 
 use super::{leader, machine};
@@ -89,13 +87,7 @@ fn a_follower_is_ready_only_once_it_has_caught_up() {
     }
     let committed = cluster.nodes[leader].status().groups[1].commit;
     let follower = cluster.nodes[follower].start();
-    let mebibytes = AtomicU64::new(0);
-    while_progressing("the follower is ready", &mebibytes, || {
-        let files = fs::read_dir(&follower.data).unwrap().flatten();
-        let bytes: u64 = files.filter_map(|file| Some(file.metadata().ok()?.len())).sum();
-        mebibytes.fetch_max(bytes >> 20, Ordering::Relaxed);
-        follower.get("/ready").is(200)
-    });
+    follower.wait_ready();
     assert!(follower.status().groups[1].applied >= committed);
 }
 
