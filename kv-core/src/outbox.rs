@@ -8,16 +8,16 @@
 //! So the shell may carry out whatever [`Outbox::poll`] returns at once.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::mem::{Discriminant, discriminant};
 
 use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Output;
-use crate::model::error::{RequestError, Unknown};
+use crate::model::error::{ReadFault, RequestError, Unknown};
 use crate::model::event::{Cause, DropReason, Event, EventKind};
 use crate::model::id::{
-    ClusterId, EventId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId,
+    ClusterId, EventId, FileId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId,
     PrefetchId, RequestId,
 };
 use crate::model::message::{Envelope, Lane, Message};
@@ -53,6 +53,7 @@ pub struct Outbox {
     events: u64,
     /// Each kind of event, with its name and how often it has happened.
     counters: Vec<(Discriminant<EventKind>, &'static str, u64)>,
+    damaged_tables: BTreeSet<FileId>,
 }
 
 /// A sequence of messages that keep their order.
@@ -79,6 +80,7 @@ impl Outbox {
             announced: 0,
             events: 0,
             counters: Vec::new(),
+            damaged_tables: BTreeSet::new(),
         }
     }
 
@@ -192,6 +194,21 @@ impl Outbox {
         self.events += 1;
         let event = Event { id: EventId(self.events), at: self.now, cause: self.cause, kind };
         self.ready.push_back(Output::Event(event));
+    }
+
+    /// Records that a read has failed.
+    pub fn read_fault(&mut self, fault: &ReadFault) {
+        self.event(fault.into());
+        if let ReadFault::Unreadable(place) = fault
+            && fault.is_damage()
+        {
+            self.damaged_tables.insert(place.file);
+        }
+    }
+
+    /// Takes one of the tables in which [reads](Self::read_fault) have met damage.
+    pub fn take_damaged_table(&mut self) -> Option<FileId> {
+        self.damaged_tables.pop_first()
     }
 
     /// Records that an input was dropped, and why.

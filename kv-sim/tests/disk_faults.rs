@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
+use kv_core::model::event::EventKind;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
@@ -255,6 +256,30 @@ fn keys_in_bad_sectors_come_back_from_other_replicas() {
                 assert_eq!(get().or_else(|_| get()).err(), None, "{keyspace:?}, {how:?}");
             }
         }
+    }
+}
+
+/// A leader that first meets the damage while it applies a write cannot tell the outcome of that write.
+#[test]
+fn damage_that_another_keyspace_meets_is_repaired_in_a_shard_at_once() {
+    for keyspace in [Keyspace::Eventual, Keyspace::Causal] {
+        let mut world = cluster_with(1, 3, 2);
+        let send = |world: &mut World, operation| {
+            world.act(Action::Client { client: None, node: 0, operation }).unwrap();
+            pass(world, 100);
+        };
+        for key in large_keys() {
+            send(&mut world, ClientOperation::put(Keyspace::Strong, key.clone(), "v".into()));
+            send(&mut world, ClientOperation::put(keyspace, key, vec![b'v'; 30_000].into()));
+        }
+        // The middle of each table is a large value, which the shard never reads.
+        for file in files(&world, FileKind::Table) {
+            let offset = world.disk(0).unwrap().len(file).unwrap() / 2;
+            world.act(Action::Flip { node: 0, file, offset, bit: 0 }).unwrap();
+        }
+        large_keys().for_each(|key| send(&mut world, ClientOperation::get(keyspace, key)));
+        let mut events = world.trace_since(0).map(|entry| &entry.event.kind);
+        assert!(events.any(|it| matches!(it, EventKind::ShardDamaged(_))), "{keyspace:?}");
     }
 }
 

@@ -62,7 +62,7 @@ pub(super) fn load(
             Ok(found) => found.map(|(object, at)| Ok((object?, at))).transpose(),
             Err(fault) => Err(fault.into()),
         };
-    found.inspect_err(|fault| env.out.event(fault.into()))
+    found.inspect_err(|fault| env.out.read_fault(fault))
 }
 
 /// [Whether](crate::storage::Store::poll_keys) these keys can be loaded without waiting for the disk.

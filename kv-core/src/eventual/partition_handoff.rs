@@ -233,7 +233,7 @@ impl HandOff {
             Poll::Pending => return self.cursor = Some(cursor),
             Poll::Ready(Err(damage)) => {
                 // Objects may be missing from here on. The hand-off continues when they can be read again.
-                env.out.event((&damage).into());
+                env.out.read_fault(&damage);
                 self.cursor = Some(cursor);
                 self.read_failed = true;
                 return;

@@ -348,7 +348,7 @@ impl Scans {
                 scan.note_answer(replica.id(), part);
             }
             Poll::Ready(Err(damage)) => {
-                env.out.event((&damage).into());
+                env.out.read_fault(&damage);
                 if scan.request.local {
                     return end_early(env, scan, damage.into());
                 }

@@ -196,7 +196,7 @@ impl Metadata {
     /// Reports an entry or a snapshot that cannot be decoded, but only once.
     fn report_undecodable(&mut self, at: Index, fault: &ReadFault, out: &mut Outbox) {
         if self.undecodable_at.replace(at) != Some(at) {
-            out.event(fault.into());
+            out.read_fault(fault);
         }
     }
 }

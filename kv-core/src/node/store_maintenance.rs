@@ -75,6 +75,9 @@ impl Upkeep {
         if store.wants_retry() && self.retry_timer.deadline().is_none() {
             self.retry_timer.set(now + RETRY);
         }
+        while let Some(table) = out.take_damaged_table() {
+            store.scrub_first(table);
+        }
         while let Some((id, job)) = store.next_job() {
             out.job(id, job);
         }

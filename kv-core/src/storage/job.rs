@@ -113,7 +113,7 @@ impl Job {
             Self::VerifySegment { segment, length } => {
                 scrub::verify_segment(disk, *segment, *length)
             }
-            Self::VerifyTable { table } => Ok(scrub::verify_table(disk, table)),
+            Self::VerifyTable { table } => scrub::verify_table(disk, table),
         }
     }
 

@@ -1,19 +1,70 @@
 //! Verifies files in the background, to find damage while other nodes still have a copy of the data.
 
+use alloc::collections::BTreeSet;
+
 use super::batch::Changes;
 use super::job::JobResult;
 use super::log_reader::{Item, Reader};
 use super::log_record::FORMAT;
 use super::table::TableMeta;
-use super::table::reader::Table;
+use super::table::reader::{Table, Unreadable};
 use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
 
-/// Verifies every block of a table, for [`super::Job::VerifyTable`].
-pub(super) fn verify_table(disk: &dyn Disk, table: &TableMeta) -> JobResult {
+/// Chooses the next table to verify: first those in which a read has met damage, then all in turn.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Scrub {
+    /// The table whose turn it was last.
+    last: Option<FileId>,
+    is_turn_due: bool,
+    reported: BTreeSet<FileId>,
+    /// The reported tables that are being verified or have proved damaged. Further failed reads tell nothing new.
+    examined: BTreeSet<FileId>,
+}
+
+impl Scrub {
+    pub(super) fn begin_turn(&mut self) {
+        self.is_turn_due = true;
+    }
+
+    pub(super) fn report(&mut self, table: FileId) {
+        if !self.examined.contains(&table) {
+            self.reported.insert(table);
+        }
+    }
+
+    /// Lets a table be reported again, because no damage was confirmed.
+    pub(super) fn forget(&mut self, table: FileId) {
+        self.examined.remove(&table);
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.is_turn_due || !self.reported.is_empty()
+    }
+
+    /// Takes the table that is due, if it is one of the store's current `tables`.
+    pub(super) fn take_next(&mut self, tables: &BTreeSet<FileId>) -> Option<FileId> {
+        self.reported.retain(|table| tables.contains(table));
+        self.examined.retain(|table| tables.contains(table));
+        if let Some(table) = self.reported.pop_first() {
+            self.examined.insert(table);
+            return Some(table);
+        }
+        if !core::mem::take(&mut self.is_turn_due) {
+            return None;
+        }
+        let next = tables.iter().find(|table| self.last < Some(**table));
+        self.last = Some(*next.or_else(|| tables.first())?);
+        self.last
+    }
+}
+
+/// Verifies every block of a table, for [`super::Job::VerifyTable`]. A lack of file descriptors is an error, not damage.
+pub(super) fn verify_table(disk: &dyn Disk, table: &TableMeta) -> Result<JobResult, DiskError> {
     match Table::open(table.clone(), disk).verify(disk) {
-        Ok(records) => JobResult::Verified { records, damaged_at: None },
-        Err(fault) => JobResult::Verified { records: 0, damaged_at: Some(fault.offset) },
+        Ok(records) => Ok(JobResult::Verified { records, damaged_at: None }),
+        Err(Unreadable { error: Some(error @ DiskError::Exhausted(_)), .. }) => Err(error),
+        Err(fault) => Ok(JobResult::Verified { records: 0, damaged_at: Some(fault.offset) }),
     }
 }
 
@@ -50,5 +101,27 @@ pub fn verify_segment(
         if damaged_at.is_some() {
             return Ok(JobResult::Verified { records, damaged_at });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reported_table_is_verified_first_but_does_not_take_the_turns_of_others() {
+        let [first, second, third, removed] = [1, 2, 3, 4].map(FileId::table);
+        let tables = BTreeSet::from([first, second, third]);
+        let mut scrub = Scrub::default();
+        for expected in [third, first, second, third, first] {
+            scrub.begin_turn();
+            scrub.report(third);
+            scrub.report(removed);
+            assert_eq!(scrub.take_next(&tables), Some(expected));
+        }
+        assert!(!scrub.is_due());
+        scrub.forget(third);
+        scrub.report(third);
+        assert_eq!(scrub.take_next(&tables), Some(third));
     }
 }

@@ -46,7 +46,7 @@ impl Claims {
     }
 
     fn on_fault(&mut self, env: &mut Env<'_>, fault: ReadFault) -> RequestError {
-        env.out.event((&fault).into());
+        env.out.read_fault(&fault);
         if fault.is_damage() {
             self.on_damage(env);
         }

@@ -198,7 +198,7 @@ impl Recoveries {
         for (_, seen) in parts.iter().filter(|_| is_first).flat_map(|part| &part.seen) {
             theirs.merge(seen);
         }
-        let is_damaged = whole.as_ref().inspect_err(|it| env.out.event((*it).into())).is_err();
+        let is_damaged = whole.as_ref().inspect_err(|it| env.out.read_fault(it)).is_err();
         let mine = match whole {
             Ok(objects) => (objects, recovery.mine.clone()),
             Err(_) => match read(env.store, &*env.disk, &range, OnDamage::Skip) {

@@ -144,7 +144,7 @@ impl Replica {
         } else {
             let Poll::Ready(part) = self.poll_part(env, range, false, waits) else { return };
             part.or_else(|damage| {
-                env.out.event((&damage).into());
+                env.out.read_fault(&damage);
                 let source = Source::of(env, Waits::default());
                 let salvage = || self.part(source, env.store, &*env.disk, range, OnDamage::Skip);
                 range.salvages.then(salvage).and_then(Result::ok).ok_or(Refusal::Unreadable)

@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use super::super::compaction::{self, Compaction, Pick};
 use super::super::job::{Job, JobResult};
 use super::super::root::{Edit, LEVELS, Root, Suspect};
+use super::super::scrub::Scrub;
 use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
 use super::blocked_jobs::{Shortages, Space};
@@ -36,8 +37,7 @@ pub(super) struct Work {
     generation: u64,
     slots: Slots,
     search: Search,
-    /// The table that was verified last, and whether the next one is due.
-    scrub: (FileId, bool),
+    scrub: Scrub,
     pub(super) shortages: Shortages,
 }
 
@@ -166,9 +166,15 @@ impl Store {
             // The file is no longer needed, and may have been removed while it was read.
             (Running::Verify(file), _) if !self.needs(file) => None,
             (Running::Verify(file), Ok(JobResult::Verified { records, damaged_at })) => {
+                if damaged_at.is_none() {
+                    self.work.scrub.forget(file);
+                }
                 Some(Outcome::Verified { file, records, damaged_at })
             }
-            (Running::Verify(file), Err(_)) => Some(Outcome::Unverified { file }),
+            (Running::Verify(file), Err(_)) => {
+                self.work.scrub.forget(file);
+                Some(Outcome::Unverified { file })
+            }
             // Files that could not be removed are removed at the next start.
             (Running::Remove, _) => None,
             (running @ Running::Compact(_), Err(DiskError::Full)) => {
@@ -209,7 +215,13 @@ impl Store {
     /// Schedules the verification of the next table, in turn. Call this regularly, so that damage is found
     /// while other nodes still have a copy of the data.
     pub fn scrub(&mut self) {
-        self.work.scrub.1 = true;
+        self.work.scrub.begin_turn();
+    }
+
+    /// Schedules the verification of a table in which a read has met damage. It may hold keys of other keyspaces
+    /// and shards, whose repair must not wait for its turn.
+    pub fn scrub_first(&mut self, table: FileId) {
+        self.work.scrub.report(table);
     }
 
     /// Whether no job is running or due. This includes edits that wait until the log is durable.
@@ -254,7 +266,7 @@ impl Store {
     fn has_no_work(&self) -> bool {
         let work = &self.work;
         let installs = !work.pending.is_empty() || work.slots != Slots::Equal;
-        let verifies = !self.log.unverified.is_empty() || work.scrub.1;
+        let verifies = !self.log.unverified.is_empty() || work.scrub.is_due();
         let removes = !work.garbage.is_empty();
         let rewrites = work.may_compact() || self.reclaim.is_active();
         !(installs || verifies || removes || rewrites) && self.frozen.is_empty()
@@ -432,15 +444,12 @@ impl Store {
         if let Some((segment, length)) = segment {
             return Some((Job::VerifySegment { segment, length }, Running::Verify(segment)));
         }
-        let (last, is_due) = &mut self.work.scrub;
-        if !core::mem::take(is_due) {
+        if !self.work.scrub.is_due() {
             return None;
         }
         let tables = || self.tables.root.tables().map(|(_, table)| table);
-        let next = tables().filter(|table| *last < table.file).min_by_key(|table| table.file);
-        let table = next.or_else(|| tables().min_by_key(|table| table.file))?.clone();
-        *last = table.file;
-        let file = table.file;
+        let file = self.work.scrub.take_next(&tables().map(|table| table.file).collect())?;
+        let table = tables().find(|table| table.file == file)?.clone();
         Some((Job::VerifyTable { table }, Running::Verify(file)))
     }
 
@@ -553,7 +562,7 @@ impl Work {
             generation: root.generation,
             slots: if slots_agree { Slots::Equal } else { Slots::Different(orphans) },
             search: Search::Usual,
-            scrub: (FileId::table(0), false),
+            scrub: Scrub::default(),
             shortages: Shortages::default(),
         }
     }

@@ -233,7 +233,7 @@ impl Operations {
         let reply = match reply {
             Ok(reply) => reply.and_then(|reply| fitting(reply, operation.reply_limit)),
             Err(fault) => {
-                env.out.event((&fault).into());
+                env.out.read_fault(&fault);
                 if env.layout.holders(shard).count() > 1 {
                     // Another replica answers, and this one will get a snapshot.
                     shards.damage.note(shard, fault);

@@ -61,7 +61,7 @@ impl Damage {
     /// Like [`Self::mark_if_corrupt`], with an event unless the damage is known.
     pub(crate) fn report(&mut self, shard: ShardId, fault: &ReadFault, out: &mut Outbox) {
         if !self.contains(shard) {
-            out.event(fault.into());
+            out.read_fault(fault);
         }
         self.mark_if_corrupt(shard, fault);
     }
