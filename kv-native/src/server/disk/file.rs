@@ -33,6 +33,8 @@ const SMALL_SYNC: u64 = ZEROS_AHEAD / 4;
 const RETRIES: u32 = 10;
 /// The pause before each retry.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
+/// What a buffer is filled with before a read.
+static ZEROS: [u8; 4_096] = [0; 4_096];
 
 /// An open file, shared by all handles.
 #[derive(Debug)]
@@ -157,7 +159,12 @@ impl OpenFile {
             return Err(DiskError::OutOfBounds);
         }
         self.write_out()?;
-        bytes.resize(usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?, 0);
+        let length = usize::try_from(length).map_err(|_| DiskError::OutOfBounds)?;
+        bytes.reserve_exact(length);
+        // Without optimization, as in `cargo xtask play`, `resize` takes many times as long as the read.
+        while bytes.len() < length {
+            bytes.extend_from_slice(&ZEROS[..ZEROS.len().min(length - bytes.len())]);
+        }
         with_retries(|| self.file.read_exact_at(&mut bytes, offset)).map_err(disk_error)?;
         Ok(bytes)
     }
