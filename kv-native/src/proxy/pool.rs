@@ -34,7 +34,11 @@ type Unused = VecDeque<(SendRequest<Body>, Instant)>;
 
 /// The connections to one server.
 #[derive(Debug, Default)]
-pub(super) struct Pool(Mutex<Unused>);
+pub(super) struct Pool {
+    unused: Mutex<Unused>,
+    /// When the latest response began, even if its body was never read.
+    responded_at: Mutex<Option<Instant>>,
+}
 
 /// Why a request has no response, with the cause.
 pub(super) enum NoResponse {
@@ -56,7 +60,7 @@ impl Pool {
     ) -> Result<Response<Bytes>, NoResponse> {
         let is_write = matches!(*request.method(), Method::PUT | Method::DELETE);
         let (connection, response) = loop {
-            let unused = lock(&self.0).pop_back();
+            let unused = lock(&self.unused).pop_back();
             let (mut connection, is_new) = match unused {
                 Some((connection, _)) => (connection, false),
                 // Boxed, so that the future of every other request stays small.
@@ -73,6 +77,7 @@ impl Pool {
                 },
             }
         };
+        *lock(&self.responded_at) = Some(Instant::now());
         let (head, body) = response.into_parts();
         let bytes = body.size_hint().exact().unwrap_or(UNANNOUNCED_MAX);
         match is_write && bytes <= UNANNOUNCED_MAX {
@@ -91,9 +96,13 @@ impl Pool {
         Ok(Response::from_parts(head, body))
     }
 
+    pub(super) fn has_responded_within(&self, time: Duration) -> bool {
+        lock(&self.responded_at).is_some_and(|at| at.elapsed() < time)
+    }
+
     /// Also closes idle connections. That needs no timer, because the proxy regularly asks each server for its ring.
     fn put_back(&self, connection: SendRequest<Body>) {
-        let (mut unused, now) = (lock(&self.0), Instant::now());
+        let (mut unused, now) = (lock(&self.unused), Instant::now());
         while unused.pop_front_if(|(_, used)| *used + IDLE < now).is_some() {}
         unused.push_back((connection, now));
     }

@@ -48,7 +48,7 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
 }
 
 impl RemotePairs {
-    /// Sends a request to a server, unless the server has just failed to answer another one in time.
+    /// Sends a request to a server, unless the server has stopped answering.
     pub(super) async fn call(
         &self,
         server: &Server,

@@ -20,6 +20,8 @@ use crate::server::limits::{self, Cause, Reservation, Shortage};
 
 /// How long a server may take to answer. It is longer than a node usually waits for other nodes.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
+/// A server that has answered anything within this time is only slow, and still gets the requests of other clients.
+const SILENCE: Duration = Duration::from_secs(4);
 /// The most requests to a server at a time. Each takes a connection there, too.
 const REQUESTS_MAX: u64 = 256;
 /// How long a further request waits for its turn.
@@ -48,7 +50,7 @@ pub(super) struct Server {
     latency: AtomicU64,
     /// Whether the last request got no answer.
     is_failing: AtomicBool,
-    /// Whether the last request got no answer within [`ANSWER_WAIT`].
+    /// Whether the last request got no answer within [`ANSWER_WAIT`], and no other one for [`SILENCE`].
     is_silent: AtomicBool,
 }
 
@@ -106,7 +108,7 @@ impl Server {
             )),
             Ok(Err(NoResponse::Interrupted(cause))) => self.no_answer(&format!("did not send a complete answer ({cause})"), is_read),
             Err(_) => {
-                self.is_silent.store(true, Ordering::Relaxed);
+                self.is_silent.store(!self.pool.has_responded_within(SILENCE), Ordering::Relaxed);
                 self.no_answer(&format!("did not answer within {ANSWER_WAIT:?}"), is_read)
             }
         };
@@ -125,7 +127,7 @@ impl Server {
         (self.is_failing.load(Ordering::Relaxed), waiting.saturating_add(working))
     }
 
-    /// The failure of a request that is not sent, because an earlier one got no answer in time.
+    /// The failure of a request that is not sent, because the server has stopped answering.
     pub(super) fn check(&self) -> Result<(), Failure> {
         match self.is_silent.load(Ordering::Relaxed) {
             false => Ok(()),
@@ -224,5 +226,48 @@ impl Answer {
         let reason = self.headers.get(ERROR).and_then(|reason| reason.to_str().ok());
         let message = reason.unwrap_or("the server could not serve this key");
         Failure::new(Code::NodeUnreachable, message)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use axum::Router;
+    use axum::routing::get;
+    use tokio::net::TcpListener;
+    use tokio::time::interval;
+
+    use super::*;
+    use crate::server::limits::{Budget, Limits, Program};
+
+    #[tokio::test]
+    async fn a_timeout_stops_other_requests_only_if_the_server_answers_none() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let routes = Router::new().route("/never", get(pending::<()>));
+        tokio::spawn(axum::serve(listener, routes).into_future());
+        let limits = Limits::new(Budget { mib: 256, program: Program::Proxy }, 8, 0, Duration::MAX);
+        let is_answered = async |server: &Server, path| {
+            let (headers, reservation) = (HeaderMap::new(), Reservation::own(&limits));
+            server.call(Method::GET, path, &headers, Bytes::new(), &reservation).await.is_ok()
+        };
+        let passes_after_timeout = async |server: &Server| {
+            assert!(!is_answered(server, "/never").await);
+            server.check().is_ok()
+        };
+        let (slow, silent) = (Server::new(address.clone()), Server::new(address));
+        let other_client = async {
+            let mut ticks = interval(SILENCE / 10);
+            while is_answered(&slow, "/").await {
+                ticks.tick().await;
+            }
+        };
+        let both =
+            async { tokio::join!(passes_after_timeout(&slow), passes_after_timeout(&silent)) };
+        tokio::select! {
+            passes = both => assert_eq!(passes, (true, false)),
+            () = other_client => panic!("the other client got no answer"),
+        }
     }
 }
