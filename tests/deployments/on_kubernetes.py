@@ -137,6 +137,7 @@ def refuse_to_shrink(release, load):
     check(helm.returncode != 0, "the cluster shrank without the data of kv-3")
     check("so all pods stay" in release.kubectl("logs", "job/kv-shrink"), "the job does not say why it failed")
     check("deletionTimestamp" not in release.kubectl("get", "pvc", "data-kv-3", "-o", "json"), "the claim is deleted")
+    check("kv-3" in release.kubectl("get", "pods", "-l", "kv/serves=true"), "kv-3 stays out of the service")
     release.signal("kv-3", "CONT")
     release.wait_until_ready(4)
     load.wait_until_healthy(4)
@@ -144,8 +145,8 @@ def refuse_to_shrink(release, load):
 
 
 def scale(release, load):
-    for nodes, failures_max in [(5, 0), (3, 2), (4, 0)]:
-        with load.during(f"the cluster goes to {nodes} nodes", failures_max):
+    for nodes in [5, 3, 4]:
+        with load.during(f"the cluster goes to {nodes} nodes", failures_max=0):
             release.upgrade({"nodes": nodes})
             release.wait_until_ready(nodes)
             load.wait_until_healthy(nodes)

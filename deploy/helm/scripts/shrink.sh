@@ -13,7 +13,10 @@ remove_surplus() {
         members=$(admin members) || return
         last=$(echo "$members" | grep -oE "^$RELEASE-[0-9]+ " | tr -d ' ' | sort -V | tail -1)
         [ "${last##*-}" -ge "$NODES" ] || return 0
-        admin members remove "$last" || return
+        # A removed node refuses clients at once, but its probe fails only later. Kubernetes does not tell when every
+        # machine has learnt of the new label.
+        set_serves "$last" false && sleep 3
+        admin members remove "$last" || { set_serves "$last" true; return 1; }
         removed="$removed$last "
     done
 }

@@ -14,6 +14,10 @@ await_ready() {
     until kv ready --addr "https://$(address "$1")" --wait 60; do sleep 1; done
 }
 
+# An interrupted attempt to shrink may have taken a pod out of the service.
+for name in $(names pods ",kv/serves=false"); do
+    [ "${name##*-}" -ge "$NODES" ] || set_serves "$name" true
+done
 while :; do
     outdated=$(names pods ",kv/template!=$TEMPLATE")
     [ -n "$outdated" ] || break

@@ -125,6 +125,9 @@ containers:
       httpGet: { path: /ready, port: kv }
       periodSeconds: 2
       timeoutSeconds: 3
+    # The service sends clients to a deleted pod until every machine has learnt of the deletion.
+    lifecycle:
+      preStop: { exec: { command: [sleep, "3"] } }
     resources: {{ toJson .Values.resources }}
     volumeMounts:
       {{- include "kv.mounts" . | nindent 6 }}

@@ -9,6 +9,7 @@ metadata:
   name: {{ .Release.Name }}-hooks
 rules:
   - { apiGroups: [""], resources: [pods, persistentvolumeclaims], verbs: [list, delete] }
+  - { apiGroups: [""], resources: [pods], verbs: [patch] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

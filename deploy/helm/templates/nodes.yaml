@@ -13,13 +13,15 @@ spec:
   selector: {{ include "kv.labels" . | nindent 4 }}
   ports: [{ name: kv, port: 7101 }]
 ---
-# Sends clients to the nodes that are ready.
+# Sends clients to the nodes that are ready, and are not about to be removed.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ .Release.Name }}
 spec:
-  selector: {{ include "kv.labels" . | nindent 4 }}
+  selector:
+    {{- include "kv.labels" . | nindent 4 }}
+    kv/serves: "true"
   ports: [{ name: kv, port: 7101 }]
 ---
 # With three replicas, every key keeps its quorum while one node is down.
@@ -55,6 +57,7 @@ spec:
     metadata:
       labels:
         {{- include "kv.labels" . | nindent 8 }}
+        kv/serves: "true"
         kv/template: {{ include "kv.template" . | quote }}
     spec: {{ include "kv.node" . | nindent 6 }}
   volumeClaimTemplates:
