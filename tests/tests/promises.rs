@@ -27,6 +27,7 @@ fn a_backup_has_every_acknowledged_write_or_names_the_missing_member() {
     }
     let Ran { code, err: message, .. } = cluster.nodes[1].kv(&["backup", &refused]);
     assert!(code != Some(0) && message.contains("n3") && message.contains("--stale"), "{message}");
+    assert!(message.contains("the backup waits: "), "{message}");
     assert!(!Path::new(&refused).join("manifest.json").exists());
 
     cluster.nodes[0].kv(&["backup", "--stale", &stale]).says(0, "marked as stale");

@@ -4,8 +4,9 @@
 //! | --- | --- |
 //! | `pages.bin` | the [pages](kv_core::format::backup) of the cluster, each compressed |
 //! | `manifest.json` | where and when they were saved, what they contain, and their checksum |
+//! | `manifest.sha256` | the checksum of the manifest, as `sha256sum` prints it; release 0.2.0 neither writes nor reads it |
 //!
-//! The manifest is written last, so a folder without one contains no complete backup. Both can also be one [stream].
+//! The manifest is written last, so a folder without one contains no complete backup. All can also be one [stream].
 
 mod create;
 mod import;

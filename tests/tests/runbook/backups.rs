@@ -188,18 +188,21 @@ fn a_bad_backup_is_refused() {
     let mut flipped = intact.clone();
     flipped[intact.len() / 2] ^= 1;
     let newer = described.replace("\"format\": 2", "\"format\": 3");
-    for (bytes, description, code, text) in [
-        (&intact[..intact.len() - 1], &*described, 11, "incomplete or damaged"),
-        (&flipped, &described, 11, "incomplete or damaged"),
-        (&intact, &newer, 2, "another release"),
-        (&intact, "{\"name\": \"an app\"}", 2, "not the manifest of a backup"),
-    ] {
+    let is_refused = |bytes: &[u8], description: &str, code, text| {
         fs::write(&pages, bytes).unwrap();
         fs::write(&manifest, description).unwrap();
         node.kv(&["backup", "--verify", backup.to_str().unwrap()]).says(code, text);
         node.kv(&["restore", backup.to_str().unwrap()]).says(2, text);
         restoring(cluster.folder.path(), "restored", &backup).fails_to_start().says(2, text);
+    };
+    is_refused(&intact[..intact.len() - 1], &described, 11, "incomplete or damaged");
+    is_refused(&flipped, &described, 11, "incomplete or damaged");
+    for damaged in [&described.replace("gaps", "gapr"), &newer] {
+        is_refused(&intact, damaged, 11, "it or manifest.sha256 is damaged");
     }
+    fs::remove_file(backup.join("manifest.sha256")).unwrap();
+    is_refused(&intact, &newer, 2, "another release");
+    is_refused(&intact, "{\"name\": \"an app\"}", 2, "not the manifest of a backup");
 }
 
 fn restoring(folder: &Path, name: &str, backup: &Path) -> NodeProcess {

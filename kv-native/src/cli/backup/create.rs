@@ -14,7 +14,7 @@ use kv_core::format::backup::Page;
 use kv_core::storage::StoreOptions;
 use serde_json::json;
 
-use super::manifest::{Counts, FORMAT, Manifest, Origin};
+use super::manifest::{self, Counts, FORMAT, Manifest, Origin};
 use super::pages::{End, PageWriter};
 use super::{STANDARD, styled};
 use crate::api::http::names::{GAP, NEXT};
@@ -124,7 +124,7 @@ fn prepare(folder: &Path) -> Result<(), Exit> {
 
 /// Removes the files of a backup that has failed.
 fn clear(folder: &Path) -> io::Result<()> {
-    [super::manifest::path_in(folder), super::pages::path_in(folder)]
+    [manifest::path_in(folder), manifest::checksum_path_in(folder), super::pages::path_in(folder)]
         .into_iter()
         .filter(|path| path.exists())
         .try_for_each(fs::remove_file)

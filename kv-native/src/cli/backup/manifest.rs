@@ -7,11 +7,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::HumanCount;
 use kv_core::backup::Item;
+use ring::digest::{self, SHA256};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{create_private, unusable};
+use super::{create_private, hexadecimal, unusable};
 use crate::cli::Exit;
 
 /// The format of backups since release 0.2.0.
@@ -20,6 +21,11 @@ pub(super) const FORMAT: u64 = 2;
 /// The path of the manifest in the folder of a backup.
 pub(super) fn path_in(folder: &Path) -> PathBuf {
     folder.join("manifest.json")
+}
+
+/// The path of the manifest's checksum in the folder of a backup.
+pub(super) fn checksum_path_in(folder: &Path) -> PathBuf {
+    folder.join("manifest.sha256")
 }
 
 /// What a backup contains. Later releases may add fields.
@@ -66,11 +72,17 @@ pub(super) struct Counts {
 }
 
 impl Manifest {
-    /// Writes the manifest to a folder, and makes it durable.
+    /// Writes the checksum and then the manifest to a folder, and makes them durable.
     pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
-        let mut file = create_private(&path_in(folder))?;
-        file.write_all(&serde_json::to_vec_pretty(self)?)?;
-        file.sync_all()
+        let json = serde_json::to_vec_pretty(self)?;
+        for (path, content) in
+            [(checksum_path_in(folder), checksum(&json)), (path_in(folder), json)]
+        {
+            let mut file = create_private(&path)?;
+            file.write_all(&content)?;
+            file.sync_all()?;
+        }
+        Ok(())
     }
 
     pub(super) fn read(folder: &Path) -> Result<Self, Exit> {
@@ -166,5 +178,23 @@ pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
         )),
         _ => unusable(&path, &error.to_string()),
     })?;
+    check(folder, &bytes)?;
     serde_json::from_slice(&bytes).map_err(|_| unusable(&path, "it is damaged"))
+}
+
+/// Compares a manifest with the checksum in its folder, if that has one.
+fn check(folder: &Path, json: &[u8]) -> Result<(), Exit> {
+    let path = checksum_path_in(folder);
+    match fs::read(&path) {
+        Ok(saved) if saved == checksum(json) => Ok(()),
+        Ok(_) => Err(unusable(&path_in(folder), "it or manifest.sha256 is damaged")),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(unusable(&path, &error.to_string())),
+    }
+}
+
+fn checksum(json: &[u8]) -> Vec<u8> {
+    let mut digest = digest::Context::new(&SHA256);
+    digest.update(json);
+    format!("{}  manifest.json\n", hexadecimal(digest)).into_bytes()
 }
