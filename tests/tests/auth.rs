@@ -10,6 +10,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use kv_tests::{Answer, Cluster, Execute, NodeProcess, Ran, TIMEOUT, command, new_secret};
@@ -111,6 +112,30 @@ fn status_of(stream: TcpStream) -> u16 {
     let mut first = String::new();
     BufReader::new(stream).read_line(&mut first).unwrap();
     first.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or_default()
+}
+
+#[test]
+fn a_node_with_a_password_file_warns_when_it_requires_tokens_again() {
+    const WARNING: &str = "start the node without --admin-password-file";
+    let folder = tempfile::tempdir().unwrap();
+    let [password, token] =
+        ["password", "token"].map(|name| folder.path().join(name).display().to_string());
+    fs::write(&password, PASSWORD).unwrap();
+    fs::set_permissions(&password, fs::Permissions::from_mode(0o600)).unwrap();
+    let secret = new_secret(folder.path(), "secret");
+    let mut node =
+        NodeProcess::single(&["--secret-file", &secret, "--admin-password-file", &password]);
+    node.wait_ready();
+    node.get("/v1/members").expect(401);
+    command(&["auth", "login", "admin", &token, "--addr", &node.address]).run_with(PASSWORD).ok();
+    node.kv(&["auth", "disable", "--token-file", &token]).ok();
+    node.get("/v1/members").expect(200);
+    node.stop();
+    assert!(!node.log().contains(WARNING), "{}", node.log_tail());
+
+    node.start().wait_ready();
+    node.get("/v1/members").expect(401);
+    node.wait_for_log(WARNING);
 }
 
 /// Compares the users who can use each operation of the HTTP API with `operations.txt`. After adding an

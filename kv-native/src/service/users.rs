@@ -54,7 +54,11 @@ impl Users<'_> {
         self.confirm().await?;
         let auth = self.list()?;
         if !auth.enabled {
-            if !auth.users.contains_key(ADMINISTRATOR) {
+            if auth.users.contains_key(ADMINISTRATOR) {
+                warn!(
+                    "the cluster has users but requires no tokens, so this node enables them. For kv auth disable to last, start the node without --admin-password-file"
+                );
+            } else {
                 self.put_user(ADMINISTRATOR.into(), Some(password), Some(vec!["root".into()]))
                     .await?;
             }
