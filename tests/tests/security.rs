@@ -310,3 +310,17 @@ fn other_machines_are_served_only_if_this_was_configured() {
         assert_eq!(output.contains(" 403 "), started && !has_links, "{start:?}: {output}");
     }
 }
+
+#[test]
+fn mistakes_in_preparing_a_cluster_get_advice() {
+    let folder = tempfile::tempdir().unwrap();
+    let run = |line: &str| command(&Vec::from_iter(line.split(' '))).current_dir(&folder).run();
+    run("init 10.0.0.1 10.0.0.2 10.0.0.3").says(2, "kv init cluster 10.0.0.1 10.0.0.2 10.0.0.3");
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    run("init a b c").says(0, "fewer than three hosts");
+    run("status --token-file a/admin.token").says(2, "kv auth login");
+    for name in ["admin.password", "cluster.secret"] {
+        fs::remove_file(folder.path().join("a").join(name)).unwrap();
+        run("init a b c").says(1, &format!("{name} is missing, but the first host has a copy"));
+    }
+}

@@ -62,6 +62,12 @@ struct Cluster<'a> {
 /// Runs `kv init`.
 pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
     let InitArgs { dir, hosts, .. } = args;
+    if let Ok(address) = dir.to_string_lossy().parse::<Ipv4Addr>() {
+        return Err(Exit::misuse(format!(
+            "the first argument must be a folder; nothing was changed. Write kv init cluster {address} {}",
+            hosts.join(" ")
+        )));
+    }
     if let Some((_, host)) = hosts
         .iter()
         .enumerate()
@@ -87,8 +93,13 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
     cluster.write_client().map_err(failed)?;
     let (folder, names) = (dir.display(), hosts.join(", "));
     let secrets = if is_new { "the secrets of a new cluster" } else { "its earlier secrets" };
+    let warning = if is_new && hosts.len() < 3 {
+        ". With fewer than three hosts, none of them may fail"
+    } else {
+        ""
+    };
     let message = format!(
-        "wrote the folder {folder} for {names}, with {secrets}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
+        "wrote the folder {folder} for {names}, with {secrets}{warning}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
     );
     confirm(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
 }
@@ -100,10 +111,12 @@ impl<'a> Cluster<'a> {
         let [secret, password] =
             [(SECRET, "secret"), (PASSWORD, "password")].map(|(name, what)| {
                 let path = args.dir.join(name);
-                let created = if path.exists() || !is_new {
-                    Ok(())
-                } else {
-                    create_secret(Some(&path)).map(drop)
+                let created = match (path.exists(), is_new) {
+                    (true, _) => Ok(()),
+                    (false, true) => create_secret(Some(&path)).map(drop),
+                    (false, false) => {
+                        Err(format!("{name} is missing, but the first host has a copy in /etc/kv"))
+                    }
                 };
                 created.and_then(|()| read_private(&path, what)).map_err(io::Error::other)
             });

@@ -46,7 +46,9 @@ impl Node {
         token_file: Option<&Path>,
         ca_file: Option<&Path>,
     ) -> Result<Vec<Self>, Exit> {
-        let token = token_file.map(read).transpose()?;
+        let token = token_file
+            .map(|path| read(path, "Save a token with kv auth login NAME FILE"))
+            .transpose()?;
         let token = token.map(|token| token.trim().to_owned());
         let tls = ca_file.map(trusted).transpose()?;
         let node = |address: &NodeAddress| {
@@ -196,14 +198,18 @@ impl fmt::Display for NotSent {
 
 impl std::error::Error for NotSent {}
 
-fn read(path: &Path) -> Result<String, Exit> {
-    std::fs::read_to_string(path)
-        .map_err(|error| Exit::misuse(format!("{} cannot be read: {error}", path.display())))
+fn read(path: &Path, advice: &str) -> Result<String, Exit> {
+    std::fs::read_to_string(path).map_err(|error| {
+        Exit::misuse(format!(
+            "{} cannot be read: {error}; nothing was sent. {advice}",
+            path.display()
+        ))
+    })
 }
 
 /// TLS that trusts only the certificates in this file.
 fn trusted(path: &Path) -> Result<TlsConfig, Exit> {
-    let text = read(path)?;
+    let text = read(path, "Name the certificate of the authority with --ca-file")?;
     let certificates: Vec<Certificate<'static>> = parse_pem(text.as_bytes())
         .filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),
