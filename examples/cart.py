@@ -10,9 +10,9 @@ import threading
 import time
 import uuid
 
-from client import call
+from client import call, nodes_from_arguments
 
-NODES = sys.argv[1:]
+NODES = nodes_from_arguments(__doc__)
 
 
 def read(node, path):

@@ -1,7 +1,14 @@
-"""What both examples need: one request to kv, with Python's own library."""
+"""What both examples need: their arguments, and one request to kv, with Python's own library."""
 
+import argparse
 import urllib.error
 import urllib.request
+
+
+def nodes_from_arguments(description):
+    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("nodes", nargs="+", metavar="HOST:PORT", help="the nodes of one cluster")
+    return parser.parse_args().nodes
 
 
 def call(node, method, path, body=None, headers=None):

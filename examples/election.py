@@ -5,13 +5,12 @@
 
 import itertools
 import json
-import sys
 import time
 import uuid
 
-from client import call
+from client import call, nodes_from_arguments
 
-NODES = itertools.cycle(sys.argv[1:])
+NODES = itertools.cycle(nodes_from_arguments(__doc__))
 
 # The tag in braces puts both keys into one shard, so that one transaction can use them.
 TAG = "{" + str(uuid.uuid4()) + "}"
