@@ -7,15 +7,15 @@ use anyhow::{Context, Result, bail};
 
 use crate::{shell, workspace};
 
-/// The oldest major version of Node that the page's tools support.
-const OLDEST: u32 = 20;
+/// The oldest major and minor version of Node that the page's tools support.
+const OLDEST: (u32, u32) = (20, 19);
 
 /// Fails if Node or npm is missing or too old.
 pub(crate) fn check() -> Result<()> {
-    let hint = "install Node.js 20 or newer with npm (on Debian: `apt-get install nodejs npm`)";
+    let hint = "install Node.js 20.19 or newer with npm (on Debian: `apt-get install nodejs npm`)";
     let version = shell::output(Command::new("node").arg("--version")).context(hint)?;
     shell::output(Command::new("npm").arg("--version")).context(hint)?;
-    if major(&version).is_none_or(|major| major < OLDEST) {
+    if major_and_minor(&version).is_none_or(|found| found < OLDEST) {
         bail!("Node.js {version} is too old; {hint}");
     }
     Ok(())
@@ -38,8 +38,9 @@ pub(crate) fn install(folder: &str) -> Result<()> {
     })
 }
 
-fn major(version: &str) -> Option<u32> {
-    version.strip_prefix('v')?.split('.').next()?.parse().ok()
+fn major_and_minor(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.strip_prefix('v')?.split('.').map_while(|it| it.parse().ok());
+    numbers.next().zip(numbers.next())
 }
 
 #[cfg(test)]
@@ -47,8 +48,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_major_version_is_read() {
-        assert_eq!(major("v20.20.2"), Some(20));
-        assert_eq!(major("nonsense"), None);
+    fn the_version_is_read() {
+        assert_eq!(major_and_minor("v20.19.2"), Some((20, 19)));
+        assert_eq!(major_and_minor("nonsense"), None);
     }
 }
