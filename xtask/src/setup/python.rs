@@ -17,7 +17,7 @@ pub(crate) fn ensure() -> Result<PathBuf> {
     let packages = workspace::root().join(PACKAGES);
     let list = fs::read_to_string(&packages)?;
     let entry = cache::ensure(&name(&list), |folder| {
-        let why = "they test the gRPC APIs, the OpenAPI document and the manifest for Kubernetes";
+        let why = "they test the gRPC APIs and the OpenAPI document";
         shell::step("install packages for Python", why, || {
             environment(folder)?;
             let mut pip = Command::new(interpreter(folder));
