@@ -21,12 +21,13 @@ import {
 import { makeStaleRead } from './stale-read.js';
 
 /** Shares what the page shows, and compares that with the end of the demo in another tab. */
-async function compareScreens({ page, context, open }) {
+async function compareScreens({ page, context, open }, view) {
   const link = await linkOf(page);
   const recipient = await open(link, await context.newPage());
   await watchToEnd(recipient);
   await isReproduced(recipient);
-  await expect(recipient.getByText('hash')).toHaveCount(0);
+  // A demo does not show the hash of its run. Only the Merkle view speaks of hashes, those of its trees.
+  await expect(recipient.getByText('hash')).toHaveText(view === 'Merkle' ? [/^Hashes that differ now/] : []);
   await expect(async () => expect(await screenOf(recipient)).toEqual(await screenOf(page))).toPass();
 }
 
@@ -50,7 +51,7 @@ for (const view of variants(VIEWS, 2)) {
     await figure(page, 'n5').click();
     await button(page, 'Save with the phone').click();
     await expect(button(page, /has eggs/).first()).toBeVisible();
-    await compareScreens({ page, context, open });
+    await compareScreens({ page, context, open }, view);
   });
 }
 
