@@ -17,17 +17,33 @@ const WARNING_S: i64 = 14 * 86_400;
 /// For how long it is reported after its last use, in seconds. That covers a job that runs every night.
 const UNUSED_S: i64 = 2 * 86_400;
 
+/// The same, if its user has used one that lasts longer since. Another program of that user may still have the old one.
+const REPLACED_S: i64 = 3_600;
+
+/// A token that will soon expire. Times are in seconds since 1970.
+#[derive(Debug)]
+struct Token {
+    expires: i64,
+    used: i64,
+    is_replaced: bool,
+}
+
+impl Token {
+    fn is_in_use(&self, now: i64) -> bool {
+        now - self.used < if self.is_replaced { REPLACED_S } else { UNUSED_S }
+    }
+}
+
 /// The token of each user that expires first.
 #[derive(Debug, Default)]
 pub(crate) struct ExpiringTokens {
-    /// When it expires and when it was last used, in seconds since 1970.
-    users: Mutex<BTreeMap<Arc<str>, (i64, i64)>>,
+    users: Mutex<BTreeMap<Arc<str>, Token>>,
     /// Until there is one, no request takes the lock.
     has_any: AtomicBool,
 }
 
 impl ExpiringTokens {
-    /// Notes a request. A token that lasts longer takes the place of an earlier one, until that is used again.
+    /// Notes a request.
     pub(crate) fn note(&self, user: &Identity, now: Wall) {
         let [expires, now] = [user.expires, now].map(seconds);
         // Logins are meant to end. The clock of the node that signed one may be a little ahead.
@@ -37,20 +53,25 @@ impl ExpiringTokens {
             return;
         }
         let mut users = lock(&self.users);
-        if is_near || users.get(&user.name).is_some_and(|known| known.0 == expires) {
-            users.insert(Arc::clone(&user.name), (expires, now));
-        } else if !may_be_login {
-            users.remove(&user.name);
+        // A replaced token stays known, so that it is not taken for a login if it returns in its last hours.
+        users.retain(|_, token| now - token.used < UNUSED_S);
+        let token = Token { expires, used: now, is_replaced: false };
+        match users.get_mut(&user.name) {
+            Some(known) if known.expires == expires => *known = token,
+            Some(known) if known.expires < expires && known.is_in_use(now) => {
+                known.is_replaced |= !may_be_login
+            }
+            _ if is_near => drop(users.insert(Arc::clone(&user.name), token)),
+            _ => {}
         }
-        users.retain(|_, (_, used)| now - *used < UNUSED_S);
         self.has_any.store(!users.is_empty(), Relaxed);
     }
 
     /// The seconds that are left for each user.
     pub(crate) fn left_s(&self, now: Wall) -> BTreeMap<String, i64> {
         let (users, now) = (lock(&self.users), seconds(now));
-        let recent = users.iter().filter(|(_, (_, used))| now - used < UNUSED_S);
-        recent.map(|(name, (expires, _))| (name.to_string(), expires - now)).collect()
+        let recent = users.iter().filter(|(_, token)| token.is_in_use(now));
+        recent.map(|(name, token)| (name.to_string(), token.expires - now)).collect()
     }
 }
 
@@ -79,6 +100,9 @@ mod tests {
         };
         assert_eq!([left_after_use(12, 0), left_after_use(400, 0)], [None, None]);
         assert_eq!([left_after_use(400, 370), left_after_use(383, 371)], [Some(30), Some(29)]);
+        // Other programs of the same user do not hide it.
+        assert_eq!(left_after_use(400, 372), Some(28));
+        assert_eq!([left_after_use(450, 372), left_after_use(2_000, 372)], [Some(28); 2]);
         assert_eq!(left_after_use(400, 399), Some(1));
         assert_eq!(tokens.left_s(hour(401))["job"], -3_600);
         assert!(tokens.left_s(hour(448)).is_empty());
