@@ -4,6 +4,7 @@
 """
 
 import base64
+import collections
 import json
 import sys
 import threading
@@ -15,10 +16,10 @@ from client import call, nodes_from_arguments
 NODES = nodes_from_arguments(__doc__)
 
 
-def read(node, path):
+def read(nodes, path):
     """The items of all siblings together, and the context that stands for them."""
     while True:
-        status, headers, body = call(node, "GET", path)
+        status, headers, body = call(nodes[0], "GET", path)
         if status == 404:
             return set(), headers["KV-Context"]
         if status == 200:
@@ -26,24 +27,25 @@ def read(node, path):
         if status == 300:
             carts = [json.loads(base64.b64decode(it["value_base64"])) for it in json.loads(body)["siblings"]]
             return set().union(*carts), headers["KV-Context"]
-        pause_or_fail(status, body)
+        pause_or_fail(nodes, status, body)
 
 
-def add(node, path, item, sends_context):
+def add(nodes, path, item, sends_context):
     """Adding an item twice does no harm, so a write with an unknown outcome is simply repeated."""
     while True:
-        items, context = read(node, path)
+        items, context = read(nodes, path)
         headers = {"KV-Context": context} if sends_context else {}
-        status, _, body = call(node, "PUT", path, json.dumps(sorted(items | {item})).encode(), headers)
+        status, _, body = call(nodes[0], "PUT", path, json.dumps(sorted(items | {item})).encode(), headers)
         if status == 200:
             return
-        pause_or_fail(status, body)
+        pause_or_fail(nodes, status, body)
 
 
-def pause_or_fail(status, body):
+def pause_or_fail(nodes, status, body):
     if 400 <= status < 500:
         raise RuntimeError(body.decode())
-    print(f"{body.decode()}; trying again", file=sys.stderr)
+    print(f"{body.decode()}; trying the next node", file=sys.stderr)
+    nodes.rotate(-1)
     time.sleep(0.5)
 
 
@@ -51,15 +53,17 @@ def fill(sends_context):
     path = f"/v1/eventual/keys/cart-{uuid.uuid4()}"
 
     def shop(writer):
+        nodes = collections.deque(NODES)
+        nodes.rotate(-writer)
         for number in range(20):
-            add(NODES[writer % len(NODES)], path, f"item {number} of writer {writer}", sends_context)
+            add(nodes, path, f"item {number} of writer {writer}", sends_context)
 
     writers = [threading.Thread(target=shop, args=[writer]) for writer in range(3)]
     for writer in writers:
         writer.start()
     for writer in writers:
         writer.join()
-    return len(read(NODES[0], path)[0])
+    return len(read(collections.deque(NODES), path)[0])
 
 
 print(f"with KV-Context: {fill(True)} of 60 items")

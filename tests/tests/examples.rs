@@ -8,10 +8,10 @@ fn run(name: &str, nodes: &[&str]) -> Ran {
 }
 
 #[test]
-fn the_cart_keeps_all_items_with_a_context() {
-    let cluster = Cluster::start(3);
-    let output =
-        run("cart", &Vec::from_iter(cluster.nodes.iter().map(|it| it.address.as_str()))).ok();
+fn the_cart_keeps_all_items_with_a_context_although_a_node_is_down() {
+    let (cluster, down) = (Cluster::start(3), free_address());
+    let nodes = cluster.nodes.iter().map(|it| it.address.as_str());
+    let output = run("cart", &Vec::from_iter([down.as_str()].into_iter().chain(nodes))).ok();
     assert!(output.starts_with("with KV-Context: 60 of 60 items\nwithout it: "), "{output}");
 }
 
