@@ -9,6 +9,7 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
+use rustls::CertificateError;
 use ureq::config::Config;
 use ureq::http::header::{AUTHORIZATION, EXPECT};
 use ureq::http::{self, Uri};
@@ -141,14 +142,9 @@ impl Node {
         if let Error::Io(error) = error
             && let Some(error) = tls_error(error)
         {
-            let message = match format!("{error:?}").contains("CaUsedAsEndEntity") {
-                true => format!(
-                    "no trusted connection to {address}: its certificate is that of an authority, which cannot be a server's as well; nothing was sent. Create one with kv init, or give openssl req -addext basicConstraints=CA:FALSE"
-                ),
-                false => format!(
-                    "no trusted connection to {address}: {error}; nothing was sent. If no public authority has signed the node's certificate, pass the signer's certificate with --ca-file. If the node does not use TLS, use http://"
-                ),
-            };
+            let (reason, advice) = explain_distrust(error);
+            let message =
+                format!("no trusted connection to {address}: {reason}; nothing was sent. {advice}");
             return Exit::new(Kind::Denied, message).with("code", "untrusted");
         }
         let mut message = format!("{address} is not responding ({error}); nothing was sent");
@@ -156,6 +152,36 @@ impl Node {
             message += ". Nodes usually have the port 7101, which a URL must name";
         }
         Exit::new(Kind::Unavailable, message).with("code", "no_connection")
+    }
+}
+
+/// Why a TLS handshake has failed, and what to do.
+fn explain_distrust(error: &rustls::Error) -> (String, &'static str) {
+    let rustls::Error::InvalidCertificate(problem) = error else {
+        return (error.to_string(), "If the node does not use TLS, use http://");
+    };
+    match problem {
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => (
+            "its certificate is not for this name".into(),
+            "Use a name that the certificate has, or add this one with kv init --also",
+        ),
+        CertificateError::Expired
+        | CertificateError::ExpiredContext { .. }
+        | CertificateError::NotValidYet
+        | CertificateError::NotValidYetContext { .. } => (
+            "its certificate has expired, or is not valid yet".into(),
+            "Check the clock of this machine, or renew the certificate",
+        ),
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => (
+            "its certificate is not signed by an authority that this command trusts".into(),
+            "Give --ca-file the certificate of the authority that has signed it",
+        ),
+        // rustls has no variant for this error of the library below it.
+        _ if format!("{problem:?}").contains("CaUsedAsEndEntity") => (
+            "its certificate is that of an authority, which cannot be a server's as well".into(),
+            "Create one with kv init, or give openssl req -addext basicConstraints=CA:FALSE",
+        ),
+        _ => (error.to_string(), "Give the node another certificate, for example from kv init"),
     }
 }
 
