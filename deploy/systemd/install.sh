@@ -1,11 +1,15 @@
 #!/bin/sh
 # Installs and starts a node. Run it as root, from the folder that `kv init` has written for this host.
 #
-# A second run replaces the program and the certificates, and lists added hosts. It keeps all else in /etc/kv, and
-# restarts nothing.
+# A second run replaces the program, the certificates and the list of hosts. It keeps all else in /etc/kv, and restarts
+# nothing.
 set -eu
 cd "$(dirname "$0")"
 
+[ -f kv ] || {
+    echo "install: $PWD lacks the program; nothing was changed. Copy the folder with a tool that follows links, such as scp" >&2
+    exit 1
+}
 ./kv --version >/dev/null || {
     echo "install: this kv was built for another kind of machine; nothing was changed. Put the right one into $PWD" >&2
     exit 1
@@ -27,11 +31,9 @@ for file in etc/*; do
     esac
     install -m 640 -g kv "$file" /etc/kv
 done
-# A node that loses its disk must know the added hosts. Otherwise it could found a second cluster without them.
-hosts=$(grep ^KV_CLUSTER= etc/kv.env)
-case $hosts in
-"$(grep ^KV_CLUSTER= /etc/kv/kv.env)",*) sed -i "s/^KV_CLUSTER=.*/$hosts/" /etc/kv/kv.env ;;
-esac
+# With an outdated list, a node that loses its disk could found a second cluster, and a restore could wait for a host
+# that is gone.
+sed -i "s/^KV_CLUSTER=.*/$(grep ^KV_CLUSTER= etc/kv.env)/" /etc/kv/kv.env
 
 systemctl daemon-reload
 systemctl enable --now kv

@@ -316,7 +316,9 @@ fn mistakes_in_preparing_a_cluster_get_advice() {
     let folder = tempfile::tempdir().unwrap();
     let run = |line: &str| command(&Vec::from_iter(line.split(' '))).current_dir(&folder).run();
     run("init 10.0.0.1 10.0.0.2 10.0.0.3").says(2, "kv init cluster 10.0.0.1 10.0.0.2 10.0.0.3");
+    run("init a.example b.example c.example").says(2, "kv init cluster a.example b.example");
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 0);
+    run("init ./my.cluster a.example. b.example").says(0, "for a.example, b.example,");
     run("init a b c").says(0, "fewer than three hosts");
     run("status --token-file a/admin.token").says(2, "kv auth login");
     for name in ["admin.password", "cluster.secret"] {

@@ -62,19 +62,6 @@ struct Cluster<'a> {
 /// Runs `kv init`.
 pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
     let InitArgs { dir, hosts, .. } = args;
-    if let Ok(address) = dir.to_string_lossy().parse::<Ipv4Addr>() {
-        return Err(Exit::misuse(format!(
-            "the first argument must be a folder; nothing was changed. Write kv init cluster {address} {}",
-            hosts.join(" ")
-        )));
-    }
-    if let Some((_, host)) = hosts
-        .iter()
-        .enumerate()
-        .find(|(at, host)| hosts[..*at].iter().any(|it| it.eq_ignore_ascii_case(host)))
-    {
-        return Err(Exit::misuse(format!("{host} is listed twice; nothing was changed")));
-    }
     let failed = |error: io::Error| {
         Exit::failed(format!(
             "{} is incomplete: {error}. Solve that, and run the command again",
@@ -82,12 +69,7 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
         ))
     };
     let is_new = !dir.join(CLIENT).exists();
-    if !is_new && !hosts.iter().any(|host| dir.join(host).exists()) {
-        return Err(Exit::misuse(format!(
-            "{} belongs to a cluster of other hosts; nothing was changed. To add a host, list it after the others. For another cluster, name another folder",
-            dir.display()
-        )));
-    }
+    check_hosts(args, is_new)?;
     let cluster = Cluster::open(args, is_new).map_err(failed)?;
     hosts.iter().try_for_each(|host| cluster.write_host(host)).map_err(failed)?;
     cluster.write_client().map_err(failed)?;
@@ -102,6 +84,40 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
         "wrote the folder {folder} for {names}, with {secrets}{warning}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
     );
     confirm(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
+}
+
+/// Refuses a list that would give the hosts a wrong picture of their cluster.
+fn check_hosts(InitArgs { dir, hosts, .. }: &InitArgs, is_new: bool) -> Result<(), Exit> {
+    let folder = dir.to_string_lossy();
+    if is_new && folder.contains('.') && host(&folder).is_ok() {
+        return Err(Exit::misuse(format!(
+            "the first argument must be a folder; nothing was changed. Write kv init cluster {folder} {}. For a folder of that name, write ./{folder}",
+            hosts.join(" ")
+        )));
+    }
+    if let Some((_, host)) = hosts
+        .iter()
+        .enumerate()
+        .find(|(at, host)| hosts[..*at].iter().any(|it| it.eq_ignore_ascii_case(host)))
+    {
+        return Err(Exit::misuse(format!("{host} is listed twice; nothing was changed")));
+    }
+    if !is_new && !hosts.iter().any(|host| dir.join(host).exists()) {
+        return Err(Exit::misuse(format!(
+            "{} belongs to a cluster of other hosts; nothing was changed. To add a host, list it after the others. For another cluster, name another folder",
+            dir.display()
+        )));
+    }
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut earlier = entries.filter(|it| it.path().join("etc/kv.env").exists());
+    match earlier.find(|it| !hosts.iter().any(|host| it.file_name() == **host)) {
+        None => Ok(()),
+        Some(missing) => Err(Exit::misuse(format!(
+            "the list lacks {}; nothing was changed. List all hosts. If this one has left the cluster, first delete the folder {}",
+            missing.file_name().display(),
+            missing.path().display()
+        ))),
+    }
 }
 
 impl<'a> Cluster<'a> {
@@ -186,6 +202,7 @@ impl<'a> Cluster<'a> {
 
 /// A host also gives its node and its folder their names.
 fn host(text: &str) -> Result<String, &'static str> {
+    let text = without_final_dot(text);
     let is_file =
         [SECRET, PASSWORD, ALSO, "ca.pem", "ca.key", CLIENT, "admin.token"].contains(&text);
     let is_name = text.contains(char::is_alphabetic) && !is_file && certificate_name(text).is_ok();
@@ -198,10 +215,16 @@ fn host(text: &str) -> Result<String, &'static str> {
 }
 
 fn certificate_name(text: &str) -> Result<String, &'static str> {
+    let text = without_final_dot(text);
     match ServerName::try_from(text.strip_prefix("*.").unwrap_or(text)) {
         Ok(_) => Ok(text.to_owned()),
         Err(_) => Err("write a host name or an IP address, without a scheme or a port"),
     }
+}
+
+/// Clients accept no certificate whose name has one.
+fn without_final_dot(name: &str) -> &str {
+    name.trim_end_matches('.')
 }
 
 fn create_folder(path: &Path) -> io::Result<()> {

@@ -271,6 +271,7 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'needs --write for eventual/hello'
         (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
         kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
+        kv status --addr https://127.0.0.2:7101 2>&1 | grep -o 'kv init --also'
         kv auth token app short.token --days 3 && kv get --keyspace strong app/hello --token-file short.token > answer
         kv status | grep -om1 'certificate of app expires in'
         kv init cluster 10.77.0.4 2>&1 | grep -o 'a cluster of other hosts'
@@ -280,10 +281,14 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         ssh root@10.77.0.2 sh 10.77.0.2/install.sh 2>&1 | grep -o 'another authority'
         cp cluster/ca.key second && kv init second 10.77.0.2 2>&1 | grep -o 'is not the certificate'
         rm second/ca.pem && kv init second 10.77.0.2 2>&1 | grep -o 'ca.pem is missing'
-        for hosts in "$(seq -f 10.77.0.%g 4)" 10.77.0.2; do
-          kv init cluster $hosts > printed 2>&1 && scp -r cluster/10.77.0.2 root@10.77.0.2:
-          ssh root@10.77.0.2 'sh 10.77.0.2/install.sh && grep -o 10.77.0.4:7101 /etc/kv/kv.env'
-        done"#,
+        repeat_with() {{
+          kv init cluster $(seq -f 10.77.0.%g "$@") 2>&1 | grep -o 'lacks 10.77.0.1'
+          scp -r cluster/10.77.0.2 root@10.77.0.2:
+          ssh root@10.77.0.2 'sh 10.77.0.2/install.sh && grep ^KV_CLUSTER /etc/kv/kv.env' | grep -o '.@' | xargs
+        }}
+        repeat_with 1 4
+        repeat_with 2 4
+        rm -r cluster/10.77.0.1 && repeat_with 2 4"#,
         blocks.collect::<String>()
     ));
     let expected =
@@ -292,10 +297,15 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         output,
         [
             &expected[..],
-            &["requires a token", "Write https://", "certificate of app expires in"],
+            &[
+                "requires a token",
+                "Write https://",
+                "kv init --also",
+                "certificate of app expires in"
+            ],
             &["a cluster of other hosts", "without a scheme", "secrets of a new cluster"],
             &["another authority", "is not the certificate", "ca.pem is missing"],
-            &["10.77.0.4:7101"; 2]
+            &["1@ 2@ 3@ 4@", "lacks 10.77.0.1", "1@ 2@ 3@ 4@", "2@ 3@ 4@"]
         ]
         .concat()
     );
