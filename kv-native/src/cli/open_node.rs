@@ -83,7 +83,9 @@ impl Opening {
                 return Err(restore.not_empty());
             }
             restore.remember()?;
-            info!("waiting for {restorer} to restore the backup");
+            info!(
+                "waiting for {restorer} to restore the backup. If that node is gone, take it out of the --cluster list of all others"
+            );
         }
         Ok((node, disk))
     }

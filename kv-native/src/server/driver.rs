@@ -62,6 +62,7 @@ use super::limits::Limits;
 use super::meter::Meter;
 use super::recorder::Recorder;
 use super::workers::{Readers, Workers};
+use events::EventLog;
 use links::{Framer, Links};
 use published::Publisher;
 use queues::{AnswerSender, ClientRequest, Queues};
@@ -133,7 +134,7 @@ pub(crate) struct Driver {
     syncing: Option<Mono>,
     meter: Arc<Meter>,
     limits: Arc<Limits>,
-    recorder: Recorder,
+    events: EventLog,
     taps: Vec<Tap>,
     status: Publisher<PublishedState>,
     status_stale: bool,
@@ -174,7 +175,7 @@ pub(crate) fn start(
         syncing: None,
         meter: Arc::clone(handle.meter()),
         limits: Arc::clone(limits),
-        recorder,
+        events: EventLog::new(recorder),
         taps: Vec::new(),
         status,
         status_stale: false,
@@ -424,7 +425,7 @@ impl Driver {
         {
             warn!(
                 peer = peer.name,
-                "the node at {} belongs to another cluster ({theirs}; this one is {own}), so the two share no keys. Delete no data folder before you have run `kv status`, which says whether one of them has older data. `kv members add` merges two clusters",
+                "the node at {} belongs to another cluster ({theirs}; this one is {own}), so the two share no keys. Delete no data folder before you have run `kv status`, which says whether one of them has older data. See \"Two clusters\" in the runbook",
                 peer.address
             );
         }
@@ -492,7 +493,7 @@ impl Driver {
                     if event.kind == EventKind::LargeTransaction {
                         self.limits.note_near(NearLimit::Transaction);
                     }
-                    events::log(&event, &self.status.latest(), &self.recorder);
+                    self.events.write(&event, &self.status.latest(), self.handled_at);
                 }
             }
         }

@@ -169,7 +169,7 @@ pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
     let path = path_in(folder);
     let bytes = fs::read(&path).map_err(|error| match error.kind() {
         ErrorKind::NotFound if !folder.exists() => Exit::misuse(format!(
-            "{} does not exist; nothing was restored. Correct the path. A node that already has its data starts without --restore",
+            "{} does not exist; nothing was restored. Correct the path",
             folder.display()
         )),
         ErrorKind::NotFound => Exit::misuse(format!(

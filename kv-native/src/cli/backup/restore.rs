@@ -64,9 +64,12 @@ impl Restore {
         if super::pages::is_stream(&self.backup) {
             info!("reading a backup from {}", self.backup.display());
         }
-        let backup = Backup::open(&self.backup, &self.data)?;
-        // A folder with files is refused below, unless an interrupted restore has already waited.
         let is_empty = disk.list().is_ok_and(|files| files.is_empty());
+        let backup = Backup::open(&self.backup, &self.data).map_err(|exit| match is_empty {
+            true => exit,
+            false => exit.advise("A node that already has its data starts without --restore"),
+        })?;
+        // A folder with files is refused below, unless an interrupted restore has already waited.
         let witnesses = match &boot.founding {
             Founding::Listed { nodes } if is_empty => nodes.len() / 2,
             _ => 0,
@@ -80,6 +83,9 @@ impl Restore {
                 self.data.display()
             )),
         };
+        // From here on, the node cannot start on this folder until a restore has succeeded.
+        let mut loader = Loader::begin(boot.storage, now, !boot.entropy, disk).map_err(failed)?;
+        Self::forget(&self.data);
         let manifest = backup.manifest();
         info!(
             "restoring {} from {}, saved at {}",
@@ -87,9 +93,6 @@ impl Restore {
             self.backup.display(),
             manifest.started()
         );
-        // From here on, the node cannot start on this folder until a restore has succeeded.
-        let mut loader = Loader::begin(boot.storage, now, !boot.entropy, disk).map_err(failed)?;
-        Self::forget(&self.data);
         backup.check()?;
         backup.read(Some("restored"), |page| loader.load(page, disk).map_err(failed))?;
         let description = loader.finish(disk).map_err(failed)?;

@@ -94,7 +94,7 @@ impl NodeConfig {
             Founding::Alone | Founding::Join | Founding::Rejoin | Founding::Listed { .. } => None,
         };
         warnings.extend(other_cluster.filter(|_| was_member).map(|option| format!(
-            "{option} has no effect on the members, because the data folder already belongs to a cluster; to merge two clusters, use kv members add"
+            "{option} has no effect on the members, because the data folder already belongs to a cluster. kv members add merges two clusters, if one of them has a single member"
         )));
         warnings
     }

@@ -1,32 +1,71 @@
 //! Writes the events of the core to the log and the recorder.
 
+use std::collections::BTreeMap;
+
 use kv_core::model::event::{Cause, Event, EventKind, Severity};
+use kv_core::model::id::NodeId;
+use kv_core::model::time::{Micros, Mono};
 
 use super::PublishedState;
 use crate::server::recorder::Recorder;
 
-/// Logs an event. Nodes are shown by name if it is known.
-pub(super) fn log(event: &Event, status: &PublishedState, recorder: &Recorder) {
-    // Most events are traces, which are rarely logged. Then nothing is formatted.
-    let severity = match event.kind {
-        // There is one for each key. The status counts them.
-        EventKind::Repaired { .. } => Severity::Trace,
-        _ => event.kind.severity(),
-    };
-    if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
-        return;
+/// The least time between two lines about the dropped messages of one peer.
+const DROP_INTERVAL: Micros = Micros::from_millis(60_000);
+
+/// Where the events of a node go.
+pub(super) struct EventLog {
+    recorder: Recorder,
+    drops: RecentDrops,
+}
+
+impl EventLog {
+    pub(super) fn new(recorder: Recorder) -> Self {
+        Self { recorder, drops: RecentDrops::default() }
     }
-    let node = status.hello.name.as_str();
-    let cause = cause(&event.cause, status);
-    let message = event.kind.describe(|node| status.name_of(node));
-    match severity {
-        Severity::Trace => tracing::trace!(node, cause, "{message}"),
-        Severity::Info => tracing::info!(node, cause, "{message}"),
-        Severity::Warning => tracing::warn!(node, cause, "{message}"),
-        Severity::Error => tracing::error!(node, cause, "{message}"),
+
+    /// Logs an event. Nodes are shown by name if it is known.
+    pub(super) fn write(&mut self, event: &Event, status: &PublishedState, now: Mono) {
+        // Most events are traces, which are rarely logged. Then nothing is formatted.
+        let severity = match event.kind {
+            // There is one for each key. The status counts them.
+            EventKind::Repaired { .. } => Severity::Trace,
+            _ => event.kind.severity(),
+        };
+        if severity == Severity::Trace && !tracing::enabled!(tracing::Level::TRACE) {
+            return;
+        }
+        if let EventKind::Dropped { from, .. } = event.kind
+            && severity != Severity::Trace
+            && !self.drops.admit(from, now)
+        {
+            return;
+        }
+        let node = status.hello.name.as_str();
+        let cause = cause(&event.cause, status);
+        let message = event.kind.describe(|node| status.name_of(node));
+        match severity {
+            Severity::Trace => tracing::trace!(node, cause, "{message}"),
+            Severity::Info => tracing::info!(node, cause, "{message}"),
+            Severity::Warning => tracing::warn!(node, cause, "{message}"),
+            Severity::Error => tracing::error!(node, cause, "{message}"),
+        }
+        if Severity::Info <= severity {
+            self.recorder.event(message, Severity::Warning <= severity);
+        }
     }
-    if Severity::Info <= severity {
-        recorder.event(message, Severity::Warning <= severity);
+}
+
+/// When a dropped message of each peer was last logged. A peer keeps sending them, which would bury all other events.
+#[derive(Default)]
+struct RecentDrops(BTreeMap<NodeId, Mono>);
+
+impl RecentDrops {
+    /// Whether to log another one.
+    fn admit(&mut self, peer: NodeId, now: Mono) -> bool {
+        self.0.retain(|_, logged| now < *logged + DROP_INTERVAL);
+        let is_due = !self.0.contains_key(&peer);
+        self.0.entry(peer).or_insert(now);
+        is_due
     }
 }
 
@@ -40,5 +79,18 @@ fn cause(cause: &Cause, status: &PublishedState) -> String {
         Cause::Link(peer) => format!("link {}", status.name_of(*peer)),
         Cause::Job(id) => format!("job {}", id.0),
         Cause::Prefetch(id) => format!("prefetch {}", id.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_dropped_messages_of_each_peer_are_logged_once_a_minute() {
+        let mut drops = RecentDrops::default();
+        let admitted = [(1, 0), (1, 59), (2, 59), (1, 60), (2, 60)]
+            .map(|(peer, seconds)| drops.admit(NodeId(peer), Mono(seconds * 1_000_000)));
+        assert_eq!(admitted, [true, false, true, true, false]);
     }
 }
