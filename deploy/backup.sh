@@ -1,5 +1,5 @@
 #!/bin/sh
-# Saves a backup in a new file, verifies it, and deletes all but the latest ones.
+# Saves a backup in a new file, verifies it, and deletes all but the latest ones of the same cluster.
 #
 #   backup.sh FOLDER [HOW_MANY_TO_KEEP]
 #
@@ -24,8 +24,16 @@ fi
 # Only a verified backup gets a name with a date, so a failure never pushes a good one out.
 kv backup - >"$folder/unfinished"
 cd "$folder"
-TMPDIR=. kv backup --verify unfinished
-mv -T unfinished "kv-$(date -u +%Y-%m-%dT%H%M%SZ)"
+report=$(TMPDIR=. kv backup --verify unfinished)
+echo "$report"
+cluster=$(echo "$report" | sed -n 's/^saved  *from cluster \([0-9a-f]*\) .*/\1/p')
+[ -n "$cluster" ] || { echo "kv does not name the cluster; use the kv of this script's release" >&2; exit 1; }
+mv -T unfinished "kv-$(date -u +%Y-%m-%dT%H%M%SZ)-$cluster"
 sync .
 
-printf '%s\n' kv-????-??-??T??????Z | sort -r | tail -n "+$((keep + 1))" | xargs -r rm -r
+# Nodes that have lost their data may have founded an empty cluster. Its backups must not push out those with the data.
+printf '%s\n' kv-????-??-??T??????Z-"$cluster" | sort -r | tail -n "+$((keep + 1))" | xargs -r rm -r
+for name in kv-????-??-??T??????Z*; do
+    [ "${name##*-}" = "$cluster" ] ||
+        echo "$name stays, because it may be of another cluster. Delete it once you are sure that no keys are missing" >&2
+done

@@ -23,7 +23,12 @@ fn scheduled_backups_are_verified_and_rotated() {
     );
 
     let folder = cluster.folder.path().join("backups");
-    for old in ["kv-2001-01-01T000000Z", "kv-2002-01-01T000000Z", "other", "unfinished/left"] {
+    let manifest = fs::read(section.backup().join("manifest.json")).unwrap();
+    let id = &serde_json::from_slice::<serde_json::Value>(&manifest).unwrap()["cluster"];
+    let [first, second] =
+        [2001, 2002].map(|year| format!("kv-{year}-01-01T000000Z-{}", id.as_str().unwrap()));
+    let of_other_cluster = "kv-2000-01-01T000000Z-0123456789abcdef";
+    for old in [of_other_cluster, &first, &second, "other", "unfinished/left"] {
         fs::create_dir_all(folder.join(old)).unwrap();
     }
     let script =
@@ -33,11 +38,12 @@ fn scheduled_backups_are_verified_and_rotated() {
         fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.retain(|name| name != ".lock");
     names.sort();
-    assert!(code == Some(0) && names.len() == 3, "{names:?}: {printed}");
-    assert_eq!([&names[0], &names[2]], ["kv-2002-01-01T000000Z", "other"]);
+    assert!(code == Some(0) && names.len() == 4, "{names:?}: {printed}");
+    assert_eq!([&names[0], &names[1], &names[3]], [of_other_cluster, &second, "other"]);
+    assert!(printed.contains(&format!("{of_other_cluster} stays")), "{printed}");
     // This would keep none.
     section.shell(&script.replace(" 2", " 0"), node).exits(2);
-    node.command(&["backup", "--verify"]).arg(folder.join(&names[1])).run().ok();
+    node.command(&["backup", "--verify"]).arg(folder.join(&names[2])).run().ok();
 }
 
 #[test]
@@ -62,6 +68,7 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
 
     restore_all(&mut cluster, &mut section);
     start_empty(&mut cluster, "n4", 0);
+    assert!(!cluster.nodes[0].log().contains("no effect on the members"));
     let new = &cluster.nodes[3];
     has_keys(new);
     let restored = new.get("/v1/strong/keys/k1");
@@ -259,4 +266,5 @@ fn both_sides_of_two_clusters_say_which_has_the_older_data() {
     wait_for_text(&format!("The cluster of {} has the older data", old.name), || {
         new.command(&["status"]).run().out
     });
+    new.wait_for_log("\"Two clusters\" in the runbook");
 }
