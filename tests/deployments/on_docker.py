@@ -161,10 +161,10 @@ kv() { operator /opt/kv "$@"; }
 
 
 def systemd(processes, options):
-    """Follows docs/three-hosts.md on three containers that run systemd. The engine must be on this machine."""
+    """Follows docs/three-hosts.md on containers that run systemd. The engine must be on this machine."""
     name, folder = options.name, processes.folder
     page = (options.root / "docs/three-hosts.md").read_text().replace("192.168.1.", "host")
-    hosts = [f"host{number}" for number in [1, 2, 3]]
+    hosts = [f"host{number}" for number in [1, 2, 3, 4]]
     shell = lambda script: output(["bash", "-ec", f"exec 2>&1\n{SSH}{script}"], cwd=folder, env={"NAME": name}, timeout=900)
     with contextlib.ExitStack() as cleanup:
         later(cleanup, "image", "rm", f"{name}-systemd")
@@ -180,14 +180,21 @@ def systemd(processes, options):
             boot = "mount -o remount,rw /sys/fs/cgroup/systemd || mount -o remount,rw /sys/fs/cgroup; exec /lib/systemd/systemd"
             start(host, *own, *rights, "--entrypoint", "sh", f"{name}-systemd", "-c", boot)
             wait_for(f"systemd on {host}", lambda: shell(f"ssh root@{host} systemctl list-units"))
-        printed = shell("".join(re.findall(r"```sh\n(.*?)```", page, re.DOTALL)))
+        blocks = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+        printed = shell("".join(blocks))
         check("\nworld" in printed, printed)
         wait_for("a healthy cluster", lambda: "All 3 members are healthy" in shell(". cluster/client.env; kv status"))
         shell("ssh root@host1 systemctl is-active kv-backup.timer")
         shell("ssh root@host2 systemctl kill --kill-who main --signal KILL kv; . cluster/client.env; kv ready --wait 60")
         say("the page leads to three healthy hosts with a backup, and systemd restarts a killed node")
+        docker("kill", f"{name}-host1")
+        shell("rm -r cluster/host1\n" + blocks[0].replace("host1 host2 host3", "host2 host3 host4"))
+        shell(". cluster/client.env; kv members remove host1 --force")
+        wait_for("a healthy cluster", lambda: "All 3 members are healthy" in shell(". cluster/client.env; kv status"))
+        shell("ssh root@host2 systemctl start kv-backup")
+        say("a fourth host replaces the first, and the second takes over the backups")
         shell(". cluster/client.env; kv put --keyspace strong app/hello later")
-        shell("hosts='host1 host2 host3'\n" + re.findall(r"```bash\n(.*?)```", page, re.DOTALL)[0])
+        shell("hosts='host2 host3 host4'\n" + re.findall(r"```bash\n(.*?)```", page, re.DOTALL)[0])
         value = shell(". cluster/client.env; kv ready --wait 120 2>/dev/null; kv get --keyspace strong app/hello")
         check(value == "world", f"after the restore, the value is {value}")
-        say("its steps restore that backup")
+        say("the page's steps restore the first backup")
