@@ -27,7 +27,7 @@ use crate::hash;
 use crate::io::Founding;
 use crate::model::error::JoinConflict;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId};
+use crate::model::id::{LogPosition, NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::time::{Micros, Mono};
@@ -135,15 +135,26 @@ impl Cluster {
         }
     }
 
-    /// The linked nodes that should be in this node's cluster, by its layout or its list of founders, but are in another.
-    pub fn linked_in_other_clusters(&self) -> impl Iterator<Item = &Hello> {
-        self.linked.values().filter(|peer| {
-            self.membership().is_some_and(|mine| {
-                peer.cluster.is_some_and(|theirs| theirs != mine.cluster)
-                    && (mine.members.contains_key(&peer.node)
-                        || self.joining.ballot.nodes.iter().any(|(node, _)| *node == peer.node))
-            })
+    /// Whether a peer should be in this node's cluster, by its layout or its list of founders, but is in another.
+    ///
+    /// A node that has just been admitted stays in its old cluster until it hears of that. So a member counts only once
+    /// it is no longer trusted.
+    #[must_use]
+    pub fn is_in_other_cluster(&self, peer: &Hello, is_trusted: bool) -> bool {
+        self.membership().is_some_and(|mine| {
+            peer.cluster.is_some_and(|theirs| theirs != mine.cluster)
+                && !(is_trusted && mine.is_member(peer.node, peer.incarnation))
+                && (mine.members.contains_key(&peer.node)
+                    || self.joining.ballot.nodes.iter().any(|(node, _)| *node == peer.node))
         })
+    }
+
+    /// Notes that a peer is in this node's cluster now. Its link, and thus its hello, may be older than a merge.
+    pub fn note_same_cluster(&mut self, peer: Replica) {
+        let hello = self.linked.get_mut(&peer.node).filter(|it| it.replica() == peer);
+        if let Some(hello) = hello.filter(|it| it.cluster.is_some()) {
+            hello.cluster = self.me.cluster;
+        }
     }
 
     /// Another node that has said that it is in a cluster.

@@ -352,7 +352,11 @@ impl Cluster {
         out: &mut Outbox,
     ) {
         let Some(layout) = self.membership() else {
-            return out.refuse(id, Unavailable::NotMember);
+            let was_removed = self.layout.is_some();
+            return out.refuse(
+                id,
+                if was_removed { Unavailable::Removed } else { Unavailable::NotMember },
+            );
         };
         let Some(hello) = self.linked.get(&peer) else {
             return out.refuse(id, Unavailable::PeerUnreachable);

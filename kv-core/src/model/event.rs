@@ -388,6 +388,7 @@ impl EventKind {
             | Self::LinkDown(_)
             | Self::Detour { .. }
             | Self::Trusted(_)
+            | Self::Waiting { .. }
             | Self::Founded(_)
             | Self::Joined(_)
             | Self::LayoutChanged { .. }
@@ -399,8 +400,10 @@ impl EventKind {
             | Self::Upgraded(_)
 | Self::AuthChanged { .. }
             | Self::Repaired { .. }
-            // Harmless: while a node joins, some members do not know it yet.
-            | Self::Dropped { reason: DropReason::NotAMember, .. }
+            // Harmless: while a node joins, it and some members do not know that yet.
+            | Self::Dropped { reason: DropReason::NotAMember | DropReason::ForeignCluster, .. }
+            // So is a proposal that was under way when the leader changed. Its sender repeats it.
+            | Self::Dropped { reason: DropReason::Misdirected, .. }
             | Self::DiskResumed
             | Self::ClockRight
             | Self::Impaired
@@ -409,7 +412,6 @@ impl EventKind {
             Self::LogCut { .. }
             | Self::Suspected { .. }
             | Self::JoinRefused { .. }
-            | Self::Waiting { .. }
             | Self::Dropped { .. }
             | Self::ShardRecovered { .. }
 | Self::ShardDamaged(_)

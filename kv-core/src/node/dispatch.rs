@@ -86,7 +86,10 @@ impl Node {
             Message::Check(message) => {
                 self.with_checks(now, disk, |it, env| it.on_message(env, sender, *message));
             }
-            Message::Gossip(message) => self.on_gossip(now, from, message, disk),
+            Message::Gossip(message) => {
+                self.cluster.note_same_cluster(sender);
+                self.on_gossip(now, from, message, disk);
+            }
             Message::Causal(message) if self.causal.proves_loss(&message) => {
                 self.halt_as_outdated(from);
             }

@@ -35,6 +35,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
     let lags = is_copying || causal.is_behind(layout, |node| gossip.is_trusted(node));
     let linked = cluster.linked().values().filter(|peer| layout.members.contains_key(&peer.node));
     let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
+    let elsewhere = cluster.linked().values().filter(|peer| node.is_in_other_cluster(peer));
     let timeout = view.settings.span(Setting::RequestTimeoutMs);
     let slow_links = gossip.round_trips().filter(|(_, took)| timeout.0 < 4 * took.0);
     MemberReport {
@@ -64,7 +65,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         causal_lag: lags.then_some(view.causal_lag),
         namesakes: cluster.namesakes(now),
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
-        in_other_clusters: cluster.linked_in_other_clusters().map(|it| it.name.clone()).collect(),
+        in_other_clusters: elsewhere.map(|it| it.name.clone()).collect(),
         ..MemberReport::default()
     }
 }

@@ -176,6 +176,12 @@ impl Node {
         Some(health_report::member(self, self.cluster.membership()?, now))
     }
 
+    /// Whether a peer should be in this node's cluster, but is in another.
+    #[must_use]
+    pub fn is_in_other_cluster(&self, peer: &Hello) -> bool {
+        self.cluster.is_in_other_cluster(peer, self.gossip.is_trusted(peer.node))
+    }
+
     /// All queues of the node.
     #[must_use]
     pub fn queues(&self) -> [Queue; 9] {

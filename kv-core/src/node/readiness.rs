@@ -26,7 +26,9 @@ pub enum NotReady {
     Joining { waits_for: Box<str> },
     #[error("this node is being removed from its cluster; use another node")]
     Leaving,
-    #[error("this node was removed from its cluster; use another node")]
+    #[error(
+        "this node was removed from its cluster; use another node. To join again, start this one with an empty data folder and --join"
+    )]
     Removed,
     #[error("this node is stopping; use another node")]
     Stopping,
@@ -115,7 +117,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     let reachable = gossip.reachable();
     let (reached, members) = (reachable.len(), layout.members.len());
     if 2 * reached < members {
-        return Err(match cluster.linked_in_other_clusters().next() {
+        return Err(match cluster.linked().values().find(|peer| node.is_in_other_cluster(peer)) {
             Some(_) => NotReady::TwoClusters,
             None => NotReady::Disconnected { reached, members },
         });

@@ -390,6 +390,11 @@ impl Connection {
         self.is_surplus.store(self.all.has_surplus(&table), Relaxed);
     }
 
+    /// Records that the headers of a request have arrived, although it does not count as a use.
+    fn note_refusal(&self) {
+        self.activity.head_at.store(0, Relaxed);
+    }
+
     /// Records that a request has ended, so that the deadlines of the next one begin anew.
     fn note_use(&self) {
         self.activity.used_at.store(self.all.now(), Relaxed);

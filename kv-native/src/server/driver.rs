@@ -417,11 +417,11 @@ impl Driver {
             && self.links.connection(who.node).is_none_or(|it| it.at_address != Some(who.replica()))
     }
 
-    /// Warns if a linked node belongs to another cluster. Usually, one of the two was started with an old
-    /// data folder.
+    /// Warns if a member or a listed node belongs to another cluster. Usually, one of the two was started with an
+    /// old data folder.
     fn warn_of_foreign_cluster(&self, peer: &Hello) {
         if let (Some(own), Some(theirs)) = (self.node.hello().cluster, peer.cluster)
-            && own != theirs
+            && self.node.is_in_other_cluster(peer)
         {
             warn!(
                 peer = peer.name,

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use kv_core::model::error::Code;
+use kv_core::node::NotReady;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
@@ -40,13 +41,15 @@ impl Readiness<'_> {
         self.0.shared.must_secure.store(false, Relaxed);
     }
 
-    /// Logs why the node is not ready, and when that ends. The core says itself whom a new node waits for.
+    /// Logs why the node is not ready, and when that ends.
     pub(crate) async fn log(self) {
         let (mut last, mut logged) = (None, None);
         while let Ok(reason) = self.obstacle().await {
-            let reason = reason.map(|(_, text)| text).filter(|_| self.0.status().layout.is_some());
+            let reason = reason.map(|(_, text)| text);
+            // A removal does not pass by itself.
+            let lasts = reason == last || reason == Some(NotReady::Removed.to_string());
             match &reason {
-                Some(text) if reason == last && reason != logged => {
+                Some(text) if lasts && reason != logged => {
                     warn!("not ready: {text}");
                     logged.clone_from(&reason);
                 }

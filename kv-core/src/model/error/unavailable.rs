@@ -88,8 +88,8 @@ pub enum Unavailable {
     #[error("this node is joining another cluster; nothing was changed. Try again shortly")]
     Merging,
     #[error(
-        "this node was removed from its cluster; nothing was changed. Use another node, or start \
-         this one with an empty data folder to join again"
+        "this node was removed from its cluster; nothing was changed. Use another node. To join \
+         again, start this one with an empty data folder and --join"
     )]
     Removed,
     #[error("this node has halted ({reason}); nothing was changed. Use another node")]

@@ -4,6 +4,7 @@ use axum::Json;
 use axum::response::IntoResponse;
 use kv_core::model::error::Code;
 use kv_core::model::id::GroupId;
+use kv_core::node::NotReady;
 
 use super::bodies::cluster::Healthy;
 use crate::api::http::names::{LAYOUT, METADATA_LEADER};
@@ -57,12 +58,8 @@ pub(super) async fn ring(call: Call) -> Answer<Ring> {
 pub(super) async fn health(app: App, call: Call) -> Result<impl IntoResponse, Failure> {
     // Load balancers have no token.
     let view = app.service.as_node().view().await?;
-    if !app.service.status().is_member() {
-        let message = match &view.waits_for {
-            Some(reason) => format!("this node is not a member of a cluster yet; {reason}"),
-            None => "this node was removed from its cluster; use another node".to_owned(),
-        };
-        return Err(Failure::new(Code::NotMember, message));
+    if let Some(reason @ (NotReady::Joining { .. } | NotReady::Removed)) = &view.not_ready {
+        return Err(Failure::new(Code::NotMember, reason.to_string()));
     }
     if call.query.flag("serializable")? != Some(true) {
         app.service.strong().check_leader().await?;

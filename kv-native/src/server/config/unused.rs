@@ -86,8 +86,9 @@ impl NodeConfig {
             Founding::Join if !members().any(|member| self.seeds.contains(&member.address)) => {
                 Some("--join")
             }
+            // Some of the listed nodes may have been removed since.
             Founding::Listed { nodes }
-                if !nodes.iter().all(|name| members().any(|member| member.name == *name)) =>
+                if members().filter(|it| nodes.contains(&it.name)).count() < nodes.len().min(2) =>
             {
                 Some("--cluster")
             }

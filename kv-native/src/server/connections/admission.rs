@@ -84,6 +84,7 @@ pub(crate) async fn admit<F: Future<Output = Response>>(
 /// lose their body, and then need no permission from the client to leave.
 pub(crate) fn refuse(peer: &Peer, version: Version, mut response: Response) -> Response {
     if version < Version::HTTP_2 {
+        peer.connection.note_refusal();
         return response;
     }
     let (refusal, may_have_body) = UnsentRefusal::on(&peer.connection);

@@ -273,7 +273,11 @@ impl Handle {
     pub(crate) async fn report(&self) -> Result<(MemberReport, Layout), RequestError> {
         let (to, report) = oneshot::channel();
         self.control(Control::Report(to));
-        Ok(report.await.map_err(|_| Unavailable::Stopped)?.ok_or(Unavailable::NotMember)?)
+        match report.await.map_err(|_| Unavailable::Stopped)? {
+            Some(report) => Ok(report),
+            None if self.status().layout.is_some() => Err(Unavailable::Removed.into()),
+            None => Err(Unavailable::NotMember.into()),
+        }
     }
 
     /// Lets the other members take over before a stop. The node serves its clients meanwhile.

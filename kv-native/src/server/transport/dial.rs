@@ -18,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, sleep_until, timeout};
 use tokio_rustls::TlsConnector;
+use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::http::StatusCode;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, WebSocketConfig};
@@ -184,6 +185,10 @@ impl Transport {
         match client_async_with_config(url, stream, Some(config)).await {
             Ok((socket, _)) => Ok((socket, key)),
             Err(tungstenite::Error::Io(error)) => Err(authentication_error(address, &error)),
+            // A node that is stopping does this.
+            Err(tungstenite::Error::Protocol(error @ ProtocolError::HandshakeIncomplete)) => {
+                Err(closed(address, &error))
+            }
             Err(tungstenite::Error::Http(answer)) if answer.status() == StatusCode::FORBIDDEN => {
                 Err(DialError::Refused(format!(
                     "{address} refuses links without the cluster secret; start both nodes with the same --secret-file"
