@@ -2,8 +2,10 @@
 //!
 //! The nodes are plain `kv node` processes, so each can be killed and restarted by hand. They stop when
 //! this process ends, however it ends, because then the pipe to their standard input closes. Their data and
-//! logs stay in one folder, and the next start continues from there.
+//! logs stay in one folder, and the next start continues from there. The page does not need the nodes, and is served
+//! whatever happens to them.
 
+mod folder;
 mod gateway;
 mod play_node;
 mod playground;
@@ -11,6 +13,7 @@ mod relay;
 
 use std::net::TcpListener as Probe;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,19 +25,21 @@ use include_dir::Dir;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::timeout;
 
+use self::folder::Folder;
 pub(super) use self::play_node::State;
 use self::playground::Playground;
 pub(super) use self::playground::{Description, Move};
 pub(super) use self::relay::LinkFault;
 use super::{Exit, say};
 use crate::api::http::page_files::PageFiles;
-use crate::client::probe;
-use crate::local::retry;
 use crate::server::secure::Sources;
 
 const NODES: u16 = 3;
-/// How long the nodes may take to form a cluster.
+/// The most nodes, including those that the console adds.
+const NODES_MAX: usize = 9;
+/// How long nodes may take to join before the user is told.
 const START_WAIT: Duration = Duration::from_secs(15);
 /// The port of the console, if it is free.
 const CONSOLE_PORT: u16 = 7701;
@@ -52,13 +57,16 @@ pub(crate) struct PlayArgs {
     /// Port of the console that can break the nodes [default: 7701, or any port if that is in use]
     #[arg(long, env = "KV_PLAY_CONSOLE", value_name = "PORT")]
     console: Option<u16>,
-    /// Port of the first node; the other two nodes use the next two ports
+    /// Port of the first node; the others use the next ports
     #[arg(long, env = "KV_PLAY_NODES", value_name = "PORT", default_value_t = 7101)]
-    #[arg(value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - NODES)))]
+    #[arg(value_parser = value_parser!(u16).range(1..=i64::from(u16::MAX - NODES_MAX as u16)))]
     nodes: u16,
     /// Folder for the data and logs of the nodes; it is kept when they stop
     #[arg(long, env = "KV_PLAY_DATA", value_name = "DIR", default_value = "kv-data/play")]
     data: PathBuf,
+    /// Delete the data and logs of the nodes first
+    #[arg(long, env = "KV_PLAY_FRESH", value_parser = FalseyValueParser::new())]
+    fresh: bool,
     /// Listen on all addresses, as a container must; KV_PLAIN_HTTP_FROM still decides whom the nodes serve
     #[arg(long, env = "KV_PLAY_ALL_ADDRESSES", value_parser = FalseyValueParser::new())]
     all_addresses: bool,
@@ -71,12 +79,21 @@ pub(crate) struct PlayArgs {
 }
 
 impl PlayArgs {
-    fn count(&self) -> u16 {
-        self.sandbox.unwrap_or(NODES)
+    /// The number of nodes that found the cluster.
+    fn count(&self) -> usize {
+        self.sandbox.unwrap_or(NODES).into()
     }
 
-    fn addresses(&self) -> Vec<String> {
-        (0..self.count()).map(|place| format!("127.0.0.1:{}", self.nodes + place)).collect()
+    fn folder(&self) -> Folder<'_> {
+        Folder(&self.data)
+    }
+
+    fn port_of(&self, place: usize) -> u16 {
+        self.nodes + place as u16
+    }
+
+    fn address(&self, place: usize) -> String {
+        format!("127.0.0.1:{}", self.port_of(place))
     }
 
     /// Where the page and the nodes listen.
@@ -102,8 +119,12 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let page_port = page.as_ref().map(|_| args.port);
     check_ports(
         args.host(),
-        page_port.into_iter().chain((0..args.count()).map(|index| args.nodes + index)),
+        page_port.into_iter().chain((0..args.count()).map(|place| args.port_of(place))),
     )?;
+    let _lock = args.folder().lock()?;
+    if args.fresh {
+        args.folder().clear()?;
+    }
     let no_signals = |error| Exit::failed(format!("cannot handle signals: {error}"));
     let mut interrupt = signal(SignalKind::interrupt()).map_err(no_signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(no_signals)?;
@@ -117,40 +138,75 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
         serve_page(page.route("/play.json", get(Json(json!({ "console_port": console })))), args)
             .await?;
     }
-    // A signal during the start ends the start, and then everything.
-    let started = tokio::select! {
-        result = all_healthy(args) => result.map(|()| true),
-        node = playground.next_end(&mut children) => {
-            Err(Exit::failed(format!("{} did not start.{}", node.name, node.last_lines())))
-        }
-        _ = interrupt.recv() => Ok(false),
-        _ = terminate.recv() => Ok(false),
-    };
-    let mut running = match started {
-        Ok(started) => started,
-        Err(exit) => {
-            playground.stop().await;
-            return Err(exit);
-        }
-    };
-    if running {
-        say(&welcome(args, page_port.map(|_| console)));
-    }
-    while running {
+    let mut start = Box::pin(announce(&playground, page_port.map(|_| console)));
+    let mut is_starting = true;
+    let result = loop {
         tokio::select! {
-            node = playground.next_end(&mut children) => say(&format!("\n{}", node.message())),
-            _ = interrupt.recv() => running = false,
-            _ = terminate.recv() => running = false,
+            started = &mut start, if is_starting => match started {
+                Ok(()) => is_starting = false,
+                failed => break failed,
+            },
+            node = playground.next_end(&mut children) => if !is_starting {
+                say(&format!("\n{}", node.message()));
+            },
+            _ = interrupt.recv() => break Ok(()),
+            _ = terminate.recv() => break Ok(()),
         }
-    }
+    };
+    drop(start);
     say("\nstopping the nodes");
     playground.stop().await;
+    result
+}
+
+/// Says that everything runs, or what to do if the nodes do not. Fails only if there is nothing else to serve.
+async fn announce(playground: &Playground, console: Option<u16>) -> Result<(), Exit> {
+    let (args, mut formed) = (&playground.args, pin!(playground.form_cluster()));
+    let trouble = |what: &str| {
+        format!(
+            "{what}\nThe logs are in {}. If nothing else helps, this command deletes all keys and starts afresh:\n\n  {}\n",
+            args.data.display(),
+            fresh_command()
+        )
+    };
+    let go_on = |what: &str| {
+        say(&format!(
+            "\n{}\n{}\n  Ctrl-C stops kv play.\n",
+            trouble(what),
+            page_lines(args, console)
+        ));
+    };
+    let formed = match timeout(START_WAIT, &mut formed).await {
+        Ok(formed) => formed,
+        Err(_) => {
+            go_on(
+                "Still waiting for the nodes to form a cluster. If you have added a member by hand, start it.",
+            );
+            formed.await
+        }
+    };
+    match formed {
+        Ok(()) => say(&welcome(args, console, &playground.running().await)),
+        Err(why) if console.is_some() && args.sandbox.is_none() => go_on(&why),
+        Err(why) => return Err(Exit::failed(trouble(&why))),
+    }
     Ok(())
 }
 
+/// The command line of this process with `--fresh`, for a shell.
+fn fresh_command() -> String {
+    let is_plain = |it: char| it.is_alphanumeric() || "/.-_=:,".contains(it);
+    let quote = |word: &str| match word.chars().all(is_plain) {
+        true => format!("{word} "),
+        false => format!("'{}' ", word.replace('\'', r"'\''")),
+    };
+    let words = std::env::args_os().filter(|word| word != "--fresh");
+    words.map(|word| quote(&word.to_string_lossy())).collect::<String>() + "--fresh"
+}
+
 async fn listen_for_console(args: &PlayArgs) -> Result<(TcpListener, u16), Exit> {
-    let is_taken = args.port == CONSOLE_PORT
-        || (args.nodes..args.nodes + args.count()).contains(&CONSOLE_PORT);
+    let is_taken =
+        args.port == CONSOLE_PORT || (args.nodes..args.port_of(NODES_MAX)).contains(&CONSOLE_PORT);
     let port = args.console.unwrap_or(if is_taken { 0 } else { CONSOLE_PORT });
     let listener = match TcpListener::bind((args.host(), port)).await {
         Err(_) if args.console.is_none() => TcpListener::bind((args.host(), 0)).await,
@@ -190,37 +246,25 @@ fn check_ports(host: &str, ports: impl Iterator<Item = u16>) -> Result<(), Exit>
     Ok(())
 }
 
-/// Waits until every node is a member.
-async fn all_healthy(args: &PlayArgs) -> Result<(), Exit> {
-    let addresses = args.addresses();
-    let check =
-        move || addresses.iter().try_for_each(|it| probe::member_at(it).map(drop).ok_or(()));
-    match tokio::task::spawn_blocking(|| retry(START_WAIT, check)).await {
-        Ok(Ok(())) => Ok(()),
-        _ => Err(Exit::failed(format!(
-            "the nodes did not form a cluster within {START_WAIT:?}; their logs are in {}",
-            args.data.display()
-        ))),
-    }
+fn page_lines(args: &PlayArgs, console: Option<u16>) -> String {
+    let Some(console) = console else {
+        return "  The page    is missing from this build; cargo xtask play and cargo xtask install add it\n".into();
+    };
+    let from = args.page.as_ref().map(|folder| format!("  (from {})", folder.display()));
+    format!(
+        "  The page    http://127.0.0.1:{}{}\n  The console http://127.0.0.1:{console}  (break the real nodes here)\n",
+        args.port,
+        from.unwrap_or_default()
+    )
 }
 
-fn welcome(args: &PlayArgs, console: Option<u16>) -> String {
-    let mut text = String::from("\n  kv is running.\n\n");
-    if let Some(console) = console {
-        let from = args.page.as_ref().map(|folder| format!("  (from {})", folder.display()));
-        let from = from.unwrap_or_default();
-        text.push_str(&format!("  The page    http://127.0.0.1:{}{from}\n", args.port));
-        text.push_str(&format!(
-            "  The console http://127.0.0.1:{console}  (break the real nodes here)\n"
-        ));
-    } else {
-        text.push_str("  The page    is missing from this build; cargo xtask install adds it, and needs Node.js\n");
+fn welcome(args: &PlayArgs, console: Option<u16>, nodes: &[(String, String)]) -> String {
+    let mut text = format!("\n  kv is running.\n\n{}", page_lines(args, console));
+    for (index, (name, address)) in nodes.iter().enumerate() {
+        let label = if index == 0 { "The nodes" } else { "" };
+        text.push_str(&format!("  {label:<10}  http://{address}  ({name})\n"));
     }
-    for (index, address) in (1..).zip(args.addresses()) {
-        let label = if index == 1 { "The nodes" } else { "" };
-        text.push_str(&format!("  {label:<10}  http://{address}  (n{index})\n"));
-    }
-    let [first, second] = [0, 1].map(|place| format!("127.0.0.1:{}", args.nodes + place));
+    let [first, second] = [0, 1].map(|place| args.address(place));
     text.push_str(&format!(
         "\n  Store a value on one node and read it on another:\n\n    curl -X PUT http://{first}/items/foo -H 'Content-Type: application/json' -d '{{\"value\":\"bar\"}}'\n    curl http://{second}/items/foo\n\n  API reference   http://{first}/docs\n  Data and logs   {}\n\n  Ctrl-C stops everything.\n",
         args.data.display()

@@ -146,7 +146,10 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let recorder = Recorder::start(setup.data.clone()).map_err(threads)?;
     let (handle, mut ended) =
         driver::start(node, disk, clock, &limits, recorder.clone()).map_err(threads)?;
-    warn_about_overruled_options(config.clone(), &handle, args.restore.is_some());
+    // Only the nodes of `kv play` have a relay, and no user has chosen their options.
+    if args.relay.is_none() {
+        warn_about_overruled_options(config.clone(), &handle, args.restore.is_some());
+    }
 
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);

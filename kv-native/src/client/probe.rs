@@ -4,6 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use kv_core::model::status::NodeStatus;
+use kv_core::node::NotReady;
 use serde_json::Value;
 use ureq::http::Response;
 
@@ -48,6 +49,11 @@ pub(crate) fn member_at(address: &str) -> Option<Running> {
 pub(crate) fn is_without_cluster(address: &str) -> bool {
     let refusal = get(address, MEMBERSHIP).err().and_then(|it| serde_json::from_str(&it).ok());
     refusal.is_some_and(|it: Value| it["code"] == "not_member")
+}
+
+/// Whether a node answers at this address, and says that it was removed from its cluster.
+pub(crate) fn was_removed(address: &str) -> bool {
+    get(address, MEMBERSHIP).is_err_and(|refusal| refusal.contains(&NotReady::Removed.to_string()))
 }
 
 /// The status of the node at `HOST:PORT`, or why there is none.

@@ -96,7 +96,7 @@
         {/if}
       </aside>
     </div>
-    {#if change}<MemberChange {change} {latest} close={() => (change = null)} />{/if}
+    {#if change}<MemberChange {change} {latest} isPlay={!!cluster.playground} close={() => (change = null)} />{/if}
   {:else}
     <LoginOrHelp {cluster} />
   {/if}

@@ -21,7 +21,15 @@
     members: { name: string; partitions_before: number; partitions_after: number; keys_to_copy: number | null }[];
   }
 
-  const { change, latest, close }: { change: Change; latest: Report; close: () => void } = $props();
+  interface Props {
+    change: Change;
+    latest: Report;
+    /** Whether `kv play` serves the console, and can start a node. */
+    isPlay: boolean;
+    close: () => void;
+  }
+
+  const { change, latest, isPlay, close }: Props = $props();
   const { kind, name } = untrack(() => change);
   const attempt = new Attempt();
 
@@ -56,6 +64,16 @@
   async function carryOut() {
     if (step === 'add') added = (await call<{ name: string }>('v1/members', 'POST', { address })).name;
     else await call(`v1/members/${encodeURIComponent(name)}?force=${needsForce}`, 'DELETE');
+    await advance();
+  }
+
+  async function startNode() {
+    const members = latest.diagnosis.members.map((it) => it.name);
+    added = await call<string>('play/nodes', 'POST', members);
+    await advance();
+  }
+
+  async function advance() {
     [plan, step] = [null, step === 'add' && kind === 'replace' ? 'remove' : 'begun'];
     if (step === 'remove') await showPlan();
   }
@@ -70,12 +88,18 @@
   <form class="stack" onsubmit={submit}>
     {#if added}<p>{added} is a member now.</p>{/if}
     {#if step === 'add'}
-      <p>Start the new node with an empty data folder, and enter its address.</p>
+      {#if isPlay}
+        <button type="button" class="main" disabled={attempt.isBusy} onclick={() => attempt.run(startNode)}>
+          Start a node and add it
+        </button>
+      {/if}
+      <p>{isPlay ? 'Or start one yourself' : 'Start the new node'} with an empty data folder, and enter its address.</p>
+      <Command words={['node', '--listen', address || 'HOST:PORT']} />
       <div class="row" oninput={() => (plan = null)}>
         <input class="grow" aria-label="Address" placeholder="HOST:PORT" required bind:value={address} />
         <input class="grow" aria-label="Zone" placeholder="Its zone, for the plan" bind:value={zone} />
       </div>
-    {:else if step === 'remove' && name === latest.seen_by}
+    {:else if step === 'remove' && name === latest.seen_by && !isPlay}
       <p>{name} serves this console. Use another member to see the end of its removal.</p>
     {/if}
     {#if plan}
@@ -125,7 +149,7 @@
       {:else if step === 'begun' || latest.topology.progress}In progress: {latest.topology.progress
           ?? 'waiting for the next report'}.{/if}
     </p>
-    {#if step !== 'begun'}
+    {#if step !== 'begun' && !(isPlay && step === 'add' && !address)}
       <button class="main" disabled={attempt.isBusy || (plan !== null && needsForce && typed !== name)}>
         {!plan ? 'Show the plan' : step === 'add' ? 'Add it' : `Remove ${name}`}
       </button>

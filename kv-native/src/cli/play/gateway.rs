@@ -1,5 +1,5 @@
-//! The console's port under `kv play`. It takes the faults at `/play`, and passes `/v1` on to a node that runs, so
-//! any node can be killed. It refuses the same clients and origins as a node does.
+//! The console's port under `kv play`. It takes the faults at `/play`, and passes `/v1` on to a member that runs, so
+//! any node can be killed or removed. It refuses the same clients and origins as a node does.
 
 use std::sync::Arc;
 
@@ -11,9 +11,10 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName};
 use axum::middleware::map_response;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get};
+use axum::routing::{any, get, post};
 use axum::{Json, Router};
 use kv_core::model::error::{Code, RequestError, Unknown};
+use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -25,6 +26,7 @@ use crate::api::http::origin_guard::Guarded;
 use crate::api::http::page_files::PageFiles;
 use crate::api::http::{body, console};
 use crate::cli::{Exit, run_node};
+use crate::client::probe;
 use crate::server::config::LimitArgs;
 use crate::server::connections::{Connections, Peer};
 use crate::server::limits::{Claim, Class, Client, Program};
@@ -62,6 +64,7 @@ pub(super) fn serve(
     let security = Arc::new(security.map_err(Exit::misuse)?);
     let router = Router::new()
         .route("/play", get(describe).post(make_move))
+        .route("/play/nodes", post(add_node))
         .route("/v1/{*path}", any(pass_on).layer(map_response(mark)));
     let router = router.merge(console::routes(page)).with_state(playground);
     let handler =
@@ -85,12 +88,30 @@ async fn make_move(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Description>, Failure> {
-    let next = serde_json::from_slice(&body::small(&headers, body).await?);
-    let next = next.map_err(|error| {
-        Failure::new(Code::InvalidBody, format!("{error}; nothing was changed"))
-    })?;
+    let next = parse(&headers, body).await?;
     playground.make(next).await.map_err(|message| Failure::new(Code::InvalidRequest, message))?;
     Ok(describe(playground).await)
+}
+
+/// Takes the names of the members, which may need the user's token to be read, and answers with that of the new one.
+async fn add_node(
+    playground: State<Arc<Playground>>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<String>, Failure> {
+    let members: Vec<String> = parse(&headers, body).await?;
+    playground.add(&members).await.map(Json)
+}
+
+async fn parse<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Failure> {
+    serde_json::from_slice(&body::small(headers, body).await?)
+        .map_err(|error| Failure::new(Code::InvalidBody, format!("{error}; nothing was changed")))
+}
+
+/// The address of the first of these nodes that is a member, or else that of the first one.
+fn prefer_member(nodes: &[(String, String)]) -> Option<String> {
+    let member = nodes.iter().find(|(_, it)| nodes.len() == 1 || probe::member_at(it).is_some());
+    member.or_else(|| nodes.first()).map(|(_, address)| address.clone())
 }
 
 async fn pass_on(
@@ -99,13 +120,14 @@ async fn pass_on(
 ) -> Result<Response, Failure> {
     let (head, body) = request.into_parts();
     let wanted = head.headers.get(THROUGH);
-    let node =
-        playground.running().await.into_iter().find(|(name, _)| wanted.is_none_or(|it| it == name));
+    let mut nodes = playground.running().await;
+    nodes.retain(|(name, _)| wanted.is_none_or(|it| it == name));
+    let address = tokio::task::spawn_blocking(move || prefer_member(&nodes)).await.ok().flatten();
     let stopped = || {
         let who = if wanted.is_some() { "that node is not running" } else { "no node is running" };
         Failure::new(Code::NodeStopped, format!("{who}; nothing was changed"))
     };
-    let (_, address) = node.ok_or_else(stopped)?;
+    let address = address.ok_or_else(stopped)?;
     let invalid =
         || Failure::new(Code::InvalidRequest, "the request cannot be passed on; send it to a node");
     let body = body::up_to(BODY_BYTES_MAX, &head.headers, body).await.map_err(|_| invalid())?;

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
@@ -38,7 +37,7 @@ pub(crate) enum State {
 }
 
 pub(super) struct Ended {
-    pub(super) name: String,
+    name: String,
     status: ExitStatus,
     log: Log,
     restart: String,
@@ -46,30 +45,18 @@ pub(super) struct Ended {
 
 impl PlayNode {
     pub(super) fn start(args: &PlayArgs, place: usize, relay: SocketAddr) -> Result<Self, Exit> {
-        let name = name_at(place);
-        let failed = |action: &str, path: &Path, error: std::io::Error| {
-            let path = path.display();
-            Exit::failed(format!(
-                "cannot {action} {path}: {error}; choose another folder with --data DIR"
-            ))
-        };
-        std::fs::create_dir_all(&args.data).map_err(|error| failed("create", &args.data, error))?;
-        let log = Log(args.data.join(format!("{name}.log")));
+        let (name, folder) = (name_at(place), args.folder());
+        let (data, log) = (folder.data(place), folder.log(place));
         let program = std::env::current_exe().map_err(|error| {
             Exit::failed(format!("cannot find the path of this program: {error}"))
         })?;
-        let data = args.data.join(&name);
-        let mut options =
-            format!("node --name {name} --cluster {}", cluster_list(&args.addresses()));
-        if args.all_addresses {
-            options.push_str(&format!(" --listen {}:{}", args.host(), args.nodes + place as u16));
-        }
+        let options = format!("node --name {name} {}", network_options(args, place));
         let mut command = Command::new(&program);
         command.args(options.split(' ')).arg("--data").arg(&data);
         command.arg("--relay").arg(relay.to_string());
         command.envs(args.page.as_ref().map(|page| ("KV_PAGE", page)));
         // These nodes must not inherit variables that configure another node.
-        for variable in ["KV_LISTEN", "KV_ADVERTISE", "KV_JOIN", "PORT"] {
+        for variable in ["KV_LISTEN", "KV_ADVERTISE", "KV_JOIN", "KV_CLUSTER", "PORT"] {
             command.env_remove(variable);
         }
         let restart =
@@ -77,7 +64,7 @@ impl PlayNode {
         // Ctrl-C reaches only this process, which then stops the nodes.
         command.process_group(0);
         command.arg("--with-parent").stdin(Stdio::piped());
-        log.capture(&mut command).map_err(|error| failed("write", &log.0, error))?;
+        log.capture(&mut command).map_err(|error| folder.failed(&error))?;
         let process = Process::start(&mut command)
             .map_err(|error| Exit::failed(format!("cannot start {name}: {error}")))?;
         Ok(Self { name, process: Some(process), is_paused: false, log, restart })
@@ -113,21 +100,35 @@ impl PlayNode {
     }
 }
 
+/// Where a node listens, and how it finds the others.
+fn network_options(args: &PlayArgs, place: usize) -> String {
+    let (folder, listen) =
+        (args.folder(), format!("--listen {}:{}", args.host(), args.port_of(place)));
+    if place < args.count() && !folder.has_removed() {
+        let founders: Vec<String> = (0..args.count()).map(|it| args.address(it)).collect();
+        return format!("{listen} --cluster {}", cluster_list(&founders));
+    }
+    let others = folder.places(args.count()).into_iter().filter(|other| *other != place);
+    let others: Vec<String> = others.map(|other| args.address(other)).collect();
+    format!("{listen} --advertise {} --join {}", args.address(place), others.join(","))
+}
+
 impl Ended {
     pub(super) fn message(&self) -> String {
         let status = self.status;
         format!(
-            "{} has exited ({status}); the other nodes are still running.{}\nStart it again in the console, or with:\n\n  {}\n",
+            "{} has exited ({status}).{}\nStart it again in the console, or with:\n\n  {}\n",
             self.name,
-            self.last_lines(),
+            last_lines(&self.log),
             self.restart
         )
     }
+}
 
-    pub(super) fn last_lines(&self) -> String {
-        let lines = self.log.tail(LOG_LINES);
-        if lines.is_empty() { lines } else { format!(" The last lines of its log:{lines}") }
-    }
+/// The end of a node's log, to follow a sentence.
+pub(super) fn last_lines(log: &Log) -> String {
+    let lines = log.tail(LOG_LINES);
+    if lines.is_empty() { lines } else { format!(" The last lines of its log:{lines}") }
 }
 
 /// Stops the nodes, and kills those that do not stop in time.

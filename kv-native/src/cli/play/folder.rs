@@ -1,0 +1,77 @@
+//! The folder of `kv play`. It has a data folder and a log for each node, and keeps those of removed nodes in `removed`.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use super::NODES_MAX;
+use crate::cli::Exit;
+use crate::local::{Log, name_at};
+
+const REMOVED: &str = "removed";
+
+/// Nodes are given by their places: n1 has place 0.
+#[derive(Clone, Copy)]
+pub(super) struct Folder<'a>(pub(super) &'a Path);
+
+impl Folder<'_> {
+    pub(super) fn data(self, place: usize) -> PathBuf {
+        self.0.join(name_at(place))
+    }
+
+    pub(super) fn log(self, place: usize) -> Log {
+        Log(self.data(place).with_extension("log"))
+    }
+
+    /// The nodes to start: the founders, and those that were added to them.
+    pub(super) fn places(self, founders: usize) -> Vec<usize> {
+        (0..NODES_MAX).filter(|place| *place < founders || self.data(*place).exists()).collect()
+    }
+
+    /// Whether a node has ever been set aside. Empty founders must not found another cluster then.
+    pub(super) fn has_removed(self) -> bool {
+        self.0.join(REMOVED).exists()
+    }
+
+    /// Moves the data and the log of a stopped node away. After a removal by force, they may have the last copy of a
+    /// write. Returns their new folder.
+    pub(super) fn set_aside(self, place: usize) -> Result<PathBuf, Exit> {
+        let numbered = |number| self.0.join(REMOVED).join(format!("{}-{number}", name_at(place)));
+        let to = (1..u32::MAX).map(numbered).find(|it| !it.exists()).expect("a number is free");
+        fs::create_dir_all(self.0.join(REMOVED))
+            .and_then(|()| fs::rename(self.data(place), &to))
+            .and_then(|()| fs::rename(self.log(place).0, to.with_extension("log")))
+            .map_err(|error| self.failed(&error))?;
+        Ok(to)
+    }
+
+    /// Deletes all that `kv play` has written, and nothing else.
+    pub(super) fn clear(self) -> Result<(), Exit> {
+        let files = (0..NODES_MAX).flat_map(|place| [self.data(place), self.log(place).0]);
+        let mut files = files.chain([self.0.join(REMOVED)]).filter(|path| path.exists());
+        files
+            .try_for_each(
+                |it| if it.is_dir() { fs::remove_dir_all(it) } else { fs::remove_file(it) },
+            )
+            .map_err(|error| self.failed(&error))
+    }
+
+    /// Keeps any other `kv play` out of the folder until the result is dropped.
+    pub(super) fn lock(self) -> Result<fs::File, Exit> {
+        let folder = fs::create_dir_all(self.0).and_then(|()| fs::File::open(self.0));
+        let folder = folder.map_err(|error| self.failed(&error))?;
+        match folder.try_lock() {
+            Err(fs::TryLockError::WouldBlock) => {
+                Err(self.failed(&io::Error::other("another kv play uses it")))
+            }
+            // Some file systems cannot lock folders. The nodes have locks of their own.
+            _ => Ok(folder),
+        }
+    }
+
+    pub(super) fn failed(self, error: &io::Error) -> Exit {
+        let folder = self.0.display();
+        Exit::failed(format!(
+            "cannot write to {folder}: {error}; choose another folder with --data DIR"
+        ))
+    }
+}
