@@ -12,7 +12,7 @@
 FROM rust:1.95-slim-bookworm AS build
 # Node.js and npm, which build the page.
 COPY --from=node:22-bookworm-slim /usr/local /usr/local
-RUN rustup target add wasm32-unknown-unknown wasm32v1-none
+RUN rustup target add wasm32-unknown-unknown
 WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo

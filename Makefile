@@ -1,6 +1,6 @@
 # Short names for the commands of this project. The proxy runs in the foreground; Ctrl-C stops it.
 
-proxy = cargo run --release --package kv-native --bin kv -- proxy -p 8080 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003
+proxy = cargo run -- proxy -p 8080 127.0.0.1:9001 127.0.0.1:9002 127.0.0.1:9003
 
 # The data and logs of the servers on ports 9001 to 9003.
 export KV_HOME ?= $(CURDIR)/kv-data/make
@@ -19,8 +19,9 @@ install:
 run_proxy:
 	$(proxy)
 
-run: build
-	scripts/cluster-start.sh 3 9001 && $(proxy)
+run:
+	cargo build --bin kv
+	KV="$${CARGO_TARGET_DIR:-target}/debug/kv" scripts/cluster-start.sh 3 9001 && $(proxy)
 
 check:
 	cargo xtask lint && cargo xtask test

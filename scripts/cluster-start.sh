@@ -22,7 +22,7 @@ esac
 [ "$count" -ge 1 ] && [ "$count" -le 100 ] || die "cannot start $count nodes; choose from 1 to 100"
 [ "$first" -ge 1 ] && [ $((first + count)) -le 65536 ] || die "there are not $count ports from $first on; choose a lower first port"
 
-for profile in release play; do
+for profile in release debug; do
     built=$(dirname "$0")/../target/$profile/kv
     if [ -z "${KV:-}" ] && [ -x "$built" ]; then KV=$built; fi
 done

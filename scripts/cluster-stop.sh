@@ -6,7 +6,7 @@
 # KV_HOME selects the folder for data and logs, and KV the program. cluster-start.sh restarts the nodes.
 set -eu
 
-for profile in release play; do
+for profile in release debug; do
     built=$(dirname "$0")/../target/$profile/kv
     if [ -z "${KV:-}" ] && [ -x "$built" ]; then KV=$built; fi
 done

@@ -1,4 +1,4 @@
-# Runs the checks and tests on every change, and `cargo xtask soak` once a week.
+# Runs the checks and all tests on every change, in parallel jobs, and `cargo xtask soak` once a week.
 name: test
 
 on:
@@ -23,6 +23,8 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15]
+        # `quick` is lint and the quick tier. The others are the areas of the full tier.
+        part: [quick, core, sim, stage, unit, wasm, page, nodes, browser]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 180
     steps:
@@ -33,18 +35,25 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
         with:
+          key: ${{ matrix.part }}
           cache-directories: ~/.cache/kv
       - name: Allow network namespaces, and choose the browser that fits the installed driver
         if: runner.os == 'Linux'
         run: |
+          sudo apt-get update -qq # Set-up unpacks Prometheus, and never calls sudo without a terminal.
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
           echo "KV_CHROMIUM=$(command -v google-chrome)" >>"$GITHUB_ENV"
       - name: Choose the browser
         if: runner.os == 'macOS'
         run: echo "KV_CHROMIUM=/Applications/Google Chrome.app/Contents/MacOS/Google Chrome" >>"$GITHUB_ENV"
+      - run: brew install prometheus
+        if: runner.os == 'macOS' && matrix.part == 'nodes'
       - run: .ci/run
+        if: matrix.part == 'quick'
+      - run: cargo xtask test --full ${{ matrix.part }}
+        if: matrix.part != 'quick'
       - run: cargo xtask soak
-        if: github.event_name == 'schedule' && runner.os == 'Linux'
+        if: github.event_name == 'schedule' && runner.os == 'Linux' && matrix.part == 'quick'
 
   # kv does not run on Windows, but xtask must compile there to point to WSL.
   windows:

@@ -2,8 +2,8 @@
 //!
 //! A checker that has never found anything proves nothing. With the cargo feature `bugs`, a test can inject bugs into
 //! its own thread, and the page switches off rules with them. The affected code calls
-//! [`is_injected`]. Without the feature, that is `false` at compile time, and the bugs are not in the
-//! build.
+//! [`is_injected`]. Unless the build [supports them](IS_SUPPORTED), that is `false` at compile time, and the bugs
+//! are not in it.
 //!
 //! To add a bug, append it to [`Bug`] and to one of its lists, and check [`is_injected`] in the code that
 //! it affects. `bugs.rs` and `drills.rs` in `kv-sim/tests`, and `kv-core/tests/raft/bugs.rs`, then
@@ -300,8 +300,10 @@ impl Constant {
         [(Self::TimerSpread, "timer_spread"), (Self::FilterBits, "filter_bits")];
 }
 
-/// Whether this build can inject bugs.
-pub const IS_SUPPORTED: bool = cfg!(feature = "bugs");
+/// Whether this build can inject bugs. A native release build never can, even if another package of the workspace has
+/// enabled the feature.
+pub const IS_SUPPORTED: bool =
+    cfg!(all(feature = "bugs", any(debug_assertions, target_arch = "wasm32")));
 
 /// A set of bugs, and the constants that are altered. Only the build that has encoded it can interpret it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -350,7 +352,7 @@ impl Bugs {
     }
 
     /// Does some work with these bugs instead of those of the thread. An empty set changes nothing, and
-    /// neither does any set in a build without the feature `bugs`.
+    /// neither does any set in a build that does not support them.
     pub fn during<T>(self, work: impl FnOnce() -> T) -> T {
         #[cfg(feature = "bugs")]
         if self != Self::default() {
@@ -520,13 +522,14 @@ std::thread_local! {
 /// Injects a bug into every node that this thread runs. It replaces the previous one.
 #[cfg(feature = "bugs")]
 pub fn inject(bug: Option<Bug>) {
+    assert!(bug.is_none() || IS_SUPPORTED, "use `--profile search` instead of `--release`");
     INJECTED.set(Bugs::default().with_only(bug.map(|bug| bug as u8)));
 }
 
 /// Whether this bug is injected.
 #[cfg(feature = "bugs")]
 pub(crate) fn is_injected(bug: Bug) -> bool {
-    INJECTED.get().contains(bug)
+    IS_SUPPORTED && INJECTED.get().contains(bug)
 }
 
 /// Whether this bug is injected. In this build, it never is.
@@ -538,7 +541,7 @@ pub(crate) const fn is_injected(_: Bug) -> bool {
 /// The value of a constant: the usual one, unless it is altered.
 #[cfg(feature = "bugs")]
 pub(crate) fn altered(constant: Constant, usual: u64) -> u64 {
-    INJECTED.get().constant(constant).map_or(usual, u64::from)
+    INJECTED.get().constant(constant).filter(|_| IS_SUPPORTED).map_or(usual, u64::from)
 }
 
 /// The value of a constant. In this build, it is always the usual one.

@@ -16,7 +16,7 @@ fn threads() -> usize {
     given.or_else(|| std::thread::available_parallelism().ok()).map_or(1, usize::from)
 }
 
-/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+/// Chooses the size of a test: a small one for `cargo xtask test`, or a large one for `cargo xtask soak`.
 fn test_or_soak<T>(small: T, full: T) -> T {
     if std::env::var_os("KV_SOAK").is_some() { full } else { small }
 }

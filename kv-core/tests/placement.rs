@@ -47,6 +47,7 @@ fn has_ninths(layout: &Layout) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_members_of_each_zone_store_equal_shares() {
     for zones in ["abcabcabc", "aaabbbccc", "abbacccab"] {
         let layout = grown(zones, ClusterVersion::NEWEST);

@@ -437,6 +437,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn only_a_limited_number_of_clients_wait_for_a_paused_node() {
         let workload = Workload { clients: 1_000, per_second: 10_000, ..Workload::default() };
         // The clients soon give up and send new requests.

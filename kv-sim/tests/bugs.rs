@@ -1,6 +1,6 @@
 //! Injects every known bug, and checks that a search finds it.
 //!
-//! `bugs.txt` records the attack and the seed that found each bug. `cargo xtask test` tries these first, and
+//! `bugs.txt` records the attack and the seed that found each bug. `cargo xtask test --full` tries these first, and
 //! shrinks the runs of two bugs. `cargo xtask soak` searches from the first seed, and shrinks all runs. An
 //! outdated record only makes the test slower; `UPDATE=1` renews it. `BUG=NAME` selects one bug.
 
@@ -26,7 +26,7 @@ const PROMISED_TOO_EARLY: [Bug; 3] =
 /// The number of seeds within which a bug must be found.
 const SEEDS_MAX: u64 = 300;
 
-/// The bugs whose runs even `cargo xtask test` shrinks.
+/// The bugs whose runs even `cargo xtask test --full` shrinks.
 const SAMPLE: [Bug; 2] = [Bug::QuorumOneTooSmall, Bug::AcknowledgeBeforeSync];
 
 /// Has a line for each bug: its name, a position in [`plans_for`], and a seed.
@@ -229,6 +229,7 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_injected_bug_is_found_and_shrunk() {
     let (mut missed, mut record) = (Vec::new(), String::new());
     let mut rows = String::from(

@@ -132,6 +132,7 @@ fn a_slow_disk_delays_writes_but_not_reads() {
 
 /// A node with a flipped bit refuses to start, refuses the read, or returns the correct value.
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_is_detected_or_harmless() {
     let mut world = node_with_keys(1, 10);
     world.act(Action::Crash { node: 0 }).unwrap();
@@ -186,6 +187,7 @@ fn a_misdirected_read_is_detected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_failed_sync_halts_the_node_and_loses_no_acknowledged_write() {
     for seed in 0..20 {
         let mut world = node_with_keys(seed, 4);
@@ -244,6 +246,7 @@ fn spoil_tables(world: &mut World, node: u16, how: BadSector) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_in_bad_sectors_come_back_from_other_replicas() {
     for keyspace in [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong] {
         let intact = cluster_with_tables(keyspace);
@@ -284,6 +287,7 @@ fn damage_that_another_keyspace_meets_is_repaired_in_a_shard_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_intact_replica_is_enough_to_repair_the_tables_of_the_other_two() {
     for keyspace in [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong] {
         let mut world = cluster_with_tables(keyspace);
@@ -297,6 +301,7 @@ fn one_intact_replica_is_enough_to_repair_the_tables_of_the_other_two() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn files_of_jobs_interrupted_by_a_crash_are_removed_at_the_next_start() {
     let (mut left, mut removed) = (0, 0);
     for seed in 0..30 {
@@ -361,6 +366,7 @@ fn a_full_disk_refuses_strong_writes_and_serves_strong_reads() {
 
 /// All requests go to the first node, and each node has the full disk once, so it may be the leader or not.
 #[test]
+#[ignore = "slow"]
 fn one_full_disk_of_three_does_not_affect_clients() {
     for full in 0..3 {
         let mut world = cluster_with(7, 3, 2);

@@ -38,72 +38,86 @@ fn check(promise: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn answers_agree_with_a_model() {
     check("answers");
 }
 
 #[test]
+#[ignore = "slow"]
 fn watches_deliver_or_end() {
     check("watches");
 }
 
 #[test]
+#[ignore = "slow"]
 fn healthy_nodes_make_progress() {
     check("progress");
 }
 
 #[test]
+#[ignore = "slow"]
 fn ready_nodes_serve() {
     check("ready");
 }
 
 #[test]
+#[ignore = "slow"]
 fn what_is_admitted_finishes() {
     check("admission");
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_bad_member_does_not_slow_the_rest() {
     check("one bad member");
 }
 
 #[test]
+#[ignore = "slow"]
 fn everything_keeps_its_copies() {
     check("copies");
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_that_differ_are_found() {
     check("agreement");
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_data_is_cleaned_up() {
     check("clean-up");
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_status_is_honest() {
     check("status");
 }
 
 #[test]
+#[ignore = "slow"]
 fn nobody_is_served_without_rights() {
     check("access");
 }
 
 #[test]
+#[ignore = "slow"]
 fn lifetimes_end_on_time() {
     check("time");
 }
 
 #[test]
+#[ignore = "slow"]
 fn clusters_survive_upgrades_restores_and_recoveries() {
     check("operations");
 }
 
 /// These runs are beyond the few seeds that every test run tries.
 #[test]
+#[ignore = "slow"]
 fn runs_that_once_failed_keep_their_promises() {
     for (name, seed, situation) in [
         ("watch across restarts", 8, "a forwarded request is repeated before its refusal arrives"),
@@ -147,6 +161,7 @@ fn runs_that_once_failed_keep_their_promises() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_bug_that_breaks_a_promise_is_found() {
     let escapes = |bug: &Bug| {
         let drill =

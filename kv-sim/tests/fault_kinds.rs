@@ -16,6 +16,12 @@ use crate::bugs::sloppy;
 use crate::test_or_soak;
 
 #[test]
+fn there_is_no_violation_in_the_first_runs() {
+    check_seeds("the first runs", vec![1, 2], &Plan { varied: true, ..Plan::default() });
+}
+
+#[test]
+#[ignore = "slow"]
 fn there_is_no_violation_with_all_kinds_of_faults_and_requests() {
     let seeds = seeds(100);
     let many = seeds.len() >= SEEDS_MIN;
@@ -25,12 +31,14 @@ fn there_is_no_violation_with_all_kinds_of_faults_and_requests() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn there_is_no_violation_while_partitions_move() {
     let plan = Plan { moves: true, varied: true, ..Plan::default() };
     check_seeds("moving partitions", seeds(30), &plan);
 }
 
 #[test]
+#[ignore = "slow"]
 fn there_is_no_violation_while_settings_change_all_the_time() {
     let plan = Plan { settings_every: Some(Micros::from_millis(50)), ..Plan::default() };
     check_seeds("changing settings", seeds(80).into_iter().step_by(8).collect(), &plan);
@@ -38,6 +46,7 @@ fn there_is_no_violation_while_settings_change_all_the_time() {
 
 /// Reads may then miss writes, but no acknowledged write is lost, and all owners converge.
 #[test]
+#[ignore = "slow"]
 fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
     let plan = Plan { faults: "crash,pause,cut,loss,drift".parse().unwrap(), ..sloppy(2) };
     check_seeds("sloppy quorums", seeds(30), &plan);
@@ -45,6 +54,7 @@ fn no_write_is_lost_while_other_nodes_stand_in_for_owners() {
 
 /// Some bugs show only if little else goes wrong.
 #[test]
+#[ignore = "slow"]
 fn there_is_no_violation_with_a_single_kind_of_fault() {
     for kind in KINDS {
         let plan = Plan { faults: kind.parse().unwrap(), ..Plan::default() };
@@ -54,6 +64,7 @@ fn there_is_no_violation_with_a_single_kind_of_fault() {
 
 /// If a search is restricted to some kinds of faults, these occur more often.
 #[test]
+#[ignore = "slow"]
 fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
     let faults = "wipe,drift".parse().unwrap();
     let mut injected = 0;
@@ -108,6 +119,7 @@ fn seeds(count: u64) -> Vec<u64> {
 
 /// The number of actions in a run is limited, and some must be left to end all faults.
 #[test]
+#[ignore = "slow"]
 fn an_attack_with_very_many_rounds_leaves_enough_actions_to_end_all_faults() {
     let plan = Plan { rounds: 10_000, nodes: Some(3), per_second: Some(1), ..Plan::default() };
     let report = trial::of_seed(2, &plan).unwrap();
@@ -117,6 +129,7 @@ fn an_attack_with_very_many_rounds_leaves_enough_actions_to_end_all_faults() {
 
 /// A world keeps only the latest thousand operations, but the checkers need all.
 #[test]
+#[ignore = "slow"]
 fn no_operation_is_missed_under_the_heaviest_load() {
     let plan = Plan { rounds: 4, per_second: Some(10_000), ..Plan::default() };
     let operations = (0..6).map(|seed| trial::of_seed(seed, &plan).unwrap().operations);
@@ -131,6 +144,7 @@ fn quorums(read: u64, write: u64, property: Property) -> Plan {
 }
 
 #[test]
+#[ignore = "slow"]
 fn quorums_that_do_not_overlap_cause_violations_that_shrink_to_a_few_actions() {
     for property in [Property::Latest, Property::Sessions] {
         let failed = (0..20).filter_map(|seed| {

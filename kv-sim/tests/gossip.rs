@@ -18,6 +18,7 @@ fn count(world: &World, event: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hundred_nodes_with_slow_links_do_not_suspect_each_other() {
     let mut world = cluster(100);
     act(&mut world, "network latency=220ms");
@@ -26,6 +27,7 @@ fn a_hundred_nodes_with_slow_links_do_not_suspect_each_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_heartbeat_reaches_a_hundred_nodes_within_five_rounds() {
     let mut world = cluster(100);
     world.act(Action::Pause { node: 99 }).unwrap();
@@ -37,6 +39,7 @@ fn a_heartbeat_reaches_a_hundred_nodes_within_five_rounds() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changing_the_settings_of_gossip_causes_no_suspicion() {
     let mut world = cluster(30);
     for (node, interval) in (0..).zip([20_000, 100, 3_000, 200]) {

@@ -30,6 +30,7 @@ fn journals(world: &World) -> impl Iterator<Item = &Recorder> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_journal_is_replayed_to_the_same_hash() {
     let (mut openings, mut inputs) = (0, 0);
     let scale = test_or_soak(1, 4);
@@ -64,6 +65,7 @@ fn short_journal() -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_damaged_journal_is_refused_with_the_position() {
     let journal = short_journal();
     assert!(is_journal(&journal) && replay(&journal).is_ok());
@@ -87,6 +89,7 @@ fn a_damaged_journal_is_refused_with_the_position() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_intact_part_of_a_truncated_journal_is_replayed() {
     let journal = short_journal();
     let complete = replay(&journal).unwrap();

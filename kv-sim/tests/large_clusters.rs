@@ -46,6 +46,7 @@ fn trusted(world: &World, node: u16) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_cluster_uses_few_links_and_its_groups_sleep() {
     let mut world = idle_cluster(1);
     let before = leaders(&world);
@@ -57,6 +58,7 @@ fn an_idle_cluster_uses_few_links_and_its_groups_sleep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sleeping_leader_is_replaced_if_it_crashes_or_is_cut_off() {
     for seed in 1..=6 {
         let idle = idle_cluster(seed);
@@ -79,6 +81,7 @@ fn a_sleeping_leader_is_replaced_if_it_crashes_or_is_cut_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn followers_that_restart_do_not_depose_a_sleeping_leader() {
     let mut world = idle_cluster(1);
     let before = leaders(&world);
@@ -92,6 +95,7 @@ fn followers_that_restart_do_not_depose_a_sleeping_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_on_the_same_side_of_a_partition_trust_each_other() {
     let idle = idle_cluster(1);
     for sides in [2, 4, 5] {
@@ -107,6 +111,7 @@ fn members_on_the_same_side_of_a_partition_trust_each_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_is_cut_off_from_its_partners_finds_others() {
     let mut idle = idle_cluster(1);
     let directions = gossip(&mut idle);

@@ -11,6 +11,7 @@ use kv_sim::share_link;
 use kv_sim::trial::{self, Schedule};
 
 #[test]
+#[ignore = "slow"]
 fn runs_that_once_failed_have_no_violation() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/links");
     let mut count = 0;

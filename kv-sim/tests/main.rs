@@ -29,7 +29,7 @@ fn act(world: &mut World, commands: &str) {
     commands.split(';').for_each(|it| world.act(Action::parse(world, it).unwrap()).expect(it));
 }
 
-/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+/// Chooses the size of a test: a small one for `cargo xtask test`, or a large one for `cargo xtask soak`.
 fn test_or_soak<T>(small: T, full: T) -> T {
     if std::env::var_os("KV_SOAK").is_some() { full } else { small }
 }

@@ -56,6 +56,7 @@ macro_rules! test_folders {
 test_folders!(quorum, membership, failure, settings, recovery, strong, causal);
 
 #[test]
+#[ignore = "slow"]
 fn a_trial_can_be_converted_to_a_script() {
     for seed in 0..12 {
         let moves = seed % 2 == 0;

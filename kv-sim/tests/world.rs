@@ -40,6 +40,7 @@ fn state(world: &World) -> (Mono, u64, u64, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_join_together_share_a_few_layout_changes() {
     const NODES: u16 = 50;
     let mut world = world(SimConfig { nodes: NODES, ..SimConfig::default() });
@@ -60,6 +61,7 @@ fn nodes_that_join_together_share_a_few_layout_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn equal_seeds_give_equal_runs_and_other_seeds_other_runs() {
     let hash = |seed| nemesis::run(seed, 30).unwrap().hash();
     assert_eq!(hash(1), hash(1));
@@ -67,6 +69,7 @@ fn equal_seeds_give_equal_runs_and_other_seeds_other_runs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_is_the_same_at_once_in_slices_and_event_by_event() {
     let until = Mono(5 * SECOND);
     let mut at_once = world(busy(1));
@@ -104,6 +107,7 @@ fn a_clone_takes_the_same_course_if_it_gets_the_same_actions() {
 
 /// Actions can happen at any moment, even between two simultaneous events.
 #[test]
+#[ignore = "slow"]
 fn an_interactive_run_can_be_replayed_from_its_share_link() {
     for seed in 0..20 {
         let mut rng = Rng::new(seed);
@@ -147,6 +151,7 @@ fn a_run_that_ends_between_two_events_can_be_replayed_in_slices() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_added_node_joins_and_no_request_fails() {
     let mut world = after_seconds(5, busy(4));
     let added = world.nodes();
@@ -173,6 +178,7 @@ fn looking_at_a_key_does_not_use_up_a_misread() {
 
 /// They change only when the requests are sent, because a client waits for each answer.
 #[test]
+#[ignore = "slow"]
 fn loss_and_latency_do_not_change_the_requests_of_clients() {
     let requests = |loss, latency_max| {
         let network = NetworkConfig { loss, latency_max, ..NetworkConfig::default() };
@@ -197,6 +203,7 @@ fn loss_and_latency_do_not_change_the_requests_of_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_does_one_operation_at_a_time_and_writes_unique_values() {
     let workload = Workload { clients: 30, per_second: 500, ..Workload::default() };
     let mut world = after_seconds(2, SimConfig { workload, ..busy(5) });
@@ -263,6 +270,7 @@ fn lost_messages_stay_listed_until_they_would_have_arrived() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn events_and_operations_are_numbered_without_gaps() {
     let world = after_seconds(60, busy(4));
     let first = world.trace_since(0).next().unwrap().index;
@@ -389,6 +397,7 @@ fn a_single_message_can_be_lost_or_delayed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn messages_to_a_paused_node_stay_under_way_until_it_resumes_or_crashes() {
     for end in [Action::Resume { node: 1 }, Action::Crash { node: 1 }, Action::Wipe { node: 1 }] {
         let mut world = after_seconds(3, busy(6));
@@ -403,6 +412,7 @@ fn messages_to_a_paused_node_stay_under_way_until_it_resumes_or_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_monotonic_clock_of_a_node_never_goes_back_even_after_a_restart() {
     for seed in 0..20 {
         let mut rng = Rng::new(seed);

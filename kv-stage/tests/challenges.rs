@@ -8,6 +8,7 @@ use kv_stage::challenge::{Core, Game, Solution, Status, grade, verify, verify_va
 use crate::{Reader, assert_has, example, script, scripts, test_or_soak};
 
 #[test]
+#[ignore = "slow"]
 fn each_solution_wins_while_doing_nothing_and_the_correct_core_do_not() {
     let challenges = scripts("lessons/challenges");
     for (name, text) in &challenges {
@@ -18,6 +19,7 @@ fn each_solution_wins_while_doing_nothing_and_the_correct_core_do_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_variant_can_be_solved() {
     let mut failures = Vec::new();
     for (name, text) in scripts("lessons/challenges") {
@@ -37,6 +39,7 @@ fn each_variant_can_be_solved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_moves_of_a_friend_seldom_solve_a_variant() {
     let mut copied = Vec::new();
     for (name, source) in scripts("lessons/challenges") {
@@ -63,6 +66,7 @@ fn the_example_for_teachers_is_sound() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_rules_that_no_built_in_challenge_removes_can_be_exploited_too() {
     let quorum = text("stale-read")
         .replace("read_quorum=1", "")
@@ -97,6 +101,7 @@ fn moves_that_miss_the_point_do_not_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn settings_that_are_nearly_right_get_a_counterexample() {
     for (name, moves, reason) in [
         ("two-crashes", "set replicas 5; set read_quorum 3", "The read was stale."),
@@ -112,6 +117,7 @@ fn settings_that_are_nearly_right_get_a_counterexample() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_attack_begins_only_when_the_settings_are_confirmed() {
     let mut game = Game::new(&text("two-crashes"), Core::AsWritten).unwrap();
     game.replay(&["set replicas 5".into(), "set read_quorum 3".into()]).unwrap();
@@ -124,6 +130,7 @@ fn an_attack_begins_only_when_the_settings_are_confirmed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_that_does_not_follow_the_rules_is_rejected_with_the_reason() {
     let honest = solution("stale-read", "cut n1 n3; write phone; read laptop");
     let edited = |from, to| Solution { source: honest.source.replace(from, to), ..honest.clone() };
@@ -152,6 +159,7 @@ fn a_link_that_does_not_follow_the_rules_is_rejected_with_the_reason() {
 
 /// The stage must show the game that was checked, and a link must repeat it, whatever was undone on the way.
 #[test]
+#[ignore = "slow"]
 fn random_games_replay_exactly_and_never_beat_the_correct_core() {
     for (name, text) in scripts("lessons/challenges") {
         for seed in 0..test_or_soak(4, 200) {

@@ -130,6 +130,7 @@ fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
     let mut tape = lab(5);
     tape.give("load any 200; add", 15_000);

@@ -6,6 +6,7 @@ use kv_stage::scene::State;
 use crate::{Reader, assert_has, lab};
 
 #[test]
+#[ignore = "slow"]
 fn each_fault_leaves_a_badge_at_once_and_can_be_provoked() {
     let effects = [
         ("fast", "The phone got … error"),
@@ -45,6 +46,7 @@ fn damage_is_reported_although_no_client_has_read_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_button_of_the_lab_aims_at_a_node_that_matters() {
     let mut tape = lab(9);
     let scene = tape.look();

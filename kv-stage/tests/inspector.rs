@@ -96,6 +96,7 @@ fn a_forced_timeout_chooses_the_next_leader() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_verdict_follows_the_core_if_a_rule_is_off() {
     let text = script("lessons/challenges", "figure-8");
     let [without, with] = [Core::AsWritten, Core::Correct].map(|core| {
@@ -124,6 +125,7 @@ fn the_verdict_follows_the_core_if_a_rule_is_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_granted_vote_is_given_and_inspecting_changes_nothing() {
     let mut votes = 0;
     for seed in 0..test_or_soak(2, 40) {

@@ -1,6 +1,6 @@
 //! Plays the lessons of the page, and tests the format in which they are written.
 //!
-//! With `--nocapture`, the first test prints what a reader is told. `LESSON_SEEDS=50` tries more seeds.
+//! With `--nocapture`, the test of all lessons prints what a reader is told. `LESSON_SEEDS=50` tries more seeds.
 
 use std::sync::LazyLock;
 
@@ -32,6 +32,14 @@ static LESSONS: LazyLock<Vec<(String, String, Played)>> = LazyLock::new(|| {
 });
 
 #[test]
+fn the_right_answers_of_every_sixth_lesson_are_what_the_core_does() {
+    for (name, text) in scripts("lessons").into_iter().step_by(6) {
+        play(&text).unwrap_or_else(|error| panic!("{name}, {error}"));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_right_answers_of_all_lessons_are_what_the_core_does() {
     let mut failures = Vec::new();
     for (name, _, played) in LESSONS.iter() {
@@ -45,6 +53,7 @@ fn the_right_answers_of_all_lessons_are_what_the_core_does() {
 
 /// The reader takes in 200 words a minute, and then watches each step at its normal speed.
 #[test]
+#[ignore = "slow"]
 fn every_lesson_takes_under_three_minutes_and_names_its_sources() {
     for (name, text, played) in LESSONS.iter() {
         for keyword in ["term", "about", "paper", "source", "$"] {
@@ -61,6 +70,7 @@ fn every_lesson_takes_under_three_minutes_and_names_its_sources() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lessons_do_not_depend_on_a_lucky_seed() {
     let seeds =
         std::env::var("LESSON_SEEDS").map_or_else(|_| test_or_soak(2, 5), |it| it.parse().unwrap());
@@ -75,6 +85,7 @@ fn lessons_do_not_depend_on_a_lucky_seed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
     assert_told(&[
         (
@@ -93,6 +104,7 @@ fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn marks_are_traced_to_their_causes() {
     assert_told(&[
         ("repair", "n1 sent n3 a repair: n3 lost power … before eggs was written … a read"),
@@ -158,6 +170,7 @@ fn the_example_for_teachers_plays() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_are_reported_with_their_line() {
     for (right, wrong, message) in [
         ("told phone milk", "told phone eggs", "line 8: this answer is marked as right, but"),

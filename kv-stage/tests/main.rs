@@ -118,7 +118,7 @@ fn assert_has(text: &str, pattern: &str) {
     assert!(text.lines().any(|line| matches(line).is_some()), "no `{pattern}` in:\n{text}");
 }
 
-/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+/// Chooses the size of a test: a small one for `cargo xtask test`, or a large one for `cargo xtask soak`.
 fn test_or_soak<T>(small: T, full: T) -> T {
     if std::env::var_os("KV_SOAK").is_some() { full } else { small }
 }

@@ -27,6 +27,7 @@ fn figure(scene: &Scene) -> (&str, Tone) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_counter_loses_additions_unless_its_writes_are_conditional() {
     let race = "Ann: count 10; Bob: count 10; until finished; check saved is 20";
     for keyspace in ["eventual", "causal", "strong"] {
@@ -51,6 +52,7 @@ fn a_cart_keeps_all_items_through_a_partition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_loss_of_a_leader_is_not_taken_for_lost_writes() {
     let mut tape = lab(5);
     tape.give(
@@ -65,6 +67,7 @@ fn the_loss_of_a_leader_is_not_taken_for_lost_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn transfers_keep_the_total_only_with_conditional_writes() {
     let race = "show strong left right; Ann: transfer 20; Bob: transfer 20; until finished";
     let scene = play(&format!("slide conditional 1; {race}"));
@@ -76,6 +79,7 @@ fn transfers_keep_the_total_only_with_conditional_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_frozen_holder_writes_in_the_lab_unless_it_is_fenced() {
     for (fencing, result) in [(0, "1 stale write accepted"), (1, "1 stale write refused")] {
         let mut tape = lab(5);
@@ -90,6 +94,7 @@ fn a_frozen_holder_writes_in_the_lab_unless_it_is_fenced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watcher_misses_changes_unless_it_resumes() {
     let outage = "show strong hits; Bob: watch; run 1s; Ann: count 3; until finished; Bob: cut; Ann: count 4; \
                   until finished; Bob: reconnect; run 8s";
@@ -105,6 +110,7 @@ fn a_watcher_misses_changes_unless_it_resumes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_requests_of_all_purposes_pass_the_checkers_and_can_be_written_as_commands() {
     for orders in [
         "show eventual a; phone: count 8; laptop: count 8",
@@ -148,6 +154,7 @@ fn regions_slow_down_only_the_links_between_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_sequence_of_orders_stops_the_lab() {
     let commands = "phone: count; laptop: count 3; phone: shop; laptop: transfer; phone: lock; laptop: lock 2; \
         laptop: watch; phone: freeze; phone: wake; laptop: cut; laptop: reconnect; phone: stop; phone: save x; \
@@ -165,6 +172,7 @@ fn no_sequence_of_orders_stops_the_lab() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_failures_of_clients_and_regions_end_only_with_their_cures() {
     for (name, cures, without) in [
         ("lock", &["fencing"][..], 0),

@@ -19,6 +19,7 @@ fn moment(tape: &mut Tape) -> Scene {
 }
 
 #[test]
+#[ignore = "slow"]
 fn going_back_shows_the_same_frames_including_what_the_reader_did() {
     let (mut tape, mut scenes) = (lab(5), Vec::new());
     let commands = ["power n2", "phone: save eggs", "add", "fault n1 misread", "laptop: look"];
@@ -39,6 +40,7 @@ fn going_back_shows_the_same_frames_including_what_the_reader_did() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_recipient_sees_what_the_sender_saw() {
     let mut causal = lab(5);
     causal.give("show causal note; phone: save hello; power n4", 700);
@@ -60,6 +62,7 @@ fn the_recipient_sees_what_the_sender_saw() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slider_replays_a_demo_with_the_same_moves() {
     let mut sender = lab(3);
     let scene = sender.give(STALE_READ, 500);
@@ -75,6 +78,7 @@ fn a_slider_replays_a_demo_with_the_same_moves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
     let is_broken = |tape: &mut Tape| matches!(tape.details(Panel::Checks), Details::Checks(it) if it[0].result == "broken");
     let mut tape = lab(3);
@@ -102,6 +106,7 @@ fn a_twin_gets_the_same_commands_and_leaves_the_original_as_it_was() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lesson_made_of_a_run_repeats_it_exactly_and_follows_its_keys() {
     let mut world =
         World::new(SimConfig::default().with_pairs(&[("per_second", "5")]).unwrap()).unwrap();
@@ -125,6 +130,7 @@ fn a_lesson_made_of_a_run_repeats_it_exactly_and_follows_its_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn hostile_commands_are_refused_or_harmless() {
     let list = |text: &'static str| text.split(',').collect::<Vec<_>>();
     let words = list(

@@ -11,6 +11,7 @@ use crate::{Reader, assert_has, lab, pick, script, scripts, test_or_soak};
 
 /// The conclusions of a story say that it fails without its cure, and holds with it.
 #[test]
+#[ignore = "slow"]
 fn each_famous_failure_happens_and_is_cured_with_any_seed() {
     let mut failures = Vec::new();
     for (name, text) in scripts("lessons/failures") {
@@ -55,6 +56,7 @@ fn each_keyspace_offers_its_rules_with_their_lines_of_source() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_runs_part_only_when_the_rule_matters() {
     let mut tape = lab(3);
     let scene = tape.give("switch siblings; phone: look; phone: save eggs; laptop: look", 2_000);
@@ -90,6 +92,7 @@ fn the_runs_part_only_when_the_rule_matters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
     let mut story = Tape::new(&script("lessons/failures", "last-write"), 0).unwrap();
     story.finish();
@@ -108,6 +111,7 @@ fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_broken_guarantee_is_shown_as_a_result() {
     let mut tape = lab(3);
     tape.give("show strong cart; clients phone@n1 laptop@n2; phone: save milk", 2_000);
@@ -119,6 +123,7 @@ fn a_broken_guarantee_is_shown_as_a_result() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_rules_may_be_off_under_random_clicks() {
     let moves = [
         "power n1",
@@ -157,6 +162,7 @@ fn any_rules_may_be_off_under_random_clicks() {
 
 /// The famous failures show the other rules. Each case has its rule, its moves, and what holds only without the rule.
 #[test]
+#[ignore = "slow"]
 fn each_rule_makes_a_difference() {
     let cases = [
         (

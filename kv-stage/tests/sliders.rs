@@ -17,6 +17,7 @@ fn value(slider: &Slider) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_setting_has_a_run_in_which_it_makes_the_difference() {
     let (sliders, runs) = (lab(3).overview().sliders, scripts("lessons/settings"));
     assert!(TABLE.iter().all(|spec| sliders.iter().any(|slider| slider.name == spec.name)));
@@ -40,6 +41,7 @@ fn every_setting_has_a_run_in_which_it_makes_the_difference() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
     let mut idle = Vec::new();
     for (name, text) in scripts("lessons") {
@@ -72,6 +74,7 @@ fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
     for seed in 0..test_or_soak(3, 30) {
         let (mut tape, mut rng) = (lab(5), Rng::new(seed));
@@ -107,6 +110,7 @@ fn sliders_that_limit_each_other_can_be_held_in_any_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_variable_prepares_its_step_again_and_is_shared_with_the_run() {
     let mut tape = step("join", 2);
     assert!(tape.pin("servers", 7_000).is_err());
@@ -153,6 +157,7 @@ fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_in_the_lab_states_its_effect_at_once() {
     for (command, effect) in [
         ("slide write_quorum 3", "W 2 → 3: writes take … longer"),
@@ -171,6 +176,7 @@ fn a_change_in_the_lab_states_its_effect_at_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_small_effect_is_stated_whenever_the_slider_is_moved() {
     let mut tape = Tape::new(&lesson::lab(5, 0x5eed), 0).unwrap();
     for _ in 0..test_or_soak(30, 300) {
@@ -180,6 +186,7 @@ fn a_small_effect_is_stated_whenever_the_slider_is_moved() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_charts_and_the_sentence_show_failing_requests() {
     let mut tape = lab(5);
     tape.wait(3_000);

@@ -20,6 +20,7 @@ use crate::sliders::slider;
 use crate::{Reader, assert_has, pick, scripts, step, test_or_soak};
 
 #[test]
+#[ignore = "slow"]
 fn whatever_is_clicked_the_page_claims_only_what_has_happened() {
     let (mut held, mut refuted) = (0, 0);
     for (name, text) in scripts("lessons") {

@@ -38,6 +38,7 @@ fn an_old_answer_is_traced_to_the_cut_that_kept_the_write_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_faults_that_contributed_are_named() {
     for (nodes, commands, named, innocent) in [
         (
@@ -111,6 +112,7 @@ fn a_request_that_was_passed_to_a_frozen_owner_says_so() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_are_called_stale_only_if_the_checker_agrees() {
     for quorum in [1, 2] {
         let script = format!(

@@ -73,7 +73,10 @@ test('figures run only in view, move nothing, and give their workers back', asyn
   expect(await places()).toEqual(before);
 });
 
-test('a slider changes the outcome, and the figure says that the text no longer applies', async ({ page, server }) => {
+test('a slider changes the outcome, and the figure says that the text no longer applies @quick', async ({
+  page,
+  server,
+}) => {
   await page.goto(`${server.url}replication/#stale-read`);
   const figure = await showFigure(page, 'stale', 1);
   await figure.locator('[name=read_quorum]').press('End');

@@ -27,7 +27,7 @@ for (const challenge of CHALLENGES) {
   });
 }
 
-test('a click is a move, which survives a reload and can be undone', async ({ page, open }) => {
+test('a click is a move, which survives a reload and can be undone @quick', async ({ page, open }) => {
   await open('#challenge/stale-read');
   await figure(page, 'n2').click();
   await expect(page).toHaveURL(/#solution=/);

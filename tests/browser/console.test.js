@@ -70,6 +70,17 @@ test('the console of kv play produces a stale read on real processes, and a mode
   await expect(field(page, 'Cluster')).toContainText(/n1 (is|has been) silent.*need not overlap/s);
 });
 
+test('one click in the console of kv play adds a node, which can be broken @quick', async ({ page, machine }) => {
+  await page.goto(await machine.play());
+  await page.getByRole('link', { name: 'Real cluster' }).click();
+  for (const name of ['Add…', 'Start a node and add it']) await button(page, name).click();
+  await expect(page.getByText('The change is complete.')).toBeVisible();
+  await button(page, 'Close').click();
+  await expect(page.getByText('4 of 4 have reported')).toBeVisible();
+  for (const name of ['Break', 'Kill n4']) await button(page, name).click();
+  await finds(page, /n4 (is|has been) silent/);
+});
+
 test('the console shows an outage as one finding, and zooms into its recording', async ({ page, machine }) => {
   const [first, ...others] = await machine.cluster(3);
   await page.goto(first.url);

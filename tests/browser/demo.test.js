@@ -108,7 +108,7 @@ test('the recipient sees the same twin', async ({ page, context, open }) => {
   await compareScreens({ page, context, open });
 });
 
-test('the recipient of a lesson sees the changes of the sender', async ({ page, context, open }) => {
+test('the recipient of a lesson sees the changes of the sender @quick', async ({ page, context, open }) => {
   await open('#learn/cut-off/2');
   await figure(page, 'n3').click();
   await finish(page);

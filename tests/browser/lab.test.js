@@ -34,7 +34,7 @@ for (const keyspace of ['eventual', 'causal', 'strong']) {
   });
 }
 
-test('a node that was down gets what it missed', async ({ page }) => {
+test('a node that was down gets what it missed @quick', async ({ page }) => {
   await figure(page, 'n4').click();
   await shows(page, 'n4', 'no power');
   await button(page, 'Save with the phone').click();
@@ -63,7 +63,7 @@ test('a line across the stage splits the cluster', async ({ page }) => {
   await expect(button(page, /^Repair the cable/)).toHaveCount(0);
 });
 
-test('a slider offers only what is accepted, marks the timeline and states its effect', async ({ page }) => {
+test('a slider offers only what is accepted, marks the timeline and states its effect @quick', async ({ page }) => {
   await slider(page, 'write_quorum').press('End');
   await expect(page.locator('.screen .sliders')).toContainText('W = 3');
   await expect(button(page, 'Why? W = 3')).toBeVisible();
@@ -144,7 +144,7 @@ test('a click in the past starts a branch, and the old one can be seen again', a
   await expect.poll(() => screenOf(page)).toEqual(before);
 });
 
-test('a reload keeps the run', async ({ page }) => {
+test('a reload keeps the run @quick', async ({ page }) => {
   await button(page, 'Cut the cable between n1 and n2').press('Enter');
   await pause(page);
   await page.reload();

@@ -94,7 +94,7 @@ test('a slider shows the outcome, and a conclusion that failed is withheld', asy
   await expect(page.getByText('R = 2')).toBeVisible();
 });
 
-test('an old answer is shown, explained, rewound and remembered as finished', async ({ page, open }) => {
+test('an old answer is shown, explained, rewound and remembered as finished @quick', async ({ page, open }) => {
   await open('#learn/stale/2');
   await finish(page);
   await expect(button(page, /has milk \(old\)/)).toHaveCount(2);

@@ -58,8 +58,13 @@ export class Machine {
     // These are below the ports that the system and the other tests choose.
     let port;
     do port = 12_000 + Math.floor(Math.random() * 2_000);
-    while ((await Promise.all([0, 1, 2, 3].map((next) => isFree(port + next)))).includes(false));
-    return (await this.#start(['play', '--port', port, '--nodes', port + 1, '--console', 0], /The page +(\S+)/)).found;
+    while ((await Promise.all([0, 1, 2, 3, 4].map((next) => isFree(port + next)))).includes(false));
+    return (
+      await this.#start(
+        ['play', '--port', port, '--nodes', port + 1, '--console', 0],
+        /kv is running\.\s+The page +(\S+)/,
+      )
+    ).found;
   }
 
   kv(words, env = {}, input = '') {

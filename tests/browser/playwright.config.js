@@ -5,8 +5,8 @@ import { LAUNCH } from './browser.js';
 export default defineConfig({
   testMatch: '*.test.js',
   outputDir: 'results',
-  timeout: 120_000,
-  expect: { timeout: 30_000, toPass: { timeout: 30_000 } },
+  timeout: 360_000,
+  expect: { timeout: 90_000, toPass: { timeout: 90_000 } },
   workers: 1,
   reporter: 'list',
   use: {

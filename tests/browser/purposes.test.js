@@ -4,8 +4,6 @@ import { button, expect, figure, LAB, seriousFindings, shows, test } from './fix
 test.beforeEach(({ open }) => open(LAB));
 
 const figures = (page) => page.locator('.stage .figures');
-/** A lease must run out, in real time. */
-const LEASE = { timeout: 40_000 };
 
 for (const [fencing, result] of [
   [false, 'accepted'],
@@ -21,10 +19,10 @@ for (const [fencing, result] of [
     const [name] = /phone|laptop/.exec(await holder.textContent());
     await button(page, `Freeze ${name}`).click();
     await shows(page, name, 'frozen');
-    await expect(figures(page)).toContainText('two holders', LEASE);
-    await expect(figure(page, name === 'phone' ? 'laptop' : 'phone')).toHaveAccessibleName(/told saved/, LEASE);
+    await expect(figures(page)).toContainText('two holders');
+    await expect(figure(page, name === 'phone' ? 'laptop' : 'phone')).toHaveAccessibleName(/told saved/);
     await button(page, `Wake ${name}`).click();
-    await expect(figures(page)).toContainText(`1 stale write ${result}`, LEASE);
+    await expect(figures(page)).toContainText(`1 stale write ${result}`);
   });
 }
 

@@ -23,5 +23,5 @@ test('a switch starts a twin, the runs part where the rule matters, and a link k
   await expect(sentence(page)).toContainText(/Without siblings: .* With all rules: /);
 
   await page.goto(await linkOf(page));
-  await expect(page.locator('.pictures figcaption').first()).toContainText('Without siblings', { timeout: 60_000 });
+  await expect(page.locator('.pictures figcaption').first()).toContainText('Without siblings');
 });

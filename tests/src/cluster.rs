@@ -34,6 +34,7 @@ impl Cluster {
             prepare(position, node).start();
         }
         cluster.wait_settled(count);
+        cluster.nodes.iter().take(1).for_each(NodeProcess::extend_time_limits);
         cluster
     }
 
@@ -53,7 +54,7 @@ impl Cluster {
         let node = |at| NodeProcess::new(folder.path(), &name_at(at), &[]);
         let mut cluster = Self { nodes: (0..count).map(node).collect(), folder };
         cluster.start_all();
-        cluster.nodes.iter().for_each(|node| _ = node.wait_healthy());
+        cluster.nodes.iter().for_each(|node| node.wait_healthy().extend_time_limits());
         cluster
     }
 

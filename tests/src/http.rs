@@ -11,7 +11,7 @@ use ureq::http::{HeaderMap, Request, Response};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Error, Timeout};
 
-use crate::assert_contains;
+use crate::{TIMEOUT, assert_contains};
 
 /// The response to a request.
 #[derive(Debug)]
@@ -66,7 +66,7 @@ impl Answer {
 
 /// Sends a request on a connection of its own, and waits for the response.
 pub fn call(method: &str, url: &str, headers: &[(&str, &str)], body: Option<&[u8]>) -> Answer {
-    call_within(Duration::from_secs(10), method, url, headers, body)
+    call_within(TIMEOUT / 3, method, url, headers, body)
 }
 
 /// Like [`call`], with another time limit.

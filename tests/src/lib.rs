@@ -11,9 +11,11 @@ mod http;
 pub mod load;
 pub mod mgmt;
 mod node_process;
+pub mod procedure;
 mod programs;
 mod requests;
 pub mod strong_load;
+pub mod terminal;
 mod wait;
 
 pub use cluster::{Cluster, addresses_of};

@@ -58,7 +58,7 @@ impl NodeProcess {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let mut node = Self::new(folder.path(), "n1", arguments);
         node.own_folder = Some(folder);
-        node.start().wait_healthy();
+        node.start().wait_healthy().extend_time_limits();
         node
     }
 

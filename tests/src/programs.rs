@@ -143,15 +143,14 @@ fn runs_like_a_server() -> bool {
     std::thread::current().name().is_some_and(|test| test.len() % 2 == 0)
 }
 
-/// The path of `kv`. If `KV_BIN` is not set, the program is built once, with the same profile as the tests.
+/// The path of `kv`. If `KV_BIN` is not set, as in a plain `cargo test`, it is linked from the libraries of the tests.
 pub fn kv_path() -> &'static Path {
     static KV: OnceLock<PathBuf> = OnceLock::new();
     KV.get_or_init(|| std::env::var_os("KV_BIN").map_or_else(build, PathBuf::from))
 }
 
 fn build() -> PathBuf {
-    let mut build =
-        cargo("build --package kv-native --bin kv --message-format json-render-diagnostics");
+    let mut build = cargo("build --workspace --bin kv --message-format json-render-diagnostics");
     let messages = build.args((!cfg!(debug_assertions)).then_some("--release")).run().ok();
     let path = messages
         .lines()
@@ -160,17 +159,21 @@ fn build() -> PathBuf {
     path.expect("cargo returns the path of the program")
 }
 
-/// Python with the packages that `tests/python` needs. If `KV_PYTHON` is not set, they are installed once.
+/// Python with the packages that `tests/python` needs.
 pub fn python() -> Command {
-    Command::new(std::env::var_os("KV_PYTHON").unwrap_or_else(|| {
-        let output = cargo("run --quiet --package xtask -- python").run().ok();
-        output.lines().last().expect("xtask prints the path of the interpreter").into()
-    }))
+    let advice =
+        "this test needs Python packages; run it with `cargo xtask test --full nodes NAME`";
+    Command::new(std::env::var_os("KV_PYTHON").expect(advice))
 }
 
 /// Cargo in the workspace, with arguments that are separated by spaces.
 pub fn cargo(arguments: &str) -> Command {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/..")).args(arguments.split(' '));
+    // These describe the tests. Some build scripts watch them, and would compile their packages again.
+    let is_own = |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+    std::env::vars()
+        .filter(|(name, _)| is_own(name))
+        .for_each(|(name, _)| _ = cargo.env_remove(name));
     cargo
 }

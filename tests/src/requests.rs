@@ -7,7 +7,9 @@ use kv_native::client::probe;
 use kv_native::local::settled;
 use serde_json::Value;
 
-use crate::{Answer, Execute, NodeProcess, Ran, TIMEOUT, call, call_within, command, eventually};
+use crate::{
+    Answer, Execute, NodeProcess, Ran, TIMEOUT, call, call_within, command, eventually, wait_until,
+};
 
 impl NodeProcess {
     /// The URL of a path on this node.
@@ -68,6 +70,18 @@ impl NodeProcess {
     pub fn configure(&self, settings: &Value) {
         let body = settings.to_string();
         eventually(&body, || self.call("PATCH", "/v1/settings", &[], body.as_bytes()).is(200));
+    }
+
+    /// Gives the cluster of a quick test time limits that no slow machine reaches. The ignored tests keep the defaults:
+    /// they have optimized nodes, and many of them wait for a limit to pass.
+    pub(crate) fn extend_time_limits(&self) {
+        if std::env::args().any(|argument| argument.ends_with("-ignored")) {
+            return;
+        }
+        let limits = br#"{"request_timeout_ms": 20000}"#;
+        // A node that was started with users refuses this.
+        let change = || self.call("PATCH", "/v1/settings", &[], limits).status;
+        wait_until("the time limits are changed", change, |status| [200, 401].contains(status));
     }
 
     /// The status, as soon as the node answers.

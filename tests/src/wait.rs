@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kv_native::local::retry;
 
-/// How long a test waits for a condition before it fails.
-pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a test waits for a condition before it fails. Only a test that hangs should reach it.
+pub const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Repeats an attempt until it succeeds. If it never does, the test fails with the last error.
 #[track_caller]

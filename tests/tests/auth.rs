@@ -115,6 +115,7 @@ fn status_of(stream: TcpStream) -> u16 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_a_password_file_warns_when_it_requires_tokens_again() {
     const WARNING: &str = "start the node without --admin-password-file";
     let folder = tempfile::tempdir().unwrap();

@@ -57,6 +57,7 @@ fn fill_pages(node: &NodeProcess) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_key_is_restored_in_the_same_and_in_a_new_cluster() {
     let cluster = Cluster::start(3);
     let [first, second, third] = &cluster.nodes[..] else { unreachable!() };
@@ -106,6 +107,7 @@ fn records(node: &NodeProcess) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_etag_of_another_cluster_matches_no_key_that_was_here_before() {
     let clusters = [(); 2].map(|()| Cluster::start_with(1, &["--shards", "4"]));
     let [old, node] = clusters.each_ref().map(|cluster| &cluster.nodes[0]);

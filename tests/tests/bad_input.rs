@@ -121,6 +121,7 @@ fn last_log(folder: &Path) -> (std::path::PathBuf, Vec<u8>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_with_a_damaged_log_keeps_its_files_and_copies_the_data() {
     let mut cluster = Cluster::start(3);
     for number in 0..40 {
@@ -157,6 +158,7 @@ fn a_node_with_a_damaged_log_keeps_its_files_and_copies_the_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_incomplete_record_at_the_end_of_the_log_is_removed() {
     let mut cluster = Cluster::start(3);
     for number in 0..10 {
@@ -221,6 +223,7 @@ fn is_closed_after(node: &NodeProcess, frames: Vec<Frame>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_messages_from_a_peer_only_close_its_connection() {
     let mut cluster = Cluster::start(3);
     put(&cluster.nodes[0], "foo");
@@ -283,6 +286,7 @@ fn invalid_messages_from_a_peer_only_close_its_connection() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn ten_thousand_connections_do_not_stop_a_node() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 

@@ -204,6 +204,7 @@ fn simultaneous_operations_are_ordered_by_their_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn too_long_histories_are_refused() {
     let lines = line(1, "write", "\"a\"", (0, 5), "failed").repeat(1_000_001);
     let errors = check(&[], &lines).exits(2).err;

@@ -1,7 +1,8 @@
 //! Clusters of real nodes: how they start, grow, and survive the failure of a node.
 
 use kv_native::local::cluster_list;
-use kv_tests::{Cluster, NodeProcess, addresses_of, eventually};
+use kv_tests::procedure::assert_clean;
+use kv_tests::{Cluster, NodeProcess, addresses_of, eventually, wait_for_text};
 use serde_json::json;
 
 use crate::items::{put, serves};
@@ -49,11 +50,13 @@ fn a_cluster_started_in_order_survives_each_failure() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_started_in_reverse_order_survives_each_failure() {
     check_failure_of_each_node([2, 1, 0]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_join_get_the_existing_data() {
     let mut cluster = Cluster::start_separately(1);
     for number in 0..50 {
@@ -110,6 +113,7 @@ fn listed_nodes_of_another_cluster_are_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dead_member_can_be_removed_by_force() {
     let mut cluster = Cluster::start(3);
     put(&cluster.nodes[0], "foo", "bar").expect(200);
@@ -129,6 +133,7 @@ fn row(table: &str, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_dry_run_shows_what_would_be_copied_and_changes_nothing() {
     let cluster = Cluster::start_with(2, &["--zone", "rack-1", "--weight", "2"]);
     let node = &cluster.nodes[0];
@@ -159,6 +164,7 @@ fn a_dry_run_shows_what_would_be_copied_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_can_replace_the_node_that_founded_it() {
     let mut cluster = Cluster::start(3);
     put(&cluster.nodes[0], "foo", "bar").expect(200);
@@ -177,4 +183,36 @@ fn a_cluster_can_replace_the_node_that_founded_it() {
     let status = cluster.nodes[3].get("/v1/status").expect(200).json();
     let group = &status["groups"][0];
     assert!(["n2", "n3", "n4"].iter().any(|name| group["leader"] == *name), "{group}");
+}
+
+#[test]
+fn adding_a_running_node_raises_no_alarm() {
+    let mut cluster = Cluster::start(3);
+    let mut new = NodeProcess::new(cluster.folder.path(), "n4", &[]);
+    cluster.nodes[0].kv(&["members", "add", &new.start().wait_healthy().address]).ok();
+    cluster.nodes.push(new);
+    cluster.wait_settled(4);
+    assert_clean(&mut cluster.nodes, &[]);
+}
+
+#[test]
+fn a_removed_node_that_returns_says_how_it_can_join_again() {
+    const ADVICE: &str = "To join again, start this one with an empty data folder and --join";
+    let mut cluster = Cluster::start_separately(1);
+    cluster.join();
+    cluster.nodes[0].kv(&["members", "remove", "n2"]).ok();
+    let removed = &mut cluster.nodes[1];
+    removed.stop();
+    removed.start();
+    wait_for_text(ADVICE, || removed.kv(&["ready"]).err);
+    removed.wait_for_log(ADVICE);
+    let status = removed.kv(&["status"]).prints(0, ADVICE).out;
+    assert!(!status.contains("Try again"), "{status}");
+
+    removed.stop();
+    std::fs::remove_dir_all(&removed.data).unwrap();
+    removed.start();
+    cluster.join();
+    cluster.wait_settled(3);
+    assert_clean(&mut cluster.nodes, &["removed from its cluster"]);
 }

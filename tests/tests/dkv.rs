@@ -112,6 +112,7 @@ fn check_error(answer: &Answer, status: u16, code: i32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_maximum_size_of_values_is_a_setting() {
     let dkv = Dkv::start();
     let node = &dkv.nodes[0];
@@ -168,6 +169,7 @@ fn all_nodes_read_each_value_over_grpc_and_rest() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_values_are_stored() {
     let dkv = Dkv::start();
     let value: Vec<u8> = (0..6_u32 << 18).flat_map(u32::to_le_bytes).collect();
@@ -229,6 +231,7 @@ fn errors_have_the_same_code_over_grpc_and_rest() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn malformed_messages_get_an_error() {
     let mut dkv = Dkv::start();
     let node = &dkv.nodes[0];
@@ -286,6 +289,7 @@ fn the_health_and_reflection_services_are_available() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_a_cluster_is_not_healthy() {
     let folder = tempfile::tempdir().unwrap();
     let first = free_ports(2);
@@ -338,6 +342,7 @@ fn the_status_contains_the_leader_and_the_followers() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_succeed_with_two_of_three_nodes_but_not_with_one() {
     let mut dkv = Dkv::start();
     let leader = dkv.leader(&[0, 1, 2]);
@@ -429,6 +434,7 @@ fn invalid_variables_stop_the_start() {
 
 /// Uses a Python client that the reference compiler generates from the `.proto` file.
 #[test]
+#[ignore = "needs Python"]
 fn an_independent_grpc_client_works() {
     let dkv = Dkv::start();
     let workspace = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));

@@ -41,6 +41,7 @@ fn lease(etcd: Etcd<'_>, id: u64) {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_client_library_uses_keys_transactions_watches_leases_and_locks() {
     let cluster = cluster(3, &[]);
     let addresses = cluster.nodes.iter().map(|node| node.address.as_str());
@@ -89,6 +90,7 @@ fn a_watch_continues_from_the_history_after_all_nodes_were_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_watch_reports_its_progress_and_ends_without_a_leader_if_it_asked_for_one() {
     let mut cluster = cluster(3, &[]);
     let request = json!({ "create_request": { "key": "idle", "progress_notify": true } });
@@ -135,6 +137,7 @@ fn a_lock_passes_to_the_next_in_line_when_its_lease_ends() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_client_that_gives_up_leaves_the_line_unless_it_has_asked_again() {
     let cluster = cluster(1, &[]);
     let etcd = Etcd::at(&cluster.nodes[0]);
@@ -159,6 +162,7 @@ fn a_client_that_gives_up_leaves_the_line_unless_it_has_asked_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_without_a_replica_is_healthy_only_while_there_is_a_leader() {
     let mut cluster = cluster(4, &[]);
     let has_replica = |node: &NodeProcess| {
@@ -172,6 +176,7 @@ fn a_member_without_a_replica_is_healthy_only_while_there_is_a_leader() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_removed_member_turns_clients_of_grpc_away() {
     let cluster = cluster(4, &[]);
     let connect = || {
@@ -189,6 +194,7 @@ fn a_removed_member_turns_clients_of_grpc_away() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_leader_can_be_moved_and_all_members_have_the_same_hash() {
     let cluster = cluster(3, &[]);
     let all: Vec<_> = cluster.nodes.iter().map(Etcd::at).collect();

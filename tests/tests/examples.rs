@@ -8,6 +8,7 @@ fn run(name: &str, nodes: &[&str]) -> Ran {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_cart_keeps_all_items_with_a_context_although_a_node_is_down() {
     let (cluster, down) = (Cluster::start(3), free_address());
     let nodes = cluster.nodes.iter().map(|it| it.address.as_str());
@@ -16,6 +17,7 @@ fn the_cart_keeps_all_items_with_a_context_although_a_node_is_down() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_election_fences_off_an_old_leader_although_a_node_is_down() {
     let cluster = Cluster::start(1);
     let output = run("election", &[&free_address(), &cluster.nodes[0].address]).ok();
@@ -23,6 +25,7 @@ fn the_election_fences_off_an_old_leader_although_a_node_is_down() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn the_examples_say_which_arguments_they_need() {
     for name in ["cart", "election"] {
         run(name, &[]).says(2, "HOST:PORT");

@@ -37,6 +37,7 @@ const FAULTS: [fn(&mut Attack); 5] =
     [Attack::kill, Attack::pause, Attack::empty_folder, Attack::cut_links, Attack::replace_machine];
 
 #[test]
+#[ignore = "slow"]
 fn all_copies_are_repaired_after_every_kind_of_fault() {
     let number = |name: &str| std::env::var(name).map(|value| value.parse::<u64>().unwrap()).ok();
     let (first, count) = (number("SEED").unwrap_or(1), number("SEEDS").unwrap_or(1));
@@ -56,6 +57,7 @@ fn all_copies_are_repaired_after_every_kind_of_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_ends_of_a_cut_link_serve_through_the_third_node() {
     let network = Network::with_proxies(3);
     let cluster = network.start_cluster(3);
@@ -85,7 +87,7 @@ fn both_ends_of_a_cut_link_serve_through_the_third_node() {
 
 /// Lets a cluster suffer every kind of fault, and checks it. Returns a summary.
 fn run(seed: u64) -> String {
-    note(&format!("seed {seed}; to repeat it: SEED={seed} cargo xtask test nodes faults::"));
+    note(&format!("seed {seed}; to repeat it: SEED={seed} cargo xtask test --full nodes faults::"));
     let begin = Instant::now();
     let mut attack = Attack::begin(seed);
     let nodes = attack.cluster.nodes.len();

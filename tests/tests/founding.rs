@@ -23,6 +23,7 @@ pub(crate) fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listed_node_with_an_empty_disk_waits_for_the_others() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].put("/items/k", br#"{"value":"v"}"#).expect(200);
@@ -39,6 +40,7 @@ fn a_listed_node_with_an_empty_disk_waits_for_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_first_request_succeeds_after_a_start_and_a_restart() {
     let folder = tempfile::tempdir().unwrap();
     let addresses = [(); 3].map(|()| free_address());
@@ -70,6 +72,7 @@ fn the_first_request_succeeds_after_a_start_and_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_on_a_copied_data_folder_stops() {
     let mut cluster = Cluster::start(3);
     let other = cluster.folder.path().join("copy");

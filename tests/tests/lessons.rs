@@ -11,8 +11,6 @@ use kv_native::local::retry;
 use kv_tests::{free_ports, kv_path};
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::test_or_soak;
-
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// How long the commands of one lesson may take.
 const DEADLINE: Duration = Duration::from_secs(90);
@@ -82,7 +80,6 @@ fn check(lesson: &str) -> Result<(), String> {
     Ok(())
 }
 
-#[expect(clippy::print_stderr, reason = "the transcripts explain why a test has failed")]
 fn check_chapters(chapters: &str) {
     let mut count = 0;
     for file in fs::read_dir(format!("{ROOT}/web/lessons")).unwrap().map(Result::unwrap) {
@@ -94,34 +91,34 @@ fn check_chapters(chapters: &str) {
         for source in lesson.lines().filter_map(|line| line.strip_prefix("source ")) {
             assert!(Path::new(ROOT).join(source).is_file(), "{name}: there is no {source}");
         }
-        let passes = |_| check(&lesson).map_err(|error| eprintln!("--- {name}\n{error}")).is_ok();
-        // The lessons use real timeouts, so a machine that stalls for seconds adds a fault that they do not expect.
-        // The soak allows no second attempt, which could hide a rare failure.
-        assert!(
-            (0..test_or_soak(3, 1)).any(passes),
-            "the commands of {name} do not show what it says"
-        );
+        check(&lesson).unwrap_or_else(|error| {
+            panic!("the commands of {name} do not show what it says:\n{error}")
+        });
         count += 1;
     }
     assert!(count > 0);
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_nodes_show_the_lessons_on_copies_and_order() {
     check_chapters("13");
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_nodes_show_the_lessons_on_failures() {
     check_chapters("2");
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_nodes_show_the_lessons_on_consensus() {
     check_chapters("4");
 }
 
 #[test]
+#[ignore = "slow"]
 fn real_nodes_show_the_remaining_lessons() {
     check_chapters("056789");
 }

@@ -27,7 +27,7 @@ const LARGE: usize = 8 * MIB;
 
 fn connect(node: &NodeProcess) -> TcpStream {
     let stream = TcpStream::connect(&node.address).unwrap();
-    stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     stream
 }
 
@@ -81,6 +81,7 @@ fn wait_for_refusals(node: &NodeProcess, cause: &str, least: usize) {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "depends on real time limits"]
 fn without_free_file_descriptors_writes_are_refused() {
     use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 
@@ -119,6 +120,7 @@ fn without_free_file_descriptors_writes_are_refused() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn nodes_can_join_while_clients_use_up_all_connections() {
     let mut cluster = Cluster::start_separately(0);
     let folder = cluster.folder.path();
@@ -171,6 +173,7 @@ fn headers_are_small() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_body_that_trickles_in_is_given_up() {
     let node = NodeProcess::single(&["--idle-timeout=1"]);
     let mut stream = connect(&node);
@@ -185,6 +188,7 @@ fn a_body_that_trickles_in_is_given_up() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
     let node = NodeProcess::single(&["--idle-timeout=1"]);
     let mut watcher = connect(&node);
@@ -207,6 +211,7 @@ fn a_watcher_that_does_not_read_is_ended_and_can_resume() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn idle_connections_are_closed() {
     let node = NodeProcess::single(&["--idle-timeout=1"]);
     node.put_large("/v1/eventual/keys/large", &vec![b'x'; LARGE]).expect(200);
@@ -233,4 +238,15 @@ fn idle_connections_are_closed() {
     );
     wait_for("all idle connections are closed", 1, || metric(&node, "kv_connections_open"));
     assert!(read_until_closed(download).len() < 4 * LARGE);
+}
+
+#[test]
+#[ignore = "depends on real time limits"]
+fn a_refused_request_is_not_logged_as_a_slow_one() {
+    let node = NodeProcess::single(&["--idle-timeout=2"]);
+    let (mut stream, mut answer) = (connect(&node), String::new());
+    stream.write_all(b"GET /v1/status HTTP/1.1\r\nHost: rebound.example\r\n\r\n").unwrap();
+    stream.read_to_string(&mut answer).unwrap();
+    assert_contains(&answer, "403");
+    assert_eq!(refusals(&node, "slow_upload"), 0);
 }

@@ -18,6 +18,8 @@ mod eventual;
 mod examples;
 #[cfg(target_os = "linux")]
 mod faults;
+#[cfg(target_os = "linux")]
+mod five_systems;
 mod fixtures;
 mod founding;
 mod headers;
@@ -47,7 +49,7 @@ mod store_crashes;
 mod strong;
 mod torture;
 
-/// Chooses the size of a test: a small one for `cargo xtask test`, or the full one for `cargo xtask soak`.
+/// Chooses the size of a test: a small one for `cargo xtask test`, or a large one for `cargo xtask soak`.
 fn test_or_soak<T>(small: T, full: T) -> T {
     if std::env::var_os("KV_SOAK").is_some() { full } else { small }
 }

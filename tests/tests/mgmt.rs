@@ -45,6 +45,7 @@ fn start_three(mgmt: &Mgmt) -> [String; 3] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stopped_and_killed_nodes_restart_with_their_data() {
     let mgmt = Mgmt::default();
     let nodes = start_three(&mgmt);
@@ -73,6 +74,7 @@ fn stopped_and_killed_nodes_restart_with_their_data() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_node_serves_keys_while_a_majority_is_running() {
     let mgmt = Mgmt::default();
     let port = free_ports(3);
@@ -208,6 +210,7 @@ fn errors_say_what_to_do() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_on_a_used_port_leaves_no_node_behind() {
     let mgmt = Mgmt::default();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -219,6 +222,7 @@ fn a_start_on_a_used_port_leaves_no_node_behind() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_join_is_refused_if_several_clusters_are_possible() {
     let mgmt = Mgmt::default();
     let port = free_ports(3);
@@ -232,6 +236,7 @@ fn a_join_is_refused_if_several_clusters_are_possible() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_foreign_node_can_be_joined_but_not_stopped() {
     let mgmt = Mgmt::default();
     let folder = tempfile::tempdir().unwrap();
@@ -297,6 +302,7 @@ fn concurrent_commands_do_not_interfere() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_can_be_recovered_after_damage_to_the_registry() {
     let mgmt = Mgmt::default();
     let node = local(free_port());
@@ -326,6 +332,7 @@ fn nodes_can_be_recovered_after_damage_to_the_registry() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_scripts_start_and_stop_a_cluster() {
     let mgmt = Mgmt::default();
     let first = free_ports(3);

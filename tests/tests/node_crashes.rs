@@ -51,6 +51,7 @@ fn has_all(node: &NodeProcess, keys: &[String]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_keeps_acknowledged_writes() {
     let mut cluster = Cluster::start_separately(1);
     for round in 0..10 {
@@ -62,6 +63,7 @@ fn a_single_node_keeps_acknowledged_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_a_killed_coordinator() {
     let mut cluster = Cluster::start(3);
     for round in 0..6 {
@@ -75,6 +77,7 @@ fn acknowledged_writes_survive_a_killed_coordinator() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_writes_survive_if_all_nodes_are_killed() {
     let mut cluster = Cluster::start(3);
     for round in 0..4 {

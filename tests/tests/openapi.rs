@@ -55,12 +55,14 @@ fn operations_accept_exactly_the_query_parameters_that_they_list() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn real_responses_of_all_operations_match_their_schemas() {
     let cluster = separate_nodes_with_a_secret(3);
     run_python("openapi_responses.py", cluster.nodes.iter().map(|node| node.url("")));
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_generated_client_puts_gets_scans_and_deletes_in_all_keyspaces() {
     let cluster = separate_nodes_with_a_secret(1);
     let folder = cluster.folder.path().display().to_string();

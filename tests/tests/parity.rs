@@ -20,6 +20,7 @@ use crate::test_or_soak;
 const SEEDS: u64 = 200;
 
 #[test]
+#[ignore = "slow"]
 fn native_runs_have_the_recorded_hashes() {
     let is_update = env::var_os("UPDATE").is_some();
     let mut lines = String::new();

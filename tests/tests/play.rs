@@ -1,10 +1,13 @@
 //! Tests `kv play`, which runs three nodes and the page until it is stopped.
 
+mod members;
+
 use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-use kv_native::local::{Log, Process, Signal};
+use kv_native::local::{Log, Process, Signal, settled};
+use kv_tests::procedure::{assert_no_warnings, logs_in, wait_until_healthy};
 use kv_tests::{
     Answer, Execute, assert_contains, call, command, command_of, eventually, free_ports, kv,
     wait_for, wait_for_text,
@@ -41,12 +44,26 @@ impl Play {
     }
 
     fn spawn_in(folder: TempDir, command: &mut Command) -> Self {
-        let page = free_ports(4);
+        Self::spawn_at(folder, free_ports(6), command)
+    }
+
+    fn spawn_at(folder: TempDir, page: u16, command: &mut Command) -> Self {
         let nodes = page + 1;
         command.args(["--port", &page.to_string(), "--nodes", &nodes.to_string()]);
         Log(folder.path().join("output")).capture(command).unwrap();
         let process = Process::start(command.current_dir(&folder).stdin(Stdio::null())).unwrap();
         Self { process, folder, page, nodes }
+    }
+
+    /// Requires that these nodes, counted from 0, are all members and healthy, with no other warnings than these.
+    #[track_caller]
+    pub(crate) fn assert_clean(&self, members: &[u16], expected: &[&str]) {
+        for index in members {
+            let address = format!("127.0.0.1:{}", self.nodes + index);
+            eventually("all are members", || settled(&address, members.len()));
+            wait_until_healthy(|| kv(&["status", "--json", "--addr", &address]).out);
+        }
+        assert_no_warnings(&logs_in(&self.folder.path().join("kv-data/play")), expected);
     }
 
     fn output(&self) -> String {
@@ -151,6 +168,7 @@ fn a_node_serves_the_embedded_console_and_nothing_else_of_the_page() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_delayed_link_shows_in_its_hops_and_a_cut_one_in_the_findings() {
     let play = Play::spawn(&mut with_embedded_page()).running();
     for between in [["n1", "n3"], ["n2", "n3"]] {

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::test_or_soak;
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_has_every_acknowledged_write_or_names_the_missing_member() {
     let mut cluster = Cluster::start(3);
     let folder = |name| cluster.folder.path().join(name).to_str().unwrap().to_owned();
@@ -45,6 +46,7 @@ fn manifest(folder: &str) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn deleted_data_leaves_the_disk() {
     let mebibytes = test_or_soak(40, 500);
     for keyspace in ["eventual", "causal", "strong"] {

@@ -67,6 +67,7 @@ fn proxy(cluster: &Cluster, servers: &[usize]) -> NodeProcess {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
     let mut cluster = Cluster::start_separately(3);
     let (proxy, other) = (proxy(&cluster, &[0, 1, 2]), proxy(&cluster, &[2, 0, 1]));
@@ -113,6 +114,7 @@ fn only_the_keys_of_a_dead_server_fail_until_it_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_move_to_a_new_server_when_they_are_read() {
     let cluster = Cluster::start_separately(3);
     let keys = keys(600);
@@ -180,6 +182,7 @@ fn a_write_survives_if_its_servers_share_their_keys_without_the_proxy_knowing() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
     let mut cluster = Cluster::start(3);
     let proxies = [proxy(&cluster, &[0]), proxy(&cluster, &[1, 2])];
@@ -202,6 +205,7 @@ fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_goes_to_another_owner_if_a_node_falls_silent() {
     let cluster = Cluster::start(3);
     let proxy = proxy(&cluster, &[0, 1, 2]);
@@ -262,6 +266,7 @@ fn nodes_and_proxies_give_the_same_answers_to_invalid_lists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_long_list_of_keys_fits_into_one_request() {
     let cluster = Cluster::start_separately(3);
     let proxy = proxy(&cluster, &[0, 1, 2]);
@@ -283,6 +288,7 @@ fn a_long_list_of_keys_fits_into_one_request() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn servers_that_cannot_be_used_are_named() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port().to_string();
@@ -319,6 +325,7 @@ fn a_server_that_is_listed_twice_counts_once_and_all_keys_fail_without_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn other_programs_are_not_taken_for_servers() {
     let folder = tempfile::tempdir().unwrap();
     for greeting in ["HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n[]", "SSH-2.0\r\n", ""] {
@@ -337,6 +344,7 @@ fn other_programs_are_not_taken_for_servers() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_move_does_not_hide_a_newer_value_if_its_proxy_dies() {
     let cluster = Cluster::start_separately(2);
     let (old, home) = (&cluster.nodes[0], &cluster.nodes[1]);

@@ -6,43 +6,30 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use kv_tests::{Execute, command, kv_path};
+use kv_tests::terminal::{Terminal, steps};
+use kv_tests::{command, kv_path};
 
 use crate::play::Play;
 
-/// The `console` blocks of the README: commands after `$ `, each followed by its output.
-fn tour() -> String {
-    let mut tour = String::new();
-    for block in include_str!("../../README.md").split("```").skip(1).step_by(2) {
-        match block.split_once('\n').unwrap() {
-            ("console", lines) => tour.push_str(lines),
-            (_, lines) => assert!(
-                lines.lines().all(|line| line.starts_with("cargo xtask ")),
-                "no test runs these commands; put them into a `console` block:\n{lines}"
-            ),
-        }
-    }
-    tour
-}
+const README: &str = include_str!("../../README.md");
 
 #[test]
 fn the_commands_of_the_readme_print_what_it_shows() {
+    for block in README.split("```").skip(1).step_by(2).filter(|it| !it.starts_with("console")) {
+        assert!(
+            block.lines().skip(1).all(|line| line.starts_with("cargo xtask ")),
+            "no test runs these commands; put them into a `console` block:\n{block}"
+        );
+    }
     let play = Play::spawn(&mut command(&["play"])).running();
-    let built = play.folder.path().join("target/play");
+    let built = play.folder.path().join("target/debug");
     fs::create_dir_all(&built).unwrap();
     symlink(kv_path(), built.join("kv")).unwrap();
-    let tour = (0..3).fold(tour(), |tour, index| {
+    let tour = (0..3).fold(README.to_owned(), |tour, index| {
         tour.replace(&format!(":{}", 7101 + index), &format!(":{}", play.nodes + index))
     });
-    let commands: Vec<&str> = tour.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
-    assert!(!commands.is_empty());
-
-    // One shell runs all commands, and prints each as a terminal would.
-    let script = r#"exec 2>&1; for line; do printf '\n$ %s\n' "$line"; eval "$line"; done"#;
-    let mut shell = Command::new("sh");
-    shell.args(["-ec", script, "sh"]).args(commands).current_dir(play.folder.path());
-    shell.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
-    let output = shell.env("KV_ADDR", format!("127.0.0.1:{}", play.nodes)).run();
-    let printed = output.ok().replace("\n\n$ ", "\n$ ");
-    assert_eq!(printed.trim(), tour.trim());
+    let mut terminal = Terminal::open(&mut Command::new("sh"), play.folder.path());
+    terminal.run(&format!("export KV_ADDR=127.0.0.1:{}", play.nodes));
+    terminal.follow(&steps(&tour));
+    play.assert_clean(&[0, 1, 2], &[]);
 }

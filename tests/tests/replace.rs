@@ -4,6 +4,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
+use kv_tests::procedure::assert_clean;
 use kv_tests::{
     Cluster, Execute, NodeProcess, StopOnDrop, call, command, eventually, free_address, wait_until,
 };
@@ -49,6 +50,7 @@ fn write(
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacing_machines_under_load_loses_no_acknowledged_write() {
     let [start, replace] = commands();
     let mut cluster = Cluster::start(3);
@@ -96,5 +98,6 @@ fn replacing_machines_under_load_loses_no_acknowledged_write() {
         let answer = eventually(&format!("{path} is served"), || node.get(path).is(200));
         assert_eq!(answer.text(), *path);
     }
+    assert_clean(&mut cluster.nodes, &["removed from its cluster"]);
     println!("found all {} acknowledged writes", acknowledged.len());
 }

@@ -16,15 +16,17 @@ use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
 use kv_native::local::Signal;
+use kv_tests::procedure::assert_clean;
 use kv_tests::{Cluster, Execute, NodeProcess, Ran, command_of, kv_path, send_signal, wait_for};
 use tempfile::TempDir;
 
 const RUNBOOK: &str = include_str!("../../docs/runbook.md");
 
-/// The commands under one heading. The test must use all of them.
+/// The commands under one heading. The test must use all of them, and then call [`Section::end`].
 struct Section {
     blocks: VecDeque<&'static str>,
     folder: TempDir,
+    must_end: bool,
 }
 
 impl Section {
@@ -35,6 +37,7 @@ impl Section {
         let blocks = text.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap());
         let mut section = Self::empty();
         section.blocks.extend(blocks);
+        section.must_end = true;
         section
     }
 
@@ -42,7 +45,16 @@ impl Section {
     fn empty() -> Self {
         let folder = tempfile::tempdir().unwrap();
         symlink(kv_path(), folder.path().join("kv")).unwrap();
-        Self { blocks: VecDeque::new(), folder }
+        Self { blocks: VecDeque::new(), folder, must_end: false }
+    }
+
+    /// Requires that the nodes are healthy, and have logged only the warnings that the situation explains.
+    #[track_caller]
+    fn end(&mut self, nodes: &mut [NodeProcess], expected: &[&str]) {
+        assert!(self.blocks.is_empty(), "never run: {:?}", self.blocks);
+        // Any node that a test kills may be in the middle of a write.
+        assert_clean(nodes, &[expected, &["that a crash left incomplete"]].concat());
+        self.must_end = false;
     }
 
     /// The value of `BACKUP`.
@@ -73,7 +85,7 @@ impl Section {
 
 impl Drop for Section {
     fn drop(&mut self) {
-        assert!(thread::panicking() || self.blocks.is_empty(), "never run: {:?}", self.blocks);
+        assert!(thread::panicking() || !self.must_end, "the test must call `Section::end`");
     }
 }
 

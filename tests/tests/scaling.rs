@@ -19,6 +19,7 @@ fn wait_until_dormant(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_cluster_closes_unused_connections_and_opens_them_for_requests() {
     let mut cluster = Cluster::start(14);
     wait_until_dormant(&cluster);

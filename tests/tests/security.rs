@@ -37,6 +37,7 @@ fn keys(node: &NodeProcess) -> (Vec<Value>, Vec<Value>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn links_without_the_cluster_secret_are_refused() {
     let (cluster, folder) = secured();
     cluster.nodes[0].put("/items/k", br#"{"value":"v"}"#).expect(200);
@@ -70,6 +71,7 @@ fn links_without_the_cluster_secret_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_sides_say_that_a_member_has_another_secret() {
     let (mut cluster, folder) = secured();
     cluster.nodes[2].kill();
@@ -82,6 +84,7 @@ fn both_sides_say_that_a_member_has_another_secret() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replacing_the_secret_under_load_loses_no_write() {
     let (cluster, folder) = secured();
     let files = ["n1", "n2", "n3"].map(|name| folder.path().join(name));
@@ -191,6 +194,7 @@ for path in sys.argv[3:]:
 ";
 
 #[test]
+#[ignore = "needs Python"]
 fn tls_works_and_a_new_certificate_is_loaded() {
     let folder = tempfile::tempdir().unwrap();
     let given = Path::new(env!("CARGO_MANIFEST_DIR")).join("certificates");
@@ -236,7 +240,7 @@ until [ "$(readlink /proc/$other/ns/net)" != "$(readlink /proc/self/ns/net)" ]; 
 ip link add here type veth peer name there netns $other
 ip address add 10.77.0.1/24 dev here && ip link set here up
 other() { nsenter --target $other --net "$@"; }
-other ip address add 10.77.0.2/24 dev there && other ip link set there up
+other ip address add 10.77.0.2/24 dev there && other ip link set there up && other ip link set lo up
 "#;
 
 /// Starts a node on the first machine, and requests its status from both.
@@ -272,6 +276,7 @@ fn on_two_machines(script: &str, arguments: &[&str], variables: &[(&str, &str)])
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
 fn other_machines_are_served_only_if_this_was_configured() {
     let everywhere = ["--listen", "0.0.0.0:7101"];
     let refused = "there: kv: without TLS, this node serves only programs on its own machine";

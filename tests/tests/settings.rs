@@ -56,6 +56,7 @@ fn rows(node: &NodeProcess) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_api_uses_the_setting_for_the_size_of_values() {
     let node = &NodeProcess::single(&[]);
     for limit in [10_usize, 64 << 20] {
@@ -79,6 +80,7 @@ fn every_api_uses_the_setting_for_the_size_of_values() {
 /// Sets each setting to each end of its range. The node must either refuse the value and change nothing, or
 /// use it and keep working.
 #[test]
+#[ignore = "slow"]
 fn a_node_works_with_the_limits_of_every_setting() {
     let node = &NodeProcess::single(&[]);
     for row in rows(node) {
@@ -107,5 +109,23 @@ fn a_node_works_with_the_limits_of_every_setting() {
             }
             node.configure(&json!({ name: row["value"] }));
         }
+    }
+}
+
+/// `UPDATE=1` writes the table.
+#[test]
+fn the_manual_lists_all_settings() {
+    const HEAD: &str = "| setting | default | meaning |\n| --- | ---: | --- |\n";
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/settings.md");
+    let line = |row: &Value| {
+        let [name, meaning] = ["name", "meaning"].map(|field| row[field].as_str().unwrap());
+        format!("| `{name}` | {} | {meaning} |\n", row["default"])
+    };
+    let table: String = rows(&NodeProcess::single(&[])).iter().map(line).collect();
+    let page = std::fs::read_to_string(path).unwrap();
+    let (text, listed) = page.split_once(HEAD).unwrap();
+    match std::env::var_os("UPDATE") {
+        Some(_) => std::fs::write(path, format!("{text}{HEAD}{table}")).unwrap(),
+        None => assert_eq!(listed, table, "run this test with UPDATE=1"),
     }
 }

@@ -19,6 +19,7 @@ fn a_run() -> Run {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_search_prints_a_summary_and_writes_a_report() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("report.md");
@@ -30,6 +31,7 @@ fn a_search_prints_a_summary_and_writes_a_report() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_selected_faults_are_injected() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("report.md");
@@ -55,6 +57,7 @@ fn only_the_selected_faults_are_injected() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_trace_lists_events_and_actions_and_is_reproducible() {
     let trace =
         || kv(&["sim", "--seeds", "3", "--rounds", "5", "--nodes", "3", "--trace", "--plain"]);
@@ -68,6 +71,7 @@ fn a_trace_lists_events_and_actions_and_is_reproducible() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_share_link_can_be_replayed_from_text_a_url_or_a_file() {
     let text = share_link::encode(&a_run());
     let folder = tempfile::tempdir().unwrap();
@@ -120,6 +124,7 @@ fn replay_all(folder: &Path, out: &str) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn journals_written_by_sim_and_replay_can_be_replayed() {
     let folder = tempfile::tempdir().unwrap();
     let (of_seed, of_link) = (folder.path().join("seed"), folder.path().join("link"));
@@ -146,6 +151,7 @@ fn journals_written_by_sim_and_replay_can_be_replayed() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "depends on real time limits"]
 fn an_interrupted_search_still_writes_its_report() {
     use std::process::Stdio;
 
@@ -176,6 +182,7 @@ fn an_interrupted_search_still_writes_its_report() {
 /// Exit code 11 is reserved for violations.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn an_output_error_is_not_reported_as_a_violation() {
     let text = share_link::encode(&a_run());
     let cases: [&[&str]; 3] = [
@@ -206,6 +213,7 @@ fn control_characters_in_a_share_link_are_escaped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_arguments_are_refused_with_an_error() {
     let cut = share_link::encode(&a_run());
     let cases: [(&[&str], &str); 18] = [

@@ -46,6 +46,7 @@ fn fill(node: &NodeProcess, bytes: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn inspect_and_verify_change_nothing() {
     let mut cluster = Cluster::start_separately(1);
     let folder = cluster.nodes[0].data.clone();
@@ -87,6 +88,7 @@ fn inspect_and_verify_change_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn damage_in_a_table_or_a_root_is_located() {
     let mut cluster = Cluster::start_separately(1);
     let folder = cluster.nodes[0].data.clone();

@@ -43,6 +43,7 @@ fn write_until_killed(folder: &Path, acknowledgements: u64) -> Option<u64> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn acknowledged_batches_survive_many_kills() {
     let folder = tempfile::tempdir().expect("a temporary folder can be created");
     let mut rng = Rng::new(1);

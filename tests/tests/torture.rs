@@ -58,6 +58,7 @@ fn history_file(name: &str) -> PathBuf {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kills() {
     let kills = std::env::var("KILLS").map_or(KILLS, |kills| kills.parse().expect("a number"));
     let begin = Instant::now();
@@ -104,6 +105,7 @@ fn kills() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cluster_works_while_each_node_in_turn_is_paused() {
     let cluster = Cluster::start(3);
     let load = load(&cluster, 2);
@@ -119,6 +121,7 @@ fn the_cluster_works_while_each_node_in_turn_is_paused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_nothing_is_acknowledged() {
     let cluster = Cluster::start(3);
     let load = load(&cluster, 3);
@@ -145,6 +148,7 @@ fn without_a_majority_nothing_is_acknowledged() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cluster_works_after_a_restart_of_all_nodes() {
     let mut cluster = Cluster::start(3);
     let load = load(&cluster, 4);
@@ -160,6 +164,7 @@ fn the_cluster_works_after_a_restart_of_all_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_can_be_added_and_removed_under_load() {
     let mut cluster = Cluster::start(3);
     let load = load(&cluster, 5);

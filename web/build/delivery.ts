@@ -9,16 +9,17 @@ import type { Plugin } from 'vite';
 const COMPRESSIBLE = /\.(html|css|js|wasm)$/;
 
 export function delivery(): Plugin {
-  let quality = constants.BROTLI_MAX_QUALITY;
+  let isPublished = true;
   return {
     name: 'kv-delivery',
     configResolved({ mode }) {
-      // The best compression takes longer than the rest of the build.
-      if (mode !== 'production') quality = constants.BROTLI_MIN_QUALITY;
+      isPublished = mode === 'production';
     },
     writeBundle({ dir = '.' }) {
       writeServiceWorker(dir);
-      for (const file of filesIn(dir).filter((name) => COMPRESSIBLE.test(name))) compress(join(dir, file), quality);
+      // Compression takes longer than the rest of the build, and gains nothing on one machine.
+      if (!isPublished) return;
+      for (const file of filesIn(dir).filter((name) => COMPRESSIBLE.test(name))) compress(join(dir, file));
     },
   };
 }
@@ -33,9 +34,9 @@ function writeServiceWorker(folder: string): void {
   writeFileSync(join(folder, 'service-worker.js'), `const RELEASE = ${JSON.stringify(release)};\n${code}`);
 }
 
-function compress(path: string, quality: number): void {
+function compress(path: string): void {
   const bytes = readFileSync(path);
-  writeFileSync(`${path}.br`, brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: quality } }));
+  writeFileSync(`${path}.br`, brotliCompressSync(bytes));
   writeFileSync(`${path}.gz`, gzipSync(bytes, { level: constants.Z_BEST_COMPRESSION }));
 }
 

@@ -7,8 +7,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 
 use crate::page::{self, Profile};
-use crate::setup::{self, Wasm};
-use crate::{shell, workspace};
+use crate::{setup, shell, workspace};
 
 #[derive(Args)]
 pub(crate) struct Passed {
@@ -123,7 +122,7 @@ fn scaling(options: &[String]) -> Result<()> {
 
 fn simulator() -> Result<()> {
     setup::check_node()?;
-    let module = memory_module(&Wasm::ensure()?)?;
+    let module = memory_module()?;
     shell::step("measure the simulator", "the same clusters natively and as WebAssembly", || {
         let mut cargo = workspace::cargo();
         cargo.args(["run", "--release", "--manifest-path", "bench/Cargo.toml"]);
@@ -180,7 +179,7 @@ fn install_peer(name: &str, options: &[String]) -> Option<String> {
 fn storage(options: &[String]) -> Result<()> {
     setup::check_node()?;
     setup::ensure_clang()?;
-    let module = memory_module(&Wasm::ensure()?)?;
+    let module = memory_module()?;
     let target = workspace::target_folder()?.join("bench");
     let bench = |command: &str| {
         let mut cargo = workspace::cargo();
@@ -205,11 +204,12 @@ fn storage(options: &[String]) -> Result<()> {
 }
 
 /// Builds the WebAssembly module that does the same work as the native benchmark. Returns its path.
-fn memory_module(wasm: &Wasm) -> Result<PathBuf> {
-    const TARGET: &str = "wasm32-unknown-unknown";
+fn memory_module() -> Result<PathBuf> {
+    const TARGET: &str = setup::target::PAGE;
+    setup::target::ensure(TARGET)?;
     let why = "it shows how fast the core is in a web page";
     shell::step("build the benchmark's WebAssembly module", why, || {
-        let mut cargo = wasm.command("cargo")?;
+        let mut cargo = setup::wasm_command("cargo")?;
         setup::as_in_page(&mut cargo);
         cargo.args(["build", "--release", "--manifest-path", "bench/Cargo.toml", "--lib"]);
         shell::run(cargo.args(["--package", "kv-bench-memory", "--target", TARGET]))

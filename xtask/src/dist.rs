@@ -6,7 +6,7 @@
 mod pgo;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
@@ -20,10 +20,10 @@ const EMBED_PAGE: &str = "KV_EMBED_PAGE";
 /// Builds `target/dist/kv`, with or without profile-guided optimization.
 pub(crate) fn build(with_pgo: bool) -> Result<()> {
     ensure!(!with_pgo || cfg!(target_os = "linux"), "--pgo needs Linux; leave it out");
-    let page = page::build(Effort::Full)?;
     let kv = if with_pgo {
-        pgo::build(&page)?
+        pgo::build(&page::build(Effort::Full)?)?
     } else {
+        let page = build_page_and_library()?;
         shell::step("build kv", "one file with the server, the client and the page", || {
             shell::run(page::build_kv(Profile::Release).arg("--locked").env(EMBED_PAGE, page))
         })?;
@@ -40,12 +40,20 @@ pub(crate) fn build(with_pgo: bool) -> Result<()> {
 
 /// Installs `kv` in Cargo's folder for programs. Without Node.js, it has no page.
 pub(crate) fn install() -> Result<()> {
-    let page = page::build_if_possible(Effort::Full)?;
+    let page = page::is_possible().then(build_page_and_library).transpose()?;
     shell::step("install kv", "one file, beside Cargo's other programs", || {
         let mut cargo = workspace::cargo();
         cargo.args(["install", "--locked", "--path", "kv-native"]);
         shell::run(cargo.envs(page.map(|page| (EMBED_PAGE, page))))
     })
+}
+
+/// Builds the page, and meanwhile all of `kv` that does not contain it. Returns the folder of the page.
+fn build_page_and_library() -> Result<PathBuf> {
+    let mut cargo = workspace::cargo();
+    cargo.args(["build", "--locked", "--release", "--package=kv-native", "--lib"]);
+    let library = || shell::run(cargo.env(EMBED_PAGE, page::folder()));
+    page::build_beside(Effort::Full, library, || Ok(page::folder()))
 }
 
 /// Packs the public crates and builds them from their archives. With `publish`, also uploads them.

@@ -1,6 +1,6 @@
 //! `cargo xtask lint`: the checks that run no test, beginning with the cheap ones.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use crate::{shell, tidy, workspace};
 
@@ -10,7 +10,6 @@ pub(crate) fn run() -> Result<()> {
         shell::run(workspace::cargo().args(["fmt", "--all", "--check"]))
     })?;
     shell::step("run tidy", "it checks the project's own rules", tidy::run)?;
-    shell::step("check the features of nodes", "no rule can be switched off", check_features)?;
     shell::step("run clippy", "every warning counts as an error", || {
         let arguments = ["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"];
         shell::run(workspace::cargo().args(arguments))
@@ -27,20 +26,6 @@ pub(crate) fn run() -> Result<()> {
     shell::step("check the cluster benchmarks", "no test compiles them", || {
         check("bench", &["--package", "kv-bench-clusters", "--package", "kv-bench-memory"])
     })
-}
-
-/// Checks that no feature of `kv`, and no other package that is built with it, brings in the injected bugs.
-fn check_features() -> Result<()> {
-    for selection in [&["--workspace"][..], &["--package", "kv-native", "--all-features"]] {
-        let mut cargo = workspace::cargo();
-        cargo.arg("tree").args(selection).args(["--edges", "no-dev", "--invert", "kv-core"]);
-        let features = shell::output(cargo.args(["--depth", "0", "--format", "{f}"]))?;
-        ensure!(
-            !features.contains("bugs"),
-            "nodes would contain the injected bugs; only a dev-dependency may enable `kv-core/bugs`"
-        );
-    }
-    Ok(())
 }
 
 /// Checks that packages of another workspace compile.

@@ -16,6 +16,7 @@ mod lint;
 mod no_std;
 mod page;
 mod play;
+mod protobuf;
 mod setup;
 mod shell;
 mod sim;
@@ -67,7 +68,7 @@ enum Command {
     },
     /// Record the animation of the README again, and the preview images of the book.
     Animation,
-    /// Run the tests of every area, or of one.
+    /// Run the quick tests of every area, or of one; with --full, all tests.
     Test(test::Options),
     /// Run the tests with all their seeds, variants and data, and then the fuzzer.
     Soak(soak::Options),
@@ -93,9 +94,8 @@ enum Command {
     },
     /// Install only the tools, and print the line that adds them to a shell's PATH.
     Setup,
-    /// Install the Python packages for tests, and print the path of the interpreter that has them.
-    #[command(hide = true)]
-    Python,
+    /// Generate the code for gRPC again, after a change in kv-native/proto.
+    Protobuf,
 }
 
 fn main() -> ExitCode {
@@ -106,9 +106,7 @@ fn main() -> ExitCode {
         );
         return ExitCode::FAILURE;
     }
-    let command = Args::parse().command;
-    let is_timed = matches!(command, Command::Test(_) | Command::Soak(_) | Command::Lint);
-    let outcome = match command {
+    let outcome = match Args::parse().command {
         Command::Play => play::run(),
         Command::Install => dist::install(),
         Command::Dist { pgo } => dist::build(pgo),
@@ -128,11 +126,8 @@ fn main() -> ExitCode {
         Command::Compat(options) => compat::run(&options),
         Command::Example { name } => compat::example(name),
         Command::Setup => setup::run(),
-        Command::Python => setup::ensure_python().map(|python| println!("{}", python.display())),
+        Command::Protobuf => protobuf::generate(protobuf::GENERATED.as_ref()),
     };
-    if is_timed {
-        shell::print_times();
-    }
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
 
-use crate::setup::Wasm;
+use crate::setup::{self, target};
 use crate::{shell, workspace};
 
 /// The crates that kv-core and kv-sim may depend on. Each is `no_std` and uses no clocks, threads or entropy.
@@ -33,13 +33,14 @@ const ALLOWED: [&str; 16] = [
 ];
 
 /// Compiles kv-core and kv-sim without a standard library, and compares their dependencies with the list.
-pub(crate) fn check(wasm: &Wasm) -> Result<()> {
+pub(crate) fn check() -> Result<()> {
+    target::ensure(target::BARE)?;
     shell::step("check no_std", "kv-core and kv-sim may use only core and alloc", || {
         let mut tree = workspace::cargo();
         tree.args(["tree", "--package", "kv-sim", "--edges", "normal,no-proc-macro"]);
         compare(&shell::output(tree.args(["--prefix", "none", "--format", "{p}"]))?)?;
-        let mut cargo = wasm.command("cargo")?;
-        cargo.args(["check", "--package", "kv-sim", "--target", "wasm32v1-none"]);
+        let mut cargo = setup::wasm_command("cargo")?;
+        cargo.args(["check", "--package", "kv-sim", "--target", target::BARE]);
         shell::run(&mut shell::in_background(&cargo))
     })
 }

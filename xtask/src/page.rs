@@ -1,23 +1,21 @@
 //! Builds the three artifacts: the WASM package, the page, and the `kv` binary.
 
+mod stamp;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
 
 use anyhow::Result;
-use wasm_bindgen_cli_support::Bindgen;
 
-use crate::setup::{self, Browser, Wasm};
-use crate::{shell, test, workspace};
+use crate::setup::{self, browser, target, tools};
+use crate::{shell, workspace};
 
 /// The Cargo profile to build `kv` with.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// Fast to build. Used for tests.
+    /// Fast to build. Used for `cargo xtask play` and the quick tests.
     Debug,
-    /// Optimized a little, so that it builds soon. Used for `cargo xtask play`.
-    Play,
-    /// Runs the simulator fast, with assertions and overflow checks. Used for long searches.
+    /// Runs the simulator fast, with assertions and overflow checks. Used for long tests and searches.
     Search,
     /// Fast to run. Used for benchmarks.
     Release,
@@ -32,10 +30,49 @@ pub(crate) enum Effort {
     Full,
 }
 
+impl Profile {
+    /// The option that selects it.
+    pub(crate) fn option(self) -> &'static str {
+        match self {
+            Self::Debug => "--profile=dev",
+            Self::Search => "--profile=search",
+            Self::Release => "--profile=release",
+        }
+    }
+}
+
+impl Effort {
+    fn profile(self) -> &'static str {
+        if self == Self::Quick { "page" } else { "release" }
+    }
+
+    /// `cargo build` or `cargo test` for the WASM module.
+    pub(crate) fn cargo(self, command: &str) -> Result<Command> {
+        let mut cargo = setup::wasm_command("cargo")?;
+        cargo.args([command, "--package=kv-wasm", "--lib", "--target", target::PAGE]);
+        cargo.args(["--profile", self.profile()]);
+        match self {
+            // See `kv-wasm/build.rs`. If only the tests had it, they would outdate the page.
+            Self::Quick => cargo.env("WASM_BINDGEN_TEST_ONLY_NODE", "1"),
+            Self::Full => setup::as_in_page(&mut cargo),
+        };
+        Ok(cargo)
+    }
+}
+
 /// Builds the page, and runs a script of `tests/browser` that uses it in Chromium.
 pub(crate) fn drive(script: &str, step: &str, why: &str) -> Result<()> {
-    let (browser, page) = (Browser::ensure()?, build(Effort::Full)?);
-    shell::step(step, why, || shell::run(test::playwright(&browser, &page)?.args(["run", script])))
+    let mut npm = playwright()?;
+    build(Effort::Full)?;
+    shell::step(step, why, || shell::run(npm.args(["run", script])))
+}
+
+/// An npm command in `tests/browser` that knows where the browser and the page are. Installs what it needs.
+pub(crate) fn playwright() -> Result<Command> {
+    let mut npm = workspace::npm("tests/browser");
+    npm.env("KV_CHROMIUM", browser::chromium()?).env("KV_PAGE", folder());
+    setup::install_packages("tests/browser")?;
+    Ok(npm)
 }
 
 /// The folder of the WASM package.
@@ -43,63 +80,77 @@ pub(crate) fn package_folder() -> PathBuf {
     workspace::root().join("kv-wasm/pkg")
 }
 
-/// Takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
-/// same, except for the files that publish it with npm.
-fn package(wasm: &Wasm, effort: Effort) -> Result<()> {
-    let mut cargo = wasm.command("cargo")?;
-    cargo.args(["build", "--package", "kv-wasm", "--lib", "--target", "wasm32-unknown-unknown"]);
-    let profile = match effort {
-        Effort::Quick => "play",
-        Effort::Full => {
-            setup::as_in_page(&mut cargo);
-            "release"
-        }
-    };
-    shell::run(cargo.args(["--profile", profile]))?;
-    let built = workspace::wasm_target_folder()?
-        .join(format!("wasm32-unknown-unknown/{profile}/kv_wasm.wasm"));
-    Bindgen::new()
-        .input_path(built)
-        .web(true)?
-        .typescript(true)
-        .omit_default_module_path(false)
-        .generate(package_folder())?;
-    if effort == Effort::Quick {
-        return Ok(());
-    }
-    let module = package_folder().join("kv_wasm_bg.wasm");
-    let mut optimize = wasm.command("wasm-opt")?;
-    optimize.arg(&module).arg("--output").arg(&module).args(workspace::wasm_opt_options()?);
-    shell::run(&mut optimize)
+/// The folder of the built page.
+pub(crate) fn folder() -> PathBuf {
+    workspace::root().join("web/dist")
 }
 
-/// Builds the WASM package into `kv-wasm/pkg` and the page into `web/dist`, and returns the latter.
+/// Builds the WASM package and the page, and returns the folder of the latter.
 pub(crate) fn build(effort: Effort) -> Result<PathBuf> {
+    build_beside(effort, || Ok(()), || Ok(())).map(|()| folder())
+}
+
+/// Like [`build`], beside a native build, which gets the cores that the page leaves idle. Calls `when_built` as soon as
+/// the page is, and returns its result once both are.
+pub(crate) fn build_beside<T>(
+    effort: Effort,
+    native: impl FnOnce() -> Result<()> + Send,
+    when_built: impl FnOnce() -> Result<T>,
+) -> Result<T> {
     setup::check_node()?;
-    let wasm = Wasm::ensure()?;
-    thread::scope(|scope| {
-        let npm = scope.spawn(|| setup::install_packages("web"));
-        shell::step(
-            "build the WASM package",
-            "the page runs the simulator as WebAssembly",
-            || package(&wasm, effort),
-        )?;
-        npm.join().expect("installing packages does not panic")
-    })?;
-    shell::step("build the page", "static files for any web server", || {
+    target::ensure(target::PAGE)?;
+    let (built, generator) = std::sync::mpsc::channel();
+    let (native, page) = shell::side_by_side(
+        move || {
+            // The generator comes first, because the native build locks their folder.
+            let (npm, generator) = shell::side_by_side(
+                || setup::install_packages("web"),
+                || workspace::generator("bindings"),
+            );
+            built.send(npm.and(generator))?;
+            native()
+        },
+        || {
+            shell::step("build the WASM module", "the page runs the core as WebAssembly", || {
+                shell::run(&mut effort.cargo("build")?)
+            })?;
+            bundle(effort, &generator.recv()??)?;
+            when_built()
+        },
+    );
+    page.and_then(|result| native.map(|()| result))
+}
+
+/// Turns the WASM module into a package, and that into the page, unless nothing has changed.
+///
+/// It takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
+/// same, except for the files that publish it with npm.
+fn bundle(effort: Effort, generator: &Path) -> Result<()> {
+    let built = workspace::wasm_target_folder()?.join(target::PAGE).join(effort.profile());
+    let (module, root) = (built.join("kv_wasm.wasm"), workspace::root());
+    let work = || {
+        shell::run(Command::new(generator).arg(&module).arg(package_folder()))?;
+        if effort == Effort::Full {
+            let module = package_folder().join("kv_wasm_bg.wasm");
+            let mut optimize = Command::new(tools::wasm_opt()?.join("wasm-opt"));
+            optimize.arg(&module).arg("--output").arg(&module);
+            shell::run(optimize.args(workspace::wasm_opt_options()?))?;
+        }
         let mode = if effort == Effort::Quick { "quick" } else { "production" };
         shell::run(workspace::npm("web").args(["run", "build", "--", "--mode", mode]))
-    })?;
-    Ok(workspace::root().join("web/dist"))
+    };
+    let step = || shell::step("build the page", "static files for any web server", work);
+    if effort == Effort::Full {
+        return step(); // It also depends on variables, such as the address of the site.
+    }
+    let inputs = [module.clone(), generator.to_owned(), root.join("web")];
+    stamp::unless_current(&built.join("page.stamp"), &inputs, &[package_folder(), folder()], step)
 }
 
-/// Like [`build`], but without Node.js it only says what is missing.
-pub(crate) fn build_if_possible(effort: Effort) -> Result<Option<PathBuf>> {
-    if let Err(error) = setup::check_node() {
-        eprintln!("warning: kv will work, but have no page: {error}");
-        return Ok(None);
-    }
-    build(effort).map(Some)
+/// Whether the page can be built. If not, says what is missing.
+pub(crate) fn is_possible() -> bool {
+    let warn = |error: &_| eprintln!("warning: kv will work, but have no page: {error}");
+    setup::check_node().inspect_err(warn).is_ok()
 }
 
 /// `cargo xtask page`: builds the page and exports it to a folder.
@@ -119,20 +170,14 @@ pub(crate) fn kv(profile: Profile) -> Result<PathBuf> {
     kv_path(profile)
 }
 
+/// The command that builds `kv`.
 pub(crate) fn build_kv(profile: Profile) -> Command {
     let mut cargo = workspace::cargo();
-    cargo.args(["build", "--bin=kv"]).args(match profile {
-        // The soak of the simulator selects the same, so the two share their build of the core.
-        Profile::Search => ["--workspace", "--test=sim"],
-        Profile::Debug | Profile::Play | Profile::Release => ["--package", "kv-native"],
+    cargo.args(["build", "--bin=kv", profile.option()]).arg(match profile {
+        // The tests select the same. Another selection would change features, and compile the dependencies again.
+        Profile::Debug | Profile::Search => "--workspace",
+        Profile::Release => "--package=kv-native",
     });
-    let name = match profile {
-        Profile::Debug => "dev",
-        Profile::Play => "play",
-        Profile::Search => "search",
-        Profile::Release => "release",
-    };
-    cargo.args(["--profile", name]);
     cargo
 }
 
@@ -140,7 +185,6 @@ pub(crate) fn build_kv(profile: Profile) -> Command {
 pub(crate) fn kv_path(profile: Profile) -> Result<PathBuf> {
     let folder = match profile {
         Profile::Debug => "debug/kv",
-        Profile::Play => "play/kv",
         Profile::Search => "search/kv",
         Profile::Release => "release/kv",
     };

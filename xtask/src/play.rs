@@ -8,10 +8,11 @@
 use std::env;
 use std::io;
 use std::net::TcpListener;
-use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 
 use crate::page::{self, Effort, Profile};
 use crate::{shell, workspace};
@@ -23,27 +24,26 @@ const NODES: u16 = 3;
 pub(crate) fn run() -> Result<()> {
     let page_port = free_port("KV_PLAY_PORT", 7700, 1)?;
     free_port("KV_PLAY_NODES", 7101, NODES)?;
-    println!("==> build kv in the background: the nodes and the client (a few minutes, once)");
-    let mut kv =
-        Background::start(shell::in_background(&page::build_kv(Profile::Play)).arg("--quiet"))?;
-    let page = page::build_if_possible(Effort::Quick)?;
-    let mut preview = None;
-    if let Some(page) = &page
-        && kv.0.try_wait()?.is_none()
-    {
-        preview = Some(Background::start(&mut serve(page, page_port))?);
-        println!(
-            "==> the page is ready at http://127.0.0.1:{page_port}; the nodes start when kv is built"
-        );
-    }
-    if !kv.0.wait()?.success() {
-        bail!("kv cannot be built; the compiler's messages are above");
-    }
-    drop(preview);
-    let kv = page::kv_path(Profile::Play)?;
-    println!("==> kv play: runs until Ctrl-C");
+    let (kv, is_built) = (page::kv_path(Profile::Debug)?, AtomicBool::new(false));
     let mut play = shell::command(&kv, workspace::root());
-    play.arg("play").envs(page.map(|page| ("KV_PAGE", page)));
+    play.arg("play");
+    if page::is_possible() {
+        let build_kv = || {
+            let built =
+                shell::step("build kv", "the nodes and the client, in the background", || {
+                    // Its progress would bury the address of the page.
+                    shell::run(shell::in_background(&page::build_kv(Profile::Debug)).arg("--quiet"))
+                });
+            is_built.store(true, Relaxed);
+            built
+        };
+        let preview = || (!is_built.load(Relaxed)).then(|| preview(page_port)).transpose();
+        drop(page::build_beside(Effort::Quick, build_kv, preview)?);
+        play.arg("--page").arg(page::folder());
+    } else {
+        page::kv(Profile::Debug)?;
+    }
+    println!("==> kv play: runs until Ctrl-C");
     let error = exec(&mut play);
     Err(error).with_context(|| format!("{} cannot be started", kv.display()))
 }
@@ -78,24 +78,20 @@ fn exec(_: &mut Command) -> io::Error {
 }
 
 /// Serves the page with Vite, which ends when its standard input closes, so that it never outlives this process.
-fn serve(page: &Path, port: u16) -> Command {
+fn preview(port: u16) -> Result<Background> {
     let mut vite = shell::command("node", &workspace::root().join("web"));
     vite.args(["node_modules/vite/bin/vite.js", "preview", "--logLevel", "error", "--outDir"])
-        .arg(page);
+        .arg(page::folder());
     vite.args(["--host", "127.0.0.1", "--strictPort", "--port"]).arg(port.to_string());
     // With this variable, Vite ignores its standard input.
     vite.env_remove("CI");
-    vite
+    let vite = Background(vite.stdin(Stdio::piped()).spawn()?);
+    println!("==> the page is ready at http://127.0.0.1:{port}; the nodes start when kv is built");
+    Ok(vite)
 }
 
 /// A process that is killed when this value is dropped.
 struct Background(Child);
-
-impl Background {
-    fn start(command: &mut Command) -> io::Result<Self> {
-        command.stdin(Stdio::piped()).spawn().map(Self)
-    }
-}
 
 impl Drop for Background {
     fn drop(&mut self) {

@@ -1,72 +1,55 @@
 //! Installs all missing tools, except for Rust, Node and a C compiler, which are expected.
 //!
-//! | what | why | from |
-//! | --- | --- | --- |
-//! | WASM targets | the page runs the core as WebAssembly | rustup, else built from Debian's sources |
-//! | wasm-opt | makes the WASM package small | npm (`binaryen`) |
-//! | wasm-pack, wasm-bindgen | test the WASM package | crates.io |
-//! | cargo-fuzz | runs the fuzz targets, only for `soak` | crates.io |
-//! | Chromium and its driver | run the tests that need a browser | Debian |
-//! | ip, ps | let tests simulate several machines and measure memory | Debian |
-//! | Prometheus | tests the metrics, the alerts and the dashboard | Debian |
-//! | Python packages | test the APIs with independent clients | PyPI |
-//! | libclang, a C++ compiler | build RocksDB, only for the benchmark against it | Debian |
+//! | what | for | why | from |
+//! | --- | --- | --- | --- |
+//! | the WASM target | `play` | the page runs the core as WebAssembly | rustup |
+//! | wasm-bindgen | `test` | runs the WASM tests | crates.io |
+//! | Chromium, curl | `test` | use the page, and follow the manual | Debian |
+//! | wasm-opt | `install` | makes the WASM package small | npm (`binaryen`) |
+//! | wasm-pack, ChromeDriver | `test --full` | build and test the WASM package | crates.io, Debian |
+//! | ip, ps | `test --full` | simulate several machines, and measure memory | Debian |
+//! | Prometheus | `test --full` | tests the metrics, the alerts and the dashboard | Debian |
+//! | Python packages | `test --full` | test the APIs with independent clients | PyPI |
+//! | cargo-fuzz | `soak` | runs the fuzz targets | crates.io |
+//! | libclang, a C++ compiler | `bench storage` | build RocksDB | Debian |
 //!
 //! `tests/compat/tools.py` installs the programs for `cargo xtask compat` in the same way.
 //!
 //! Built tools are stored in a per-user cache folder under names that include their versions, so other clones
-//! of the repository find them. The user's PATH is not changed: [`Wasm::command`] sets it for each command.
+//! of the repository find them. The user's PATH is not changed. Only [`apt`] changes the system.
 
 mod apt;
-mod browser;
+pub(crate) mod browser;
 mod cache;
 mod clang;
-#[cfg(target_os = "linux")]
-mod debian_rust;
 mod node;
 mod prometheus;
 mod python;
-mod target;
-mod tools;
+pub(crate) mod target;
+pub(crate) mod tools;
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
-pub(crate) use browser::Browser;
 pub(crate) use clang::ensure as ensure_clang;
 pub(crate) use node::{check as check_node, install as install_packages};
 pub(crate) use prometheus::ensure as ensure_prometheus;
 pub(crate) use python::ensure as ensure_python;
-pub(crate) use tools::{ensure_cargo_fuzz, ensure_wasm_pack};
 
 use crate::{shell, workspace};
 
-/// The tools that build and test WebAssembly.
-pub(crate) struct Wasm {
-    /// The folders of the tools, to be put before the PATH.
-    folders: Vec<PathBuf>,
+/// A command in the workspace's root that builds in the folder for WebAssembly.
+pub(crate) fn wasm_command(program: &str) -> Result<Command> {
+    let mut command = shell::command(program, workspace::root());
+    command.env("CARGO_TARGET_DIR", workspace::wasm_target_folder()?);
+    Ok(command)
 }
 
-impl Wasm {
-    /// Finds or installs what building needs: the targets and wasm-opt.
-    pub(crate) fn ensure() -> Result<Self> {
-        let mut folders = Vec::new();
-        folders.extend(target::ensure()?);
-        folders.extend(tools::wasm_pack_folders()?);
-        folders.push(tools::wasm_opt()?);
-        Ok(Self { folders })
-    }
-
-    /// A command in the workspace's root that finds these tools, and builds in the folder for WebAssembly.
-    pub(crate) fn command(&self, program: &str) -> Result<Command> {
-        let mut command = shell::command(program, workspace::root());
-        command
-            .env("PATH", shell::path_with(&self.folders)?)
-            .env("CARGO_TARGET_DIR", workspace::wasm_target_folder()?);
-        Ok(command)
-    }
+/// Finds or installs wasm-pack and the programs that it calls, and returns their folders.
+pub(crate) fn wasm_pack_folders() -> Result<[PathBuf; 3]> {
+    Ok([tools::wasm_opt()?, tools::wasm_bindgen()?, tools::wasm_pack()?])
 }
 
 /// Makes a release build use the settings of the page's build: a single codegen unit with link-time
@@ -89,22 +72,38 @@ pub(crate) fn ensure_system_tools() -> Result<()> {
     shell::step("install iproute2 and procps", why, || apt::install(&["iproute2", "procps"]))
 }
 
+/// Finds or installs curl.
+pub(crate) fn ensure_curl() -> Result<()> {
+    if shell::find(&["curl"]).is_some() {
+        return Ok(());
+    }
+    shell::step("install curl", "tests follow the manual", || apt::install(&["curl"]))
+}
+
+/// Fails if Linux does not let this user create the namespaces in which tests simulate machines and small disks.
+pub(crate) fn check_namespaces() -> Result<()> {
+    if cfg!(target_os = "linux") {
+        shell::output(Command::new("unshare").args(["--map-root-user", "--net", "--mount", "true"])).context(
+            "the full tests need user namespaces; on Ubuntu, run `sudo sysctl \
+             kernel.apparmor_restrict_unprivileged_userns=0`, and start a container with --privileged",
+        )?;
+    }
+    Ok(())
+}
+
 /// `cargo xtask setup`: installs everything and prints how to use it by hand.
 pub(crate) fn run() -> Result<()> {
     check_node()?;
-    ensure_wasm_pack()?;
-    let wasm = Wasm::ensure()?;
-    let browser = Browser::ensure()?;
-    ensure_python()?;
-    ensure_prometheus()?;
+    target::ensure(target::PAGE)?;
+    browser::chromium()?;
+    let (driver, python) = (browser::driver()?, ensure_python()?);
+    let prometheus = ensure_prometheus()?;
     ensure_system_tools()?;
-    let folders: Vec<_> = wasm.folders.iter().map(|folder| folder.display().to_string()).collect();
+    let folders = wasm_pack_folders()?.map(|folder| folder.display().to_string());
     println!("\nAll tools are installed. To use them directly in this shell:\n");
     println!("    export PATH=\"{}:$PATH\"", folders.join(":"));
-    println!("    wasm-pack build --target web --mode no-install kv-wasm");
-    println!(
-        "    wasm-pack test --headless --chrome --chromedriver {} --mode no-install kv-wasm",
-        browser.driver.display()
-    );
+    println!("    export KV_PYTHON={} KV_PROMETHEUS={}", python.display(), prometheus.display());
+    println!("    wasm-pack build --target web kv-wasm");
+    println!("    wasm-pack test --headless --chrome --chromedriver {} kv-wasm", driver.display());
     Ok(())
 }

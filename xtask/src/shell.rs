@@ -3,50 +3,52 @@
 //!
 //! Commands get no standard input, so none can wait for an answer.
 
-mod steps;
-
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::env;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use wait_timeout::ChildExt;
-
-pub(crate) use steps::{print_times, step};
 
 thread_local! {
     /// The file that gets the output of this thread's commands. Without one, the user sees the output.
     static LOG: RefCell<Option<File>> = const { RefCell::new(None) };
-    /// How many cores the commands of this thread may use. Without a limit, they use all.
-    static CORES: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// The variables that limit the threads of Cargo, of Rust's tests, of Vitest and of the page's bundler.
-const THREAD_LIMITS: [&str; 4] =
-    ["CARGO_BUILD_JOBS", "RUST_TEST_THREADS", "VITEST_MAX_WORKERS", "RAYON_NUM_THREADS"];
+/// Announces a step with its reason, runs it, and prints how long it took.
+pub(crate) fn step<T>(what: &str, why: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+    println!("==> {what}: {why}");
+    let began = Instant::now();
+    let result = work();
+    let end = if result.is_ok() { "done in" } else { "FAILED after" };
+    println!("    {what}: {end} {}", minutes(began.elapsed()));
+    result.with_context(|| format!("step failed: {what}"))
+}
+
+/// A time as `MINUTES:SECONDS`.
+pub(crate) fn minutes(time: Duration) -> String {
+    format!("{}:{:02}", time.as_secs() / 60, time.as_secs() % 60)
+}
+
+/// Does two things at once, and waits for both.
+pub(crate) fn side_by_side<A: Send, B>(
+    one: impl FnOnce() -> A + Send,
+    other: impl FnOnce() -> B,
+) -> (A, B) {
+    thread::scope(|scope| {
+        let (one, other) = (scope.spawn(one), other());
+        (one.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), other)
+    })
+}
 
 /// Runs a command to its end.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     let status = start(command)?.wait()?;
-    if !status.success() {
-        bail!("`{}` ended with {status}", text(command));
-    }
-    Ok(())
-}
-
-/// Like [`run`], but kills the command after a time limit.
-pub(crate) fn run_within(limit: Duration, command: &mut Command) -> Result<()> {
-    let mut child = start(command)?;
-    let Some(status) = child.wait_timeout(limit)? else {
-        child.kill()?;
-        child.wait()?;
-        bail!("`{}` was still running after {} s and was killed", text(command), limit.as_secs());
-    };
     if !status.success() {
         bail!("`{}` ended with {status}", text(command));
     }
@@ -66,16 +68,13 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// Sends the output of this thread's commands to a new file, so that it does not mix with that of other threads.
-pub(crate) fn log_to(path: &Path) -> Result<()> {
+/// Does some work whose commands print to a new file, so that their output does not mix with that of other threads.
+pub(crate) fn with_log<T>(path: &Path, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let file = File::create(path).with_context(|| format!("cannot create {}", path.display()))?;
     LOG.set(Some(file));
-    Ok(())
-}
-
-/// Limits the builds and tests that this thread runs to a number of cores.
-pub(crate) fn limit_cores(cores: usize) {
-    CORES.set(Some(cores));
+    let result = work();
+    LOG.set(None);
+    result
 }
 
 /// The same command with a low priority: it gets the processor time that others leave.
@@ -133,9 +132,6 @@ fn start(command: &mut Command) -> Result<Child> {
         }
         None => println!("    $ {}", text(command)),
     }
-    if let Some(cores) = CORES.get() {
-        command.envs(THREAD_LIMITS.map(|name| (name, cores.to_string())));
-    }
     let child = command.stdin(Stdio::null()).spawn();
     child.with_context(|| format!("`{}` cannot be started", text(command)))
 }
@@ -162,21 +158,10 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_killed_after_its_time_limit() {
-        let limit = Duration::from_millis(50);
-        let error = run_within(limit, Command::new("sh").args(["-c", "exec tail -f /dev/null"]))
-            .unwrap_err()
-            .to_string();
-        assert!(error.contains("was still running after"), "{error}");
-    }
-
-    #[test]
-    fn a_limit_on_cores_reaches_builds_and_tests_in_the_background() {
-        let script = r#"[ "$CARGO_BUILD_JOBS $RUST_TEST_THREADS" = "77 77" ]"#;
-        let check = || run(&mut in_background(Command::new("sh").args(["-c", script])));
-        assert!(check().is_err());
-        limit_cores(77);
-        check().unwrap();
+    fn a_command_in_the_background_keeps_its_variables() {
+        let mut check = Command::new("sh");
+        assert!(run(&mut in_background(check.args(["-c", "test $KEPT"]))).is_err());
+        run(&mut in_background(check.env("KEPT", "1"))).unwrap();
     }
 
     #[test]

@@ -95,7 +95,12 @@ fn injected_bugs(folder: &Path) -> Result<()> {
             "--test=sim",
             "bugs::",
         ]);
-        shell::run(cargo.args(["--", "--show-output"]).env("KV_SOAK", "1").env("KV_REPORT", folder))
+        shell::run(
+            cargo
+                .args(["--", "--include-ignored", "--show-output"])
+                .env("KV_SOAK", "1")
+                .env("KV_REPORT", folder),
+        )
     })
 }
 
@@ -105,6 +110,7 @@ fn raft(seeds: u64, folder: &Path) -> Result<String> {
     shell::step("attack Raft replicas", "thousands of seeds, on all cores", || {
         let mut cargo = workspace::cargo();
         cargo.args(["test", "--workspace", "--profile=search", "--test=core", "raft::attacks::"]);
+        cargo.args(["--", "--include-ignored"]);
         shell::run(cargo.env("SEEDS", seeds.to_string()).env("KV_RAFT_REPORT", &path))
     })?;
     Ok(fs::read_to_string(&path)?)

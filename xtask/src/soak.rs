@@ -5,7 +5,7 @@ use anyhow::Result;
 use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use crate::test::{Area, Selection};
+use crate::test::{Area, Selection, Tier};
 use crate::{dist, setup, shell, sim, upgrade, workspace};
 
 /// The areas that only this command has.
@@ -39,7 +39,7 @@ pub(crate) struct Options {
 /// Runs one area or all of them.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let filter = options.filter.as_deref();
-    let test = |areas: &[Area]| Selection { areas, filter, is_soak: true }.run();
+    let test = |areas: &[Area]| Selection { areas, filter, tier: Tier::Soak }.run();
     match options.area.as_deref() {
         None => {
             test(Area::value_variants())?;
@@ -86,7 +86,7 @@ fn containers(Options { filter, docker, kubernetes, image, .. }: &Options) -> Re
 
 /// Runs one fuzz target, or each in turn.
 fn fuzz(only: Option<&str>, seconds: u64) -> Result<()> {
-    let program = setup::ensure_cargo_fuzz()?;
+    let program = setup::tools::cargo_fuzz()?;
     let cargo_fuzz = || shell::command(&program, &workspace::root().join("kv-core"));
     let all = shell::output(cargo_fuzz().arg("list"))?;
     for target in only.unwrap_or(&all).lines() {

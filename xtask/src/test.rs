@@ -1,24 +1,24 @@
-//! `cargo xtask test`: runs the tests of all areas, but no more at once than the machine has cores for.
+//! `cargo xtask test`: installs the missing tools, builds everything, and only then runs the tests.
 //!
-//! Tests of real nodes and of the page have real time limits, and fail if they wait too long for the processor. So the
-//! native programs are built first, on all cores. Then the areas share the cores ([`schedule`]). Each area has a log
-//! in `target/test-logs`, which is printed if the area fails.
+//! The areas that use real clocks run one after the other. The others only compute, and get the processor time that is
+//! left. Each area has a log in `target/test-logs`, which is printed if the area fails.
 
-mod artifacts;
+mod area;
 mod native;
-mod schedule;
+mod summary;
 mod web;
 
-use std::num::NonZero;
+use std::fs;
 use std::path::Path;
-use std::{fs, thread};
+use std::process::Command;
+use std::time::Instant;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use clap::ValueEnum;
 
-use crate::{shell, workspace};
-use artifacts::Artifacts;
-pub(crate) use web::playwright;
+use crate::{page, shell, workspace};
+pub(crate) use area::{Area, Tier};
+use summary::Outcome;
 
 /// Options of `cargo xtask test`.
 #[derive(clap::Args)]
@@ -27,55 +27,9 @@ pub(crate) struct Options {
     area: Option<Area>,
     /// Run only the tests whose names contain this text
     filter: Option<String>,
-}
-
-/// A part of the tests that can run by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Area {
-    /// The unit tests and examples of all crates
-    Unit,
-    /// Storage, Raft and the protocols of the core
-    Core,
-    /// Simulated clusters, scripts, checkers and injected bugs
-    Sim,
-    /// Lessons, sliders, explanations and diagrams, without a browser
-    Stage,
-    /// Real nodes, real files and the command line
-    Nodes,
-    /// The core without std, and as WebAssembly in Chromium
-    Wasm,
-    /// The formatting, types and unit tests of the page
-    Page,
-    /// The built page in Chromium
-    Browser,
-}
-
-impl Area {
-    /// When the area starts. The longest come first, so that all cores are busy until the end. The other areas that
-    /// need the page come long after `browser`, which builds it.
-    fn turn(self) -> u8 {
-        match self {
-            Self::Nodes => 0,
-            Self::Browser => 1,
-            Self::Sim => 2,
-            Self::Core => 3,
-            Self::Wasm => 4,
-            Self::Stage => 5,
-            Self::Unit => 6,
-            Self::Page => 7,
-        }
-    }
-
-    /// How many of a machine's cores the area can keep busy.
-    fn most_cores(self, cores: usize) -> usize {
-        match self {
-            // These tests mostly wait. On average, each uses a third of a core.
-            Self::Nodes => native::clusters_at_once(cores).div_ceil(2),
-            // Only their builds have more than one thread.
-            Self::Browser | Self::Wasm | Self::Page => cores.div_ceil(4),
-            Self::Unit | Self::Core | Self::Sim | Self::Stage => cores,
-        }
-    }
+    /// Also run the slow tests, and those that need Python, Prometheus, namespaces or wasm-pack
+    #[arg(long)]
+    full: bool,
 }
 
 /// The tests to run.
@@ -83,96 +37,89 @@ pub(crate) struct Selection<'a> {
     pub(crate) areas: &'a [Area],
     /// A part of the names of the tests.
     pub(crate) filter: Option<&'a str>,
-    /// Whether the tests run at their full size: all seeds, variants and data.
-    pub(crate) is_soak: bool,
+    pub(crate) tier: Tier,
 }
 
-/// Runs the tests at their small size.
+/// Runs the quick tier or the full one.
 pub(crate) fn run(options: &Options) -> Result<()> {
     let areas = options.area.as_ref().map_or_else(Area::value_variants, std::slice::from_ref);
-    Selection { areas, filter: options.filter.as_deref(), is_soak: false }.run()
+    let tier = if options.full { Tier::Full } else { Tier::Quick };
+    Selection { areas, filter: options.filter.as_deref(), tier }.run()
 }
 
 impl Selection<'_> {
     /// Installs what is missing, and runs the tests. A failure in one area does not stop the others.
     pub(crate) fn run(&self) -> Result<()> {
-        let artifacts = &Artifacts::new(self.areas);
+        ensure!(
+            self.filter.is_none() || !self.has(&[Area::Wasm, Area::Page]),
+            "this area always runs as a whole; leave out the name of the test"
+        );
+        let began = Instant::now();
+        self.prepare()?;
         if let [area] = self.areas {
-            return self.test(*area, artifacts);
+            return self.test(*area);
         }
-        let logs = &workspace::target_folder()?.join("test-logs");
+        let (prepared, logs) = (began.elapsed(), &workspace::target_folder()?.join("test-logs"));
         fs::create_dir_all(logs)?;
-        artifacts.prepare();
-        let cores = cores();
-        println!("The areas share {cores} cores. Their output is in {}.", logs.display());
-        let mut areas = self.areas.to_vec();
-        areas.sort_by_key(|area| area.turn());
-        let jobs = areas.into_iter().map(|area| (area, area.most_cores(cores)));
-        let results = schedule::run(cores, jobs, |area, cores| {
-            shell::limit_cores(cores);
-            self.test_with_log(area, artifacts, logs)
-        });
-        let errors = results.into_iter().filter_map(Result::err);
-        let failures: Vec<String> = errors.map(|error| format!("  {error:#}")).collect();
-        let command = if self.is_soak { "soak" } else { "test" };
+        println!("The output of the tests is in {}.", logs.display());
+        let in_turn = |uses_clocks| -> Vec<Outcome> {
+            let areas = self.areas.iter().filter(|area| area.uses_clocks() == uses_clocks);
+            areas.map(|area| self.test_with_log(*area, logs)).collect()
+        };
+        let (mut outcomes, others) = shell::side_by_side(|| in_turn(false), || in_turn(true));
+        outcomes.extend(others);
+        print!("\n{}", summary::table(&outcomes, self.tier, prepared, began.elapsed()));
+        let failures: Vec<String> = outcomes.iter().filter_map(Outcome::failure).collect();
         ensure!(
             failures.is_empty(),
-            "these areas failed; `cargo xtask {command} AREA` repeats one:\n{}",
+            "these areas failed; `cargo xtask {} AREA` repeats one:\n{}",
+            self.tier.command(),
             failures.join("\n")
         );
         Ok(())
     }
 
-    /// Tests an area, and prints the totals from its log, or the whole log if it fails.
-    fn test_with_log(&self, area: Area, artifacts: &Artifacts<'_>, logs: &Path) -> Result<()> {
-        let name = format!("{area:?}").to_lowercase();
-        let path = logs.join(format!("{name}.log"));
-        shell::log_to(&path)?;
-        let result = self.test(area, artifacts);
-        let log = String::from_utf8_lossy(&fs::read(&path)?).into_owned();
-        let shown: Vec<_> =
-            log.lines().filter(|line| result.is_err() || is_notable(line)).collect();
-        println!("--- {name}\n{}", shown.join("\n"));
-        result.map_err(|error| anyhow!("{name}: {error:#}{}", panics(&log)))
+    /// Whether any of these areas is selected.
+    fn has(&self, areas: &[Area]) -> bool {
+        areas.iter().any(|area| self.areas.contains(area))
     }
 
-    fn test(&self, area: Area, artifacts: &Artifacts<'_>) -> Result<()> {
-        ensure!(
-            self.filter.is_none() || !matches!(area, Area::Wasm | Area::Page),
-            "this area always runs as a whole; leave out the name of the test"
-        );
-        match area {
-            Area::Unit => native::units(self, artifacts),
-            Area::Core => native::core(self, artifacts),
-            Area::Sim => native::simulator(self, artifacts),
-            Area::Stage => native::stage(self, artifacts),
-            Area::Nodes => native::nodes(self, artifacts),
-            Area::Wasm => web::wasm(self, artifacts),
-            Area::Page => web::page(artifacts),
-            Area::Browser => web::browser(self, artifacts),
+    fn prepare(&self) -> Result<()> {
+        // Whatever may ask a question, or be impossible to get, comes before the long builds.
+        native::install(self)?;
+        if !self.has(&[Area::Wasm, Area::Page, Area::Browser]) {
+            return native::build(self);
         }
+        web::install(self)?;
+        page::build_beside(self.tier.effort(), || native::build(self), || web::build(self))
     }
 
-    /// The environment variable that tells tests to run at their full size, if they should.
-    fn size(&self) -> Option<(&'static str, &'static str)> {
-        self.is_soak.then_some(("KV_SOAK", "1"))
+    fn test_with_log(&self, area: Area, logs: &Path) -> Outcome {
+        let (path, began) = (logs.join(format!("{area}.log")), Instant::now());
+        let result = shell::with_log(&path, || self.test(area));
+        let log = String::from_utf8_lossy(&fs::read(&path).unwrap_or_default()).into_owned();
+        let outcome = Outcome::new(area, began.elapsed(), result, log);
+        print!("{}", outcome.excerpt());
+        outcome
     }
-}
 
-/// How many cores this process may use.
-fn cores() -> usize {
-    thread::available_parallelism().map_or(1, NonZero::get)
-}
-
-/// The first panics in a log with their messages. They are repeated at the end, because CI services shorten long output.
-fn panics(log: &str) -> String {
-    let pairs = log.lines().zip(log.lines().skip(1));
-    let panics = pairs.filter(|(line, _)| line.contains(" panicked at ")).take(5);
-    panics.flat_map(|(place, message)| ["\n    ", place, "\n      ", message]).collect()
-}
-
-/// Whether a line of a log is the total of a test program that has tests, or a test's warning.
-fn is_notable(line: &str) -> bool {
-    let is_total = line.contains(" passed;") || line.contains(" passed (");
-    is_total && !line.contains(" 0 passed") || line.starts_with("WARNING")
+    fn test(&self, area: Area) -> Result<()> {
+        let commands = match area {
+            Area::Wasm => vec![web::wasm(self.tier)?],
+            Area::Page => web::page(self.tier),
+            Area::Browser => vec![web::browser(self)?],
+            _ => native::commands(self, area)?,
+        };
+        let run = |mut command: Command| {
+            // The summary reads the totals, so they must be free of colours.
+            command
+                .envs(self.tier.size())
+                .envs((self.areas.len() > 1).then_some(("NO_COLOR", "1")));
+            let gives_way = !area.uses_clocks() && self.areas.len() > 1;
+            shell::run(&mut if gives_way { shell::in_background(&command) } else { command })
+        };
+        shell::step(&format!("test {area}"), &area.subject(), || {
+            Vec::from_iter(commands.into_iter().map(run)).into_iter().collect()
+        })
+    }
 }

@@ -2,6 +2,7 @@
 //!
 //! | rule | file |
 //! | --- | --- |
+//! | builds and quick tests stay within their counts | `tidy/budget.rs` |
 //! | crates depend in one direction | `tidy/crates.rs` |
 //! | modules use only levels below their own | `tidy/levels.rs` |
 //! | files and functions are short | `tidy/sizes.rs` |
@@ -14,6 +15,7 @@
 //! Each finding names the place, the rule and what to do. Exceptions are listed in the table of their rule,
 //! with a reason.
 
+mod budget;
 mod crates;
 mod impls;
 mod levels;
@@ -31,7 +33,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::{shell, workspace};
+use crate::{protobuf, shell, workspace};
 
 /// A violation of a rule.
 #[derive(Debug, PartialEq, Eq)]
@@ -56,9 +58,14 @@ struct Source {
 /// Checks every rule and prints all findings.
 pub(crate) fn run() -> Result<()> {
     let files = files()?;
-    let sources: Vec<Source> = files.iter().filter_map(|path| Source::read(path)).collect();
+    let sources: Vec<Source> = files
+        .iter()
+        .filter(|path| !path.starts_with(protobuf::GENERATED))
+        .filter_map(|path| Source::read(path))
+        .collect();
     let mut findings = crates::check(&workspace::metadata()?)?;
     findings.extend(words::check(&sources, &words::machine_paths(workspace::root())));
+    findings.extend(budget::check(&sources)?);
     findings.extend(test_names::check(&sources));
     findings.extend(links::check(&sources, &files));
     findings.extend(impls::check(&sources)?);

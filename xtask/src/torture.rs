@@ -86,8 +86,14 @@ fn test(file: &str, name: &str, why: &str, variables: &[(&str, u64)]) -> Result<
     let path = workspace::target_folder()?.join(format!("{file}.md"));
     shell::step(&format!("run the test `{file}`"), why, || {
         let mut cargo = workspace::cargo();
-        cargo.args(["test", "--workspace", "--test", "nodes"]);
-        cargo.args([&format!("{file}::{name}"), "--", "--exact", "--nocapture"]);
+        cargo.args(["test", "--workspace", "--profile=search", "--test", "nodes"]);
+        cargo.args([
+            &format!("{file}::{name}"),
+            "--",
+            "--exact",
+            "--include-ignored",
+            "--nocapture",
+        ]);
         cargo.envs(variables.iter().map(|(name, value)| (name, value.to_string())));
         shell::run(cargo.env("KV_BIN", &kv).env("KV_TORTURE_REPORT", &path))
     })?;

@@ -27,6 +27,7 @@ pub(crate) fn run() -> Result<()> {
             "--test=nodes",
             "runbook::upgrade",
             "--",
+            "--include-ignored",
             "--nocapture",
         ]);
         shell::run(

@@ -19,6 +19,19 @@ pub(crate) fn cargo() -> Command {
     shell::command("cargo", root())
 }
 
+/// Builds a program of `xtask/src/bin`, and returns its path.
+pub(crate) fn generator(name: &str) -> Result<PathBuf> {
+    shell::run(&mut build_generator(name))?;
+    Ok(target_folder()?.join("debug").join(name))
+}
+
+/// The command that builds a program of `xtask/src/bin`.
+pub(crate) fn build_generator(name: &str) -> Command {
+    let mut cargo = cargo();
+    cargo.args(["build", "--workspace", "--bin", name, "--features", name]);
+    cargo
+}
+
 /// An npm command in a folder of the workspace.
 pub(crate) fn npm(folder: &str) -> Command {
     shell::command("npm", &root().join(folder))
@@ -50,8 +63,8 @@ pub(crate) fn target_folder() -> Result<PathBuf> {
     Ok(PathBuf::from(folder))
 }
 
-/// The build folder for WebAssembly. It is separate because another toolchain may build WebAssembly, and each
-/// would discard the other's files.
+/// The build folder for WebAssembly. It is separate because Cargo locks its folder, and the page and the
+/// nodes are built side by side.
 pub(crate) fn wasm_target_folder() -> Result<PathBuf> {
     Ok(target_folder()?.join("wasm"))
 }

@@ -37,6 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "slow"]
     fn news_reaches_all_members_that_are_up_within_five_hops() {
         for (count, up_every) in [(13, 1), (100, 1), (200, 1), (27, 3), (100, 2), (100, 49)] {
             let members: Vec<NodeId> = (0..count).map(NodeId).collect();

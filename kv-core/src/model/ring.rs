@@ -197,6 +197,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn rings_stay_balanced_and_move_little_while_members_join_and_leave() {
         for partitions in [32, 64] {
             let mut rng = Rng::new(5);
@@ -272,6 +273,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn shares_are_even_in_whatever_order_and_groups_members_join() {
         // Each digit to the base 5 says in which step one of five members joins the founder.
         for steps in 0..5_u64.pow(5) {

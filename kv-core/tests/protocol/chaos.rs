@@ -94,6 +94,7 @@ impl Chaos {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_cluster_remains_with_every_acknowledged_write() {
     let mut acked = 0;
     for seed in 0..300 {

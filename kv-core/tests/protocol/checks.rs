@@ -84,6 +84,7 @@ fn a_wrong_replica_serves_nothing_until_its_snapshot_arrives() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_shard_is_compared_part_by_part() {
     let mut net = Net::cluster(3);
     for number in 0..9 {

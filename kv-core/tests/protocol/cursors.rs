@@ -12,6 +12,7 @@ use kv_core::model::ring::layout::{Layout, Move, Stage};
 use super::net::{Net, id};
 
 #[test]
+#[ignore = "slow"]
 fn no_order_of_restarts_and_repairs_hides_a_write() {
     for members in [3, 4] {
         explore(&[layout(members)]);
@@ -19,6 +20,7 @@ fn no_order_of_restarts_and_repairs_hides_a_write() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_move_hides_a_write() {
     for replicas in [2, 3] {
         explore(&with_move(Layout { replicas, ..layout(3) }));

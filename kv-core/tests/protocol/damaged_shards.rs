@@ -110,6 +110,7 @@ fn a_damaged_leader_hands_over_and_is_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_damaged_replicas_are_repaired_from_the_third() {
     for intact in 0..3 {
         let mut net = filled(3);
@@ -151,6 +152,7 @@ fn a_read_that_fails_once_is_no_damage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn unread_damage_is_found_and_repaired() {
     let mut net = filled(3);
     let follower = (0..3).find(|node| *node != leader(&net)).expect("there are two followers");
@@ -161,6 +163,7 @@ fn unread_damage_is_found_and_repaired() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_repair_continues_after_a_crash() {
     for pause in [1, 5, 20, 60, 110, 150, 200, 300] {
         let mut net = filled(3);
@@ -179,6 +182,7 @@ fn a_repair_continues_after_a_crash() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
     let mut net = Net::cluster(3);
     // These values make a snapshot of five chunks, and cannot be compressed.
@@ -208,6 +212,7 @@ fn a_snapshot_that_turns_out_to_be_damaged_is_replaced_as_a_whole() {
 
 /// A node without others must not wait for a snapshot.
 #[test]
+#[ignore = "slow"]
 fn a_single_damaged_node_starts_only_with_the_data_it_needs() {
     let (mut opened, mut refused) = (0, 0);
     for (file, length) in tables(filled(1).disk(0)) {

@@ -198,6 +198,7 @@ fn two_nodes_that_wait_for_each_other_report_it() {
 /// Nodes found their cluster while they crash and restart, links and messages are lost, and their lists have
 /// different orders.
 #[test]
+#[ignore = "slow"]
 fn random_faults_never_lead_to_two_clusters() {
     for seed in 0..300 {
         let mut rng = Rng::new(seed);

@@ -125,6 +125,29 @@ fn two_clusters_merge_although_the_joining_node_restarts() {
     }
 }
 
+fn in_other_clusters(net: &Net, index: usize) -> Vec<String> {
+    net.node(index).report(net.now.mono).expect("the node is a member").in_other_clusters
+}
+
+#[test]
+fn a_merge_is_reported_as_two_clusters_only_if_it_gets_stuck() {
+    let mut net = two_clusters(1);
+    net.hold(|it| it.message.name() == "adopt");
+    net.request(0, add_peer(1));
+    net.run_until(1_000, |net| net.layout(0).is_some_and(|it| it.members.len() == 2));
+    assert_eq!(in_other_clusters(&net, 0), [""; 0]);
+    net.run(5_000);
+    assert_eq!(in_other_clusters(&net, 0), [name(1)]);
+    net.release();
+    net.run(2_000);
+    // Their link is still the one from before the merge when the new member falls silent.
+    for _ in 0..2 {
+        assert_eq!([0, 1].map(|index| in_other_clusters(&net, index)), [[""; 0]; 2]);
+        net.hold(|_| true);
+        net.run(5_000);
+    }
+}
+
 #[test]
 fn merged_clusters_keep_the_values_of_both() {
     for (joiner, asked) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
@@ -240,6 +263,7 @@ fn a_member_turns_load_balancers_away_before_its_removal_ends() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_key_is_lost_when_all_members_are_replaced() {
     let mut net = Net::cluster(3);
     let check = written(&mut net, 0, 200);

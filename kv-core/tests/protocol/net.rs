@@ -47,7 +47,7 @@ struct Host {
 pub(crate) struct Net {
     hosts: Vec<Host>,
     links: BTreeSet<(usize, usize)>,
-    now: Now,
+    pub(crate) now: Now,
     queue: VecDeque<Envelope>,
     /// Which messages are held back.
     hold: Box<dyn Fn(&Envelope) -> bool>,

@@ -26,6 +26,7 @@ fn a_compaction_is_answered_however_little_space_is_left() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn reads_do_not_wait_for_a_replica_that_is_down() {
     let mut net = Net::cluster(3);
     net.write(0, put("k", "v"));

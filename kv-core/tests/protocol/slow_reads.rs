@@ -213,6 +213,7 @@ fn a_watch_whose_read_hangs_skips_no_change() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself() {
     let mut net = Net::cluster(3);
     let keys: Vec<String> = (0..400).map(|number| format!("k{number}")).collect();

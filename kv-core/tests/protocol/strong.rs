@@ -262,6 +262,7 @@ fn a_write_in_a_session_is_carried_out_once() {
 /// A client that opens a session for each request fills the table of sessions, but does not evict sessions in
 /// use.
 #[test]
+#[ignore = "slow"]
 fn a_session_in_use_is_never_evicted() {
     let mut net = Net::cluster(1);
     let session = open_session(&mut net, 0);
@@ -388,6 +389,7 @@ fn a_watch_continues_where_a_scan_ended() {
 
 /// The size of the log in memory is limited by bytes, not only by entries.
 #[test]
+#[ignore = "slow"]
 fn overwriting_a_large_value_does_not_fill_memory() {
     let mut net = Net::cluster(3);
     let value = "v".repeat(1 << 20);

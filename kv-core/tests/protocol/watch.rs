@@ -48,6 +48,7 @@ pub(super) fn outsider(net: &Net) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_ignores_changes_of_other_keys() {
     let mut net = Net::cluster(1);
     let begin = written(&mut net, 0, put("mine", "v"));
@@ -142,6 +143,7 @@ fn a_forwarded_watch_leaves_time_for_a_slow_answer() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn watches_have_their_own_limit() {
     let mut net = Net::cluster(1);
     let begin = written(&mut net, 0, put("k", "v"));
@@ -203,6 +205,7 @@ impl Watcher {
 
 /// Nodes restart, and lose their disks and links, while clients watch all changes.
 #[test]
+#[ignore = "slow"]
 fn all_watches_report_the_same_changes_in_order_despite_faults() {
     let mut total = 0;
     for seed in 0..60 {

@@ -1,6 +1,6 @@
 //! Attacks clusters from many seeds. No invariant may be violated.
 //!
-//! A failure names its seed. To repeat it, run `SEED=… cargo xtask test core raft::attacks` on the same
+//! A failure names its seed. To repeat it, run `SEED=… cargo xtask test --full core raft::attacks` on the same
 //! commit. If `KV_RAFT_REPORT` is set, the test writes what happened in all attacks to that file.
 
 use std::collections::BTreeMap;
@@ -11,6 +11,14 @@ use std::{env, fs, thread};
 use super::harness::fuzz::{Report, attack};
 
 #[test]
+fn invariants_hold_in_the_first_attacks() {
+    for seed in 0..3 {
+        assert_eq!(attack(seed, None, false).violation, None, "seed {seed}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn invariants_hold_under_attack() {
     let seeds = seeds(150);
     let (count, many) = (seeds.len(), seeds.len() >= 100);

@@ -3,7 +3,7 @@
 //! without a bug.
 //!
 //! `BUG=…` restricts the test to one bug, and `BUDGET=…` changes the number of seeds.
-//! `cargo xtask test` runs the scripts for every bug, and the attacks for a few; `cargo xtask soak` runs all.
+//! `cargo xtask test --full` runs the scripts for every bug, and the attacks for a few; `cargo xtask soak` runs all.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::test_or_soak;
 /// How many seeds may be needed to find a bug.
 const BUDGET: u64 = 300;
 
-/// The bugs that even `cargo xtask test` searches for.
+/// The bugs that even `cargo xtask test --full` searches for.
 const SAMPLE: [Bug; 5] = [
     Bug::VoteUnsynced,
     Bug::OldTermCommitted,
@@ -85,6 +85,7 @@ fn cell(violation: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn injected_bugs_are_found() {
     let (mut missed, mut unnoticed) = (Vec::new(), Vec::new());
     let mut rows = String::from(

@@ -29,6 +29,7 @@ fn failover_time(seed: u64) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crashed_leader_is_replaced_quickly() {
     let timeout = Config::default().limits.election_timeout.0;
     let mut times: Vec<u64> = (0..200).map(failover_time).collect();
@@ -75,6 +76,7 @@ fn with_a_flaky_replica(seed: u64) -> (usize, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flaky_replica_never_unseats_the_leader() {
     for seed in 0..10 {
         assert_eq!(with_a_flaky_replica(seed), (0, 100), "seed {seed}");

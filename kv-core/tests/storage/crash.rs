@@ -216,6 +216,7 @@ fn crash_within(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_crash_at_any_operation_loses_nothing_acknowledged() {
     let mut seen = Seen::default();
     for seed in 0..SEEDS {

@@ -106,12 +106,14 @@ fn verdict_after_compaction(mut disk: MemoryDisk, expected: &Contents, file: Fil
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_flipped_byte_of_a_closed_store_is_harmless_or_reported() {
     let (flips, reported) = flip_each_byte(true);
     assert!(reported > 6_000 && flips - reported < flips / 8, "{reported} of {flips}");
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_flipped_byte_of_a_table_is_reported_without_removed_ranges() {
     let (flips, reported) = flip_each_byte(false);
     assert!(

@@ -79,6 +79,7 @@ fn space_can_be_reserved_for_a_large_batch() {
 
 /// The disk fills up at any moment of a random history, and has room again some time later.
 #[test]
+#[ignore = "slow"]
 fn a_store_survives_a_full_disk_and_continues_when_there_is_room() {
     let (mut refused, mut starved, mut spent) = (0, 0, 0);
     for seed in 0..150 {
@@ -188,6 +189,7 @@ fn a_compaction_without_space_waits_for_a_retry() {
 
 /// A process without file descriptors cannot open files. That is not a failure of the disk.
 #[test]
+#[ignore = "slow"]
 fn a_store_survives_a_lack_of_file_descriptors() {
     let mut waited = 0;
     for seed in 0..100 {
@@ -245,6 +247,7 @@ fn a_disk_that_fails_stops_the_store() {
 
 /// Each delete on a full disk may flush a small table, and level 0 cannot be compacted without space.
 #[test]
+#[ignore = "slow"]
 fn single_deletes_on_a_full_disk_do_not_use_up_level_0() {
     let mut history = History::new(StoreOptions::SIMULATED);
     let mut rng = Rng::new(1);

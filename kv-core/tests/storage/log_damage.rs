@@ -79,6 +79,7 @@ fn flip_is_reported(history: &History, place: LogPosition, mask: u8) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_flipped_byte_of_a_closed_log_is_harmless_or_reported() {
     let history = closed_log(SEGMENT_BYTES, 24);
     let last = *history.ends.last().unwrap();
@@ -99,6 +100,7 @@ fn every_flipped_byte_of_a_closed_log_is_harmless_or_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn flipped_bytes_around_the_ends_of_blocks_are_harmless_or_reported() {
     let mut history = log(1 << 20);
     for batch in 0_u8..40 {
@@ -320,6 +322,7 @@ fn the_number_of_changes_in_a_batch_is_checked() {
 
 /// Records with random contents and valid checksums: opening must end, successfully or with an error.
 #[test]
+#[ignore = "slow"]
 fn forged_records_are_harmless() {
     let history = closed_log(SEGMENT_BYTES, 24);
     let image = image_of(&history.disk);

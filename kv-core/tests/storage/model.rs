@@ -14,9 +14,22 @@ struct Held {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_store_behaves_like_a_map() {
+    let (deepest, refused, snapshots) = compare_with_map(24);
+    assert!(deepest >= 2 && refused > 0 && snapshots > 100, "{deepest} {refused} {snapshots}");
+}
+
+#[test]
+fn the_first_history_is_like_that_of_a_map() {
+    let (deepest, _, snapshots) = compare_with_map(1);
+    assert!(deepest > 0 && snapshots > 0, "{deepest} {snapshots}");
+}
+
+/// Returns the deepest level that was reached, and the numbers of refused writes and of snapshots.
+fn compare_with_map(seeds: u64) -> (usize, u32, u32) {
     let (mut deepest, mut refused, mut snapshots) = (0, 0, 0);
-    for seed in 0..24 {
+    for seed in 0..seeds {
         let mut rng = Rng::new(seed);
         let options = StoreOptions {
             segment_bytes: rng.between(1, 5_000),
@@ -71,7 +84,7 @@ fn a_store_behaves_like_a_map() {
         deepest =
             deepest.max(levels.iter().rposition(|level| !level.tables.is_empty()).unwrap_or(0));
     }
-    assert!(deepest >= 2 && refused > 0 && snapshots > 100, "{deepest} {refused} {snapshots}");
+    (deepest, refused, snapshots)
 }
 
 /// Reads one key, and scans a range of keys in one direction.
@@ -196,6 +209,7 @@ fn a_table_is_installed_only_after_its_log_is_durable() {
 /// The edits of the root are applied in order. A table that moves to another level may therefore wait behind
 /// a flush that waits for the log. When the log is synced, both complete, and compaction continues.
 #[test]
+#[ignore = "slow"]
 fn a_move_behind_a_waiting_flush_does_not_block_compaction() {
     let mut waited = 0;
     for seed in 0..30 {

@@ -146,10 +146,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let recorder = Recorder::start(setup.data.clone()).map_err(threads)?;
     let (handle, mut ended) =
         driver::start(node, disk, clock, &limits, recorder.clone()).map_err(threads)?;
-    // Only the nodes of `kv play` have a relay, and no user has chosen their options.
-    if args.relay.is_none() {
-        warn_about_overruled_options(config.clone(), &handle, args.restore.is_some());
-    }
+    warn_about_overruled_options(config.clone(), &handle, args);
 
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
@@ -294,10 +291,13 @@ fn boot(
 }
 
 /// Compares the options with the cluster, as soon as the node is in one.
-fn warn_about_overruled_options(config: NodeConfig, handle: &Handle, is_restored: bool) {
+fn warn_about_overruled_options(config: NodeConfig, handle: &Handle, args: &NodeArgs) {
+    if args.relay.is_some() {
+        return; // `kv play` has chosen the options, and not its user.
+    }
     let mut status = handle.status_watch();
     // A restored node founds its cluster alone, and the other listed nodes then join it.
-    let was_member = !is_restored && status.borrow().layout.is_some();
+    let was_member = args.restore.is_none() && status.borrow().layout.is_some();
     tokio::spawn(async move {
         let Ok(status) = status.wait_for(|status| status.layout.is_some()).await else { return };
         for warning in

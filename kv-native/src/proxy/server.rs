@@ -242,6 +242,7 @@ mod tests {
     use crate::server::limits::{Budget, Limits, Program};
 
     #[tokio::test]
+    #[ignore = "slow"]
     async fn a_timeout_stops_other_requests_only_if_the_server_answers_none() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

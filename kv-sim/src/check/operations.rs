@@ -183,6 +183,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_history_that_follows_often_enough_is_complete() {
         let mut world = busy();
         let mut history = History::default();

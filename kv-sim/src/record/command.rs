@@ -583,6 +583,7 @@ mod tests {
     use kv_core::model::Keyspace;
 
     #[test]
+    #[ignore = "slow"]
     fn actions_of_the_nemesis_are_the_same_after_conversion_to_commands_and_back() {
         let mut kinds = alloc::collections::BTreeSet::new();
         for seed in 0..100 {

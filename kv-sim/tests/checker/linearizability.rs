@@ -18,6 +18,7 @@ fn verdict_of(history: &[Operation]) -> Verdict {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_verdict_is_the_same_as_after_trying_every_order() {
     let mut rng = Rng::new(17);
     let mut wrong = 0;
@@ -35,6 +36,7 @@ fn the_verdict_is_the_same_as_after_trying_every_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_wrong_answer_of_an_atomic_register_is_found() {
     let mut rng = Rng::new(3);
     for round in 0..400 {
@@ -67,6 +69,7 @@ fn a_single_wrong_answer_of_an_atomic_register_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stale_read_in_a_long_history_has_a_small_counterexample() {
     let mut rng = Rng::new(5);
     let mut found = 0;
@@ -140,6 +143,7 @@ fn sequential(rounds: u64, pause: u64) -> Vec<Operation> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn any_number_of_operations_that_do_not_overlap_is_decided() {
     for pause in [0, 1] {
         let history = sequential(150_000, pause);

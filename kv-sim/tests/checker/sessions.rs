@@ -11,6 +11,7 @@ use super::register::{self, Workload};
 use super::{any_value, counterexample, done, each_without_one, known_before, operation, value};
 
 #[test]
+#[ignore = "slow"]
 fn the_verdict_is_the_same_as_after_trying_every_order_of_the_values() {
     let mut rng = Rng::new(23);
     let mut wrong = 0;
@@ -43,6 +44,7 @@ fn an_atomic_register_keeps_all_session_guarantees() {
 
 /// The histories include unknown outcomes, equal values and compare-and-sets.
 #[test]
+#[ignore = "slow"]
 fn every_counterexample_is_minimal() {
     let mut rng = Rng::new(37);
     let mut wrong = 0;
@@ -58,6 +60,7 @@ fn every_counterexample_is_minimal() {
 
 /// One client reads thousands of values. Another one reads the last of them, and then the first.
 #[test]
+#[ignore = "slow"]
 fn a_long_cycle_is_shortened() {
     let (count, last) = (5_000, 6_000);
     let read = |number, client, text| {
@@ -75,6 +78,7 @@ fn a_long_cycle_is_shortened() {
 
 /// The cycle contains more operations than a violation names.
 #[test]
+#[ignore = "slow"]
 fn the_description_of_a_violation_has_a_limited_length() {
     let clients = 1_000;
     let mut history = Vec::new();

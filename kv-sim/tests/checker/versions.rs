@@ -31,16 +31,19 @@ fn check_minimal(verdict_of: fn(&[Operation]) -> Verdict) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counterexamples_of_versions_are_minimal() {
     check_minimal(versions::check);
 }
 
 #[test]
+#[ignore = "slow"]
 fn counterexamples_of_lost_and_reappearing_values_are_minimal() {
     check_minimal(versions::check_overlapping);
 }
 
 #[test]
+#[ignore = "slow"]
 fn counterexamples_of_sessions_with_versions_are_minimal() {
     check_minimal(sessions::check);
 }

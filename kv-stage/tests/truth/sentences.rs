@@ -16,6 +16,7 @@ use super::check_reasons;
 use crate::{Reader, assert_has, lab, pick, script, scripts, test_or_soak};
 
 #[test]
+#[ignore = "slow"]
 fn the_sentences_of_the_lab_are_true_whatever_is_clicked() {
     let mut checked = Vec::new();
     for seed in 0..test_or_soak(4, 60) {
@@ -42,6 +43,7 @@ fn the_sentences_of_the_lab_are_true_whatever_is_clicked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_sentences_of_challenges_are_true_whatever_is_clicked() {
     let mut checked = Vec::new();
     for (_, text) in scripts("lessons/challenges") {

@@ -1,4 +1,4 @@
-//! Tests the interface for JavaScript in a browser: plain objects go in and come out, and refusals are errors with a
+//! Tests the interface for JavaScript: plain objects go in and come out, and refusals are errors with a
 //! message.
 
 use js_sys::{JSON, Reflect};

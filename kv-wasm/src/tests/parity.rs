@@ -14,9 +14,19 @@ const RECORD: &str = include_str!("../../../tests/parity.txt");
 const RUNS: usize = if option_env!("KV_SOAK").is_some() { 200 } else { 40 };
 
 #[wasm_bindgen_test]
+fn the_first_runs_have_the_recorded_hashes() {
+    compare(10);
+}
+
+#[wasm_bindgen_test]
+#[ignore = "slow"]
 fn runs_have_the_recorded_hashes() {
+    compare(RUNS);
+}
+
+fn compare(runs: usize) {
     let mut compared = 0;
-    for line in RECORD.lines().filter(|line| !line.starts_with("storage")).take(RUNS) {
+    for line in RECORD.lines().filter(|line| !line.starts_with("storage")).take(runs) {
         let seed = line.split(' ').next().and_then(|seed| seed.parse().ok());
         let seed: u64 = seed.expect("each line begins with a seed");
         let world = nemesis::run(seed, nemesis::ROUNDS).expect("the nemesis chooses a valid run");
@@ -24,7 +34,7 @@ fn runs_have_the_recorded_hashes() {
         assert_eq!(reached, line, "the run takes a different course on this platform");
         compared += 1;
     }
-    assert_eq!(compared, RUNS, "some runs are not recorded");
+    assert_eq!(compared, runs, "some runs are not recorded");
 }
 
 #[wasm_bindgen_test]

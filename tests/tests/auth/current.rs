@@ -78,6 +78,7 @@ fn served_at_start(node: &mut NodeProcess, token: &str) -> Vec<(&'static str, u1
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
     let mut secured = with_bob();
     let bob = secured.token("bob");
@@ -102,6 +103,7 @@ fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_starts_alone_serves_keys_only_if_told_to_and_gives_no_lasting_access() {
     const HASH: &str = "$argon2";
     let mut secured = with_bob();
@@ -151,6 +153,7 @@ fn a_node_that_starts_alone_serves_keys_only_if_told_to_and_gives_no_lasting_acc
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_may_have_missed_the_first_user_changes_no_settings() {
     let folder = tempfile::tempdir().unwrap();
     let secret = new_secret(folder.path(), "secret");
@@ -167,6 +170,7 @@ fn a_node_that_may_have_missed_the_first_user_changes_no_settings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_paused_node_catches_up_before_it_serves_requests_or_open_watches() {
     let secured = with_bob();
     let (bob, node) = (secured.token("bob"), &secured.cluster.nodes[2]);
@@ -197,6 +201,7 @@ fn a_paused_node_catches_up_before_it_serves_requests_or_open_watches() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
     let mut secured = with_bob();
     let (bob, folder) = (secured.token("bob"), secured.folder.path());
@@ -221,6 +226,7 @@ fn requests_that_wait_at_a_cut_off_node_are_checked_again_when_it_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_that_is_no_member_tells_other_machines_only_why() {
     let refuses = |node: &NodeProcess, token: &str, why: &str| {
         let bearer = format!("Bearer {token}");

@@ -61,6 +61,7 @@ fn a_role_must_cover_every_key_of_a_range_a_compare_a_branch_and_a_watch() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn a_client_certificate_stands_for_the_user_that_it_names() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/certificates");
     let [chain, key, authority] =

@@ -11,6 +11,7 @@ use kv_sim::{SimConfig, World};
 use super::{PASSWORD, SecuredCluster};
 
 #[test]
+#[ignore = "slow"]
 fn status_and_metrics_contain_no_secrets() {
     let secured = SecuredCluster::new(2);
     let file = fs::read_to_string(secured.folder.path().join("secret")).unwrap();

@@ -38,6 +38,7 @@ fn roles_apply_on_every_node_and_in_every_api() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_password_or_removing_the_user_invalidates_tokens() {
     let secured = SecuredCluster::new(2);
     let path = "/v1/strong/keys/app%2F1";
@@ -115,6 +116,7 @@ fn no_tokens_are_issued_while_authentication_is_disabled() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_without_the_secret_gets_no_links() {
     let mut secured = SecuredCluster::new(2);
     let token = secured.token("ann");

@@ -71,6 +71,7 @@ fn every_answer_has_the_expected_words_and_fields() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_request_waits_until_what_it_depends_on_has_arrived() {
     let mut cluster = start(2, &[]);
     // The answer leaves when the second node has its shard on disk.
@@ -154,6 +155,7 @@ fn a_client_cannot_sign_a_context_even_if_the_cluster_has_no_secret() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_that_is_far_behind_copies_many_pages() {
     let mut cluster = start(2, &[]);
     let [first, second] = &mut cluster.nodes[..] else { unreachable!() };

@@ -67,6 +67,7 @@ fn check(cluster: &Cluster, through: &[usize], written: &[Value], shards: usize)
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_survive_a_new_node_resharding_and_two_dead_nodes() {
     let mut cluster = start(6, &[("SHARD_COUNT", "2")]);
     let mut written = Vec::new();
@@ -108,6 +109,7 @@ fn keys_survive_a_new_node_resharding_and_two_dead_nodes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn competing_and_interrupted_reshards_lose_nothing() {
     let (mut cluster, all) = (start(4, &[]), [0, 1, 2, 3]);
     let mut written = Vec::new();

@@ -78,6 +78,7 @@ fn a_restore_names_a_key_with_an_unknown_outcome_and_writes_the_others() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_write_avoids_nodes_that_are_down_frozen_or_in_no_cluster() {
     let cluster = Cluster::start_separately(1);
     let node = &cluster.nodes[0].address;
@@ -111,6 +112,7 @@ fn reads_and_scans_continue_at_the_next_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
     let mut cluster = Cluster::start(3);
     let all = addresses_of(&cluster.nodes).join(",");
@@ -143,6 +145,7 @@ fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_watch_reports_missed_changes_after_it_has_asked_every_node() {
     let mut cluster = Cluster::start_separately(1);
     let node = &mut cluster.nodes[0];

@@ -93,6 +93,7 @@ fn commands_describe_a_node_and_its_data_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn simulations_replays_and_checks_report_their_verdicts() {
     let folder = tempfile::tempdir().unwrap();
     let run = |line: &str| JsonRun::of(json_command("", line).current_dir(&folder));

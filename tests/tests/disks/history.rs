@@ -12,6 +12,7 @@ use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 use super::machine::{Machine, Process};
 
 #[test]
+#[ignore = "slow"]
 fn random_operations_have_the_same_results_on_both_disks() {
     for seed in 0..5 {
         let mut simulated = History::new(seed, MemoryDisk::default());

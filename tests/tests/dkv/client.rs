@@ -33,7 +33,7 @@ use proto::{GetRequest, PutRequest, StatusReply, StatusRequest};
     reason = "this code is generated"
 )]
 pub(crate) mod proto {
-    tonic::include_proto!("dkv.v0");
+    include!("../../../kv-native/proto/generated/client/dkv.v0.rs");
 }
 
 /// The maximum size of a response, in bytes.

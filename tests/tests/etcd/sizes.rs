@@ -30,6 +30,7 @@ fn fill_many(node: &NodeProcess, lease: u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_prefix_is_deleted_in_one_revision_for_the_client_and_its_watches() {
     let cluster = cluster(3, &[BUDGET]);
     cluster.configure(&json!({ "request_timeout_ms": 10_000 }));
@@ -41,6 +42,7 @@ fn a_large_prefix_is_deleted_in_one_revision_for_the_client_and_its_watches() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_lease_ends_in_one_revision_although_the_node_is_killed_meanwhile() {
     let mut cluster = cluster(1, &[BUDGET]);
     let node = &mut cluster.nodes[0];
@@ -70,6 +72,7 @@ fn a_large_lease_ends_in_one_revision_although_the_node_is_killed_meanwhile() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_transaction_that_cannot_write_reads_any_number_of_keys() {
     let cluster = cluster(1, &[BUDGET]);
     fill_many(&cluster.nodes[0], 0);
@@ -84,6 +87,7 @@ fn a_transaction_that_cannot_write_reads_any_number_of_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_finding_comes_before_a_sorted_range_is_refused() {
     let cluster = cluster(1, &[BUDGET]);
     let node = &cluster.nodes[0];
@@ -94,6 +98,7 @@ fn a_finding_comes_before_a_sorted_range_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn findings_name_the_settings_that_allow_longer_keys_and_larger_transactions() {
     let mut cluster = cluster(1, &[BUDGET]);
     let long = "k".repeat(8 << 10);
@@ -118,6 +123,7 @@ fn findings_name_the_settings_that_allow_longer_keys_and_larger_transactions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_delete_returns_more_records_than_one_step_may() {
     let cluster = cluster(1, &[BUDGET]);
     fill(&cluster.nodes[0], 20);
@@ -130,6 +136,7 @@ fn a_delete_returns_more_records_than_one_step_may() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_range_beyond_the_memory_for_answers_is_whole_or_an_error() {
     let cluster = cluster(1, &[BUDGET]);
     let node = &cluster.nodes[0];
@@ -140,6 +147,7 @@ fn a_range_beyond_the_memory_for_answers_is_whole_or_an_error() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_pages_in_json_have_their_records_and_count_those_that_follow() {
     let cluster = cluster(1, &[BUDGET]);
     fill(&cluster.nodes[0], 9);
@@ -153,18 +161,21 @@ fn large_pages_in_json_have_their_records_and_count_those_that_follow() {
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn streams_beyond_the_limit_of_a_connection_are_refused_and_leave_room_for_requests() {
     let cluster = cluster(1, &[BUDGET]);
     run_library(&["many_streams", &cluster.nodes[0].address]);
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn watches_beyond_the_limit_of_a_client_are_refused_and_leave_room_for_requests() {
     let cluster = cluster(1, &[BUDGET]);
     run_library(&["many_watches", &cluster.nodes[0].address]);
 }
 
 #[test]
+#[ignore = "needs Python"]
 fn large_ranges_at_once_take_turns() {
     let cluster = cluster(1, &[BUDGET]);
     fill(&cluster.nodes[0], 6);

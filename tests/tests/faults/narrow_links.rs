@@ -1,27 +1,35 @@
 //! Behind narrow links, a flood of writes is refused in part. All others finish, and so do the renewals of a lease.
 
-use std::io::{self, Write as _};
 use std::panic::resume_unwind;
+use std::process::Command;
 use std::thread;
 
-use kv_tests::kv_path;
+use kv_tests::{Execute, kv_path};
 
 use super::network::{Machine, Network};
 
 #[test]
+#[ignore = "needs namespaces"]
 fn what_is_admitted_finishes_and_leases_are_renewed() {
-    kv_path();
+    let kv = kv_path();
+    if !rustix::process::geteuid().is_root() {
+        // Shaping traffic needs root, which a namespace of its own makes this test.
+        let mut test = Command::new("unshare");
+        test.args(["--map-root-user", "--net"]).arg(std::env::current_exe().unwrap());
+        test.args(["--ignored", "--exact", thread::current().name().unwrap()]);
+        test.env("KV_BIN", kv).run().prints(0, "1 passed");
+        return;
+    }
     // Only this thread, and whatever it starts, moves to the network of the nodes.
     thread::spawn(flood).join().unwrap_or_else(|panic| resume_unwind(panic));
 }
 
 fn flood() {
     let network = Network::new(3);
-    if !network.machines.iter().all(Machine::narrow) {
-        let warning =
-            b"\nWARNING: narrow links are not tested, because that needs root and `tc`.\n";
-        return io::stderr().write_all(warning).unwrap();
-    }
+    assert!(
+        network.machines.iter().all(Machine::narrow),
+        "this test needs `tc` of iproute2, and a kernel that can shape traffic"
+    );
     let cluster = network.start_cluster(3);
     // The links need three times as long for the flood, and a slow machine has time to spare.
     cluster.configure(&serde_json::json!({ "request_timeout_ms": 3_000 }));

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::network::Network;
 
 #[test]
+#[ignore = "slow"]
 fn watches_end_when_their_node_is_cut_off_and_go_on_at_another() {
     let network = Network::with_proxies(3);
     let cluster = network.start_cluster(3);

@@ -12,6 +12,7 @@ use super::machine;
 use super::slow_links::{self, Link};
 
 #[test]
+#[ignore = "slow"]
 fn slow_links_hold_back_writes_that_do_not_wait_for_their_copies() {
     let cluster =
         slow_links::cluster(3, Link { latency: Duration::from_millis(5), per_second: 8 << 20 });
@@ -39,6 +40,7 @@ fn slow_links_hold_back_writes_that_do_not_wait_for_their_copies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writes_beyond_what_slow_disks_take_are_refused_instead_of_timing_out() {
     let cluster = machine::cluster();
     cluster.nodes[0].store("/v1/strong/keys/first", b"v");

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::batches;
 
 #[test]
+#[ignore = "slow"]
 fn tombstones_go_away_after_their_writer_was_replaced() {
     let mut cluster = Cluster::start(3);
     cluster.configure(&json!({ "anti_entropy_interval_ms": 500 }));
@@ -26,6 +27,7 @@ fn tombstones_go_away_after_their_writer_was_replaced() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_scan_gets_past_many_tombstones_and_one_round_removes_them() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
@@ -46,6 +48,7 @@ fn a_scan_gets_past_many_tombstones_and_one_round_removes_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn causal_tombstones_leave_the_disk_once_all_replicas_have_returned() {
     let mut cluster = Cluster::start(3);
     let key = |part: &[u8]| part.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
@@ -73,6 +76,7 @@ fn causal_tombstones_leave_the_disk_once_all_replicas_have_returned() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_full_disk_accepts_deletes_and_then_writes() {
     for keyspace in crate::test_or_soak(&["strong"][..], &["eventual", "causal", "strong"]) {
         let folder = tempfile::tempdir().unwrap();

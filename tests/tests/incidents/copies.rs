@@ -12,6 +12,7 @@ fn names(list: &Value) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replacement_gets_the_causal_shard_of_the_member_that_it_replaces() {
     let mut cluster = Cluster::start_with(4, &["--causal-shards", "2"]);
     let paths = || (0..200).map(|number| format!("/v1/causal/keys/k{number}"));
@@ -30,6 +31,7 @@ fn a_replacement_gets_the_causal_shard_of_the_member_that_it_replaces() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_that_a_dying_owner_never_confirmed_become_hints() {
     let mut cluster = Cluster::start(3);
     cluster.configure(&json!({ "gossip_allowed_ms": 60_000 }));
@@ -42,6 +44,7 @@ fn copies_that_a_dying_owner_never_confirmed_become_hints() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
     let rack = |name: &str| (name[1..].parse::<usize>().unwrap() - 1) / 2;
     let mut cluster = Cluster::start_each(6, |index, node| {
@@ -84,6 +87,7 @@ fn nodes_that_start_rack_by_rack_survive_the_loss_of_a_rack() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn twice_the_weight_gives_twice_the_share_and_two_dead_nodes_leave_the_others_ready() {
     // The exact shares depend on the order in which the members join. A unit test of the ring tries all orders.
     let mut cluster = Cluster::start(1);

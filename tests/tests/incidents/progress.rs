@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{leader, machine};
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_whose_disk_hangs_steps_aside() {
     let cluster = machine::cluster();
     cluster.nodes.iter().for_each(|node| _ = node.store("/v1/causal/keys/k", b"v"));
@@ -29,6 +30,7 @@ fn a_leader_whose_disk_hangs_steps_aside() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_whose_disk_is_slow_hands_over() {
     let cluster = machine::cluster();
     let slow = leader(&cluster);
@@ -42,6 +44,7 @@ fn a_leader_whose_disk_is_slow_hands_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_node_notices_that_its_disk_hangs() {
     let cluster = machine::cluster();
     let node = &cluster.nodes[2];
@@ -65,6 +68,7 @@ fn wait_idle(node: &NodeProcess) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_only_survivor_saves_a_stale_backup_after_a_restart() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[0].store("/v1/strong/keys/k", b"v");
@@ -77,6 +81,7 @@ fn the_only_survivor_saves_a_stale_backup_after_a_restart() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follower_is_ready_only_once_it_has_caught_up() {
     let mut cluster = Cluster::start(3);
     let (leader, value) = (leader(&cluster), noise(1 << 18));
@@ -92,6 +97,7 @@ fn a_follower_is_ready_only_once_it_has_caught_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_of_eventual_goes_on_while_the_cluster_restarts_and_grows() {
     let mut cluster = Cluster::start(3);
     cluster.configure(&json!({ "request_timeout_ms": 20_000 }));

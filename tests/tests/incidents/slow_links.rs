@@ -14,6 +14,7 @@ use super::leader;
 use crate::test_or_soak;
 
 #[test]
+#[ignore = "slow"]
 fn every_node_answers_strong_reads_across_a_continent() {
     let cluster = cluster(5, Link { latency: Duration::from_millis(150), per_second: 100 << 20 });
     cluster.configure(&json!({ "request_timeout_ms": 10_000 }));
@@ -24,6 +25,7 @@ fn every_node_answers_strong_reads_across_a_continent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replica_catches_up_while_clients_use_half_of_its_link() {
     let (per_second, value) = (test_or_soak(1 << 20, 4 << 20), noise(50_000));
     let pause = Duration::from_secs(2) * 50_000 / per_second;

@@ -7,6 +7,7 @@ use kv_tests::{Cluster, NodeProcess, eventually};
 use super::machine;
 
 #[test]
+#[ignore = "slow"]
 fn a_node_goes_on_while_a_read_of_its_disk_hangs() {
     let mut cluster = Cluster::listed(3, str::to_owned);
     cluster.nodes.iter_mut().for_each(|node| node.set("KV_THREADS", "8"));
@@ -38,6 +39,7 @@ fn a_node_goes_on_while_a_read_of_its_disk_hangs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nodes_halt_and_lose_nothing_if_no_disk_can_read() {
     let mut cluster = machine::cluster();
     let paths = ["causal", "eventual", "strong"].map(|keyspace| format!("/v1/{keyspace}/keys/k"));

@@ -6,6 +6,7 @@ use std::process::Command;
 use kv_tests::{Cluster, Execute, NodeProcess, eventually};
 
 #[test]
+#[ignore = "slow"]
 fn a_node_acknowledges_nothing_while_one_of_its_files_is_missing() {
     let node = NodeProcess::single(&[]);
     let (root, moved) = (node.data.join("0.root"), node.data.join("moved"));
@@ -22,6 +23,7 @@ fn a_node_acknowledges_nothing_while_one_of_its_files_is_missing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_serves_and_stops_although_nobody_reads_its_log() {
     let mut node = NodeProcess::single(&["--log", "trace"]);
     node.stop();
@@ -37,6 +39,7 @@ fn a_node_serves_and_stops_although_nobody_reads_its_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_emptied_machine_joins_the_cluster_that_it_is_told_to() {
     let (mut old, new) = (Cluster::start(3), NodeProcess::single(&[]));
     new.store("/v1/strong/keys/k", b"new");

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{batches, leader, machine};
 
 #[test]
+#[ignore = "slow"]
 fn one_wrong_clock_ends_no_lifetime_and_is_reported() {
     let cluster = machine::cluster();
     cluster.configure(&json!({ "anti_entropy_interval_ms": 200 }));
@@ -39,6 +40,7 @@ fn one_wrong_clock_ends_no_lifetime_and_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lifetime_ends_although_leaders_fail_again_and_again() {
     let mut cluster = Cluster::start(3);
     let path = "/v1/strong/keys/k";
@@ -61,6 +63,7 @@ fn a_lifetime_ends_although_leaders_fail_again_and_again() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_of_strong_reports_the_end_of_a_key_that_is_deleted_after_it_has_expired() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
@@ -81,6 +84,7 @@ fn a_watch_of_strong_reports_the_end_of_a_key_that_is_deleted_after_it_has_expir
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_single_node_deletes_all_expired_values_of_a_partition() {
     let count = crate::test_or_soak(200, 12_000);
     let cluster = Cluster::start(1);

@@ -29,6 +29,7 @@ fn get(node: &NodeProcess, path: &str) -> Answer {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_watched() {
     let mut cluster = Cluster::start_with(2, &[BUDGET]);
     cluster.nodes[1].kill();
@@ -63,6 +64,7 @@ fn the_largest_siblings_from_both_sides_of_a_partition_can_be_read_listed_and_wa
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn the_watches_of_a_client_leave_room_for_its_largest_values() {
     let node = NodeProcess::single(&[BUDGET]);
     let open = |path| Events::open(&node, path, &[]);
@@ -79,6 +81,7 @@ fn the_watches_of_a_client_leave_room_for_its_largest_values() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_watch_without_memory_ends_and_can_resume() {
     let node = NodeProcess::single(&[BUDGET]);
     let paths = ["eventual", "strong"].map(|keyspace| {
@@ -108,6 +111,7 @@ fn a_watch_without_memory_ends_and_can_resume() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_list_of_keys_is_read_although_its_values_do_not_fit_together() {
     let node = NodeProcess::single(&[BUDGET]);
     let value = |number: usize| format!("v{number:02}{}", "x".repeat(256 << 10));

@@ -5,6 +5,7 @@ use kv_tests::{Cluster, NodeProcess, eventually, free_address};
 use super::report_with;
 
 #[test]
+#[ignore = "slow"]
 fn a_script_can_wait_until_a_member_is_safe_to_stop() {
     let mut cluster = Cluster::start(3);
     let ask = |node: &NodeProcess, name, wait| {
@@ -24,6 +25,7 @@ fn a_script_can_wait_until_a_member_is_safe_to_stop() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lone_member_reports_without_a_quorum() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[0].pause();
@@ -39,6 +41,7 @@ fn a_lone_member_reports_without_a_quorum() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_that_cannot_be_dialled_is_named_until_its_address_is_right() {
     let mut cluster = Cluster::start(3);
     let wrong = free_address();
@@ -53,6 +56,7 @@ fn a_member_that_cannot_be_dialled_is_named_until_its_address_is_right() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn zones_that_come_later_are_followed_or_a_finding_names_the_command() {
     let mut cluster = Cluster::start(4);
     cluster.nodes[0].kv(&["members", "reshard", "3"]).exits(2);

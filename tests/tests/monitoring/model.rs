@@ -14,6 +14,7 @@ use crate::test_or_soak;
 const KEYS: usize = 16;
 
 #[test]
+#[ignore = "slow"]
 fn the_model_of_an_outage_refuses_the_same_keys() {
     let mut cluster = Cluster::start_each(5, |index, node| {
         let (zone, weight) =

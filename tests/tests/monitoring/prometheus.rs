@@ -10,12 +10,13 @@ use serde_json::{Value, json};
 
 const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yml");
 
-/// `cargo xtask test` names the folder with the programs. Otherwise, they must be on the PATH.
+/// `cargo xtask test --full` names the folder with the programs. Otherwise, they must be on the PATH.
 fn program(name: &str) -> Command {
     Command::new(PathBuf::from(env::var_os("KV_PROMETHEUS").unwrap_or_default()).join(name))
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn each_alert_fires_when_it_should_and_names_a_section_of_the_runbook() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/monitoring/alerts.test.yml");
     program("promtool").args(["test", "rules", tests]).run().ok();
@@ -35,6 +36,7 @@ fn each_alert_fires_when_it_should_and_names_a_section_of_the_runbook() {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_query_of_the_dashboard_returns_data_from_a_real_cluster() {
     let files = concat!(env!("CARGO_MANIFEST_DIR"), "/certificates/node");
     let cluster = Cluster::start_with(

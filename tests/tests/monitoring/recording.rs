@@ -9,6 +9,7 @@ use kv_tests::{Cluster, eventually, wait_for_text};
 const MARK: &str = "CONFIDENTIAL";
 
 #[test]
+#[ignore = "slow"]
 fn the_recording_survives_a_kill_and_has_no_keys_values_or_passwords() {
     let mut cluster = Cluster::start(3);
     let put = |cluster: &Cluster, keyspace| {
@@ -48,6 +49,7 @@ fn the_recording_survives_a_kill_and_has_no_keys_values_or_passwords() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_goes_on_if_its_recording_cannot_be_written() {
     let mut cluster = Cluster::start_separately(1);
     let node = &mut cluster.nodes[0];

@@ -12,7 +12,7 @@ use super::{Section, fill, has_keys, start_empty};
 
 #[test]
 fn scheduled_backups_are_verified_and_rotated() {
-    let (cluster, mut section) = (Cluster::start(1), Section::of("Scheduled backups"));
+    let (mut cluster, mut section) = (Cluster::start(1), Section::of("Scheduled backups"));
     let node = &cluster.nodes[0];
     fill(&cluster);
     let printed = section.run(node);
@@ -44,9 +44,11 @@ fn scheduled_backups_are_verified_and_rotated() {
     // This would keep none.
     section.shell(&script.replace(" 2", " 0"), node).exits(2);
     node.command(&["backup", "--verify"]).arg(folder.join(&names[2])).run().ok();
+    section.end(&mut cluster.nodes, &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     let (mut cluster, mut section) =
         (Cluster::start_with(3, &["--shards", "2"]), Section::of("Restore"));
@@ -101,6 +103,7 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
     }
     cluster.wait_settled(4);
     has_keys(&cluster.nodes[0]);
+    section.end(&mut cluster.nodes, &[]);
 
     // The first node loses its disk, and still has the option.
     cluster.nodes[0].kill();
@@ -109,6 +112,7 @@ fn a_restored_cluster_has_the_keys_and_refuses_what_clients_remember() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_waits_for_listed_nodes_that_may_still_have_their_data() {
     let (mut cluster, shell) = (Cluster::start(3), Section::empty());
     fill(&cluster);
@@ -147,6 +151,7 @@ fn restore_all(cluster: &mut Cluster, section: &mut Section) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_backup_tears_a_batch() {
     let (cluster, section) = (Cluster::start(3), Section::empty());
     let node = &cluster.nodes[0];
@@ -185,6 +190,7 @@ fn no_backup_tears_a_batch() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bad_backup_is_refused() {
     let (cluster, section) = (Cluster::start(1), Section::empty());
     fill(&cluster);
@@ -217,6 +223,7 @@ fn restoring(folder: &Path, name: &str, backup: &Path) -> NodeProcess {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stream_restores_a_cluster_only_if_it_is_whole() {
     let (mut cluster, shell) = (Cluster::start(1), Section::empty());
     fill(&cluster);
@@ -250,6 +257,7 @@ fn a_stream_restores_a_cluster_only_if_it_is_whole() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn both_sides_of_two_clusters_say_which_has_the_older_data() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);

@@ -12,6 +12,7 @@ use super::{Section, fill, has_keys, start_empty};
 
 #[cfg(target_os = "linux")]
 #[test]
+#[ignore = "slow"]
 fn the_deleted_folder_of_a_running_node_is_saved() {
     let (mut section, mut node) = (Section::of("Deleted files"), NodeProcess::single(&[]));
     for path in super::paths() {
@@ -28,6 +29,8 @@ fn the_deleted_folder_of_a_running_node_is_saved() {
     node.kill();
     fs::rename(node.data.with_extension("saved"), &node.data).unwrap();
     has_keys(node.start());
+    section
+        .end(&mut [node], &["was deleted, moved or replaced", "recorder.jsonl cannot be written"]);
 }
 
 /// Mounts a small disk for one process.
@@ -36,6 +39,7 @@ const UNSHARE: [&str; 4] = ["--map-root-user", "--mount", "sh", "-c"];
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs namespaces"]
 fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
     let (folder, mut section) = (tempfile::tempdir().unwrap(), Section::of("Full disk"));
     let mut node = NodeProcess::new(folder.path(), "n1", &[]);
@@ -64,9 +68,11 @@ fn a_full_disk_is_freed_and_a_backup_onto_one_leaves_nothing() {
         .shell(&format!("mkdir \"$BACKUP\"; unshare {} '{inner}'", UNSHARE.join(" ")), &node)
         .out;
     assert!(printed.ends_with("choose another disk; nothing was saved\n"), "{printed}");
+    section.end(&mut [node], &["the disk is full", "No space left"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_three_damaged_logs_is_saved() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Damaged disk"));
     fill(&cluster);
@@ -101,4 +107,13 @@ fn one_of_three_damaged_logs_is_saved() {
     }
     cluster.wait_settled(3);
     has_keys(&cluster.nodes[4]);
+    section.end(
+        &mut cluster.nodes,
+        &[
+            "has lost data that it had acknowledged",
+            "--cluster has no effect",
+            "without its majority",
+            "its data folder was outdated",
+        ],
+    );
 }

@@ -25,6 +25,7 @@ fn restored(cluster: &Cluster, name: &str, backup: &Path) -> NodeProcess {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_keys_of_a_removed_node_are_saved() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Keys in a stopped folder"));
     fill(&cluster);
@@ -63,9 +64,12 @@ fn the_keys_of_a_removed_node_are_saved() {
             assert_eq!(eventually("the key is back", || node.get(&path).is(200)).text(), "n3");
         }
     }
+    cluster.join();
+    section.end(&mut cluster.nodes, &["removed from its cluster"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
     let mut cluster = Cluster::start(1);
     fill(&cluster);
@@ -99,6 +103,7 @@ fn a_folder_is_saved_as_far_as_its_log_can_be_read() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_folder_is_saved_without_its_layout_and_missing_files_are_named() {
     let mut cluster = Cluster::start_with(1, &["--shards", "3"]);
     fill(&cluster);

@@ -5,17 +5,21 @@ use kv_tests::{Cluster, NodeProcess, Ran, assert_contains, eventually, wait_for_
 use super::{Section, fill, has_keys, start_empty};
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_node_is_replaced() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);
     cluster.nodes[2].kill();
     start_empty(&mut cluster, "n4", 0);
-    Section::of("Lost node").run(&cluster.nodes[0]);
+    let mut section = Section::of("Lost node");
+    section.run(&cluster.nodes[0]);
     cluster.wait_settled(3);
     has_keys(&cluster.nodes[3]);
+    section.end(&mut cluster.nodes, &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_zone_is_removed() {
     let mut cluster = Cluster::start_each(6, |index, node| {
         node.add_arguments(&["--zone", &format!("z{}", index % 3)])
@@ -23,12 +27,15 @@ fn a_lost_zone_is_removed() {
     fill(&cluster);
     cluster.nodes.iter_mut().skip(2).step_by(3).for_each(NodeProcess::kill);
     change_metadata(&cluster.nodes[0]);
-    Section::of("Lost zone").run(&cluster.nodes[0]);
+    let mut section = Section::of("Lost zone");
+    section.run(&cluster.nodes[0]);
     cluster.wait_settled(4);
     has_keys(&cluster.nodes[1]);
+    section.end(&mut cluster.nodes, &[]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn shards_go_on_without_their_majority() {
     let mut cluster = Cluster::start_with(5, &["--shards", "8"]);
     fill(&cluster);
@@ -54,9 +61,11 @@ fn shards_go_on_without_their_majority() {
     section.shell(&script, rest[0]).prints(0, "nothing was changed");
     return_of(&mut lost);
     has_keys(rest[2]);
+    section.end(&mut cluster.nodes, &["without its majority", "removed from its cluster"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lone_survivor_goes_on() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Of the metadata group"));
     fill(&cluster);
@@ -89,9 +98,15 @@ fn a_lone_survivor_goes_on() {
     start_empty(&mut cluster, "n2", 0);
     cluster.nodes[3].wait_settled(2);
     has_keys(&cluster.nodes[3]);
+    start_empty(&mut cluster, "n3", 0);
+    section.end(
+        &mut cluster.nodes,
+        &["without its majority", "removed from its cluster", "--cluster has no effect"],
+    );
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_copy_of_a_causal_shard_is_not_removed_silently() {
     let mut cluster = Cluster::start_with(5, &["--causal-shards", "2"]);
     fill(&cluster);
@@ -110,6 +125,7 @@ fn the_last_copy_of_a_causal_shard_is_not_removed_silently() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stale_backup_names_what_it_lacks() {
     let options = ["--shards", "8", "--causal-shards", "2"];
     let mut cluster = Cluster::start_with(4, &options);
@@ -128,6 +144,7 @@ fn a_stale_backup_names_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recovery_is_refused_if_it_could_lose_more_than_it_says() {
     let mut cluster = Cluster::start(5);
     let data = cluster.nodes[0].data.display().to_string();

@@ -30,6 +30,7 @@ fn is_reported(node: &NodeProcess, address: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_namesake_of_a_running_member_exits_and_is_reported() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);
@@ -48,6 +49,7 @@ fn a_namesake_of_a_running_member_exits_and_is_reported() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_namesake_takes_the_place_of_a_silent_member_only_after_its_removal() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);
@@ -74,12 +76,16 @@ fn a_namesake_takes_the_place_of_a_silent_member_only_after_its_removal() {
 
     cluster.nodes[2].kill();
     is_refused(&mut namesake);
-    Section::of("Name conflict").run(&cluster.nodes[0]);
+    let mut section = Section::of("Name conflict");
+    section.run(&cluster.nodes[0]);
     namesake.start().wait_healthy().wait_settled(3);
     has_keys(&namesake);
+    cluster.nodes.push(namesake);
+    section.end(&mut cluster.nodes, &["states the address of a member", "a --name of its own"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_node_with_the_address_of_a_running_member_is_not_admitted() {
     let member = NodeProcess::single(&[]);
     let arguments = ["--join", &member.address, "--advertise", &member.address];

@@ -7,12 +7,13 @@ use kv_tests::{Cluster, NodeProcess, assert_contains, call, eventually, new_secr
 use super::Section;
 
 #[test]
+#[ignore = "slow"]
 fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
     let mut section = Section::of("Lost password");
     let folder = section.folder.path().to_owned();
     let file = |name: &str| folder.join(name).display().to_string();
     let [secret, _] = ["secret", "other"].map(|name| new_secret(&folder, name));
-    let mut cluster = Cluster::start_with(2, &["--secret-file", &secret]);
+    let mut cluster = Cluster::start_with(3, &["--secret-file", &secret]);
     let [reset, new_secret] = [(); 2].map(|()| section.blocks.pop_front().unwrap());
     // Each command that asks for a password gets this one.
     let run = |script: &str, password: &str, node: &NodeProcess| {
@@ -64,4 +65,7 @@ fn the_owner_of_the_secret_or_the_folders_resets_a_password() {
     cluster.start_all();
     eventually("the password is reset", || run(reset, "once-again", &cluster.nodes[0]).result());
     status(&cluster.nodes[0], &bearer()).expect(200);
+    // The check of the end has no token.
+    run("kv auth disable", "", &cluster.nodes[0]).ok();
+    section.end(&mut cluster.nodes, &["refused: ", "reset the password"]);
 }

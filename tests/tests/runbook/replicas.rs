@@ -22,6 +22,7 @@ fn falsify(node: &NodeProcess, value: u8) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_shard_whose_replicas_all_differ_goes_on_with_the_chosen_one() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Replicas disagree"));
     fill(&cluster);
@@ -45,4 +46,14 @@ fn a_shard_whose_replicas_all_differ_goes_on_with_the_chosen_one() {
         assert_eq!(node.fetch(PATH).text(), "b");
     }
     has_keys(&cluster.nodes[0]);
+    section.end(
+        &mut cluster.nodes,
+        &[
+            "replica_rebuilt",
+            "as an operator chose",
+            "no majority of its replicas",
+            "has another state here",
+            "has other data in Raft group",
+        ],
+    );
 }

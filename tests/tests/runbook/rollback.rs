@@ -14,6 +14,7 @@ use crate::founding::copy;
 const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 
 #[test]
+#[ignore = "slow"]
 fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Outdated folder"));
     write(&cluster.nodes[2], &KEYSPACES, 0..20);
@@ -44,9 +45,11 @@ fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     section.run(&cluster.nodes[2]);
     let has_ended = |text: &String| !text.contains("outdated_folder");
     wait_until("the finding ends", || finding(&cluster.nodes[0]), has_ended);
+    section.end(&mut cluster.nodes, &["is outdated", "was outdated"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_log_that_loses_its_end_loses_no_strong_write_while_another_node_is_behind() {
     let truncate = |log: &fs::File, end: u64| log.set_len(end * 2 / 3).unwrap();
     let zero = |log: &fs::File, end: u64| log.write_all_at(&[0; 1 << 20], end * 2 / 3).unwrap();
@@ -79,6 +82,7 @@ fn a_log_that_loses_its_end_loses_no_strong_write_while_another_node_is_behind()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
     let mut cluster = Cluster::start(3);
     cluster.nodes[1].stop();
@@ -101,6 +105,7 @@ fn a_rollback_is_found_when_the_only_member_with_the_proof_returns() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
     let mut cluster = Cluster::start(3);
     fill(&cluster);
@@ -134,6 +139,7 @@ fn outdated_nodes_found_no_empty_cluster_and_one_can_be_recovered() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_founder_that_returns_to_its_time_alone_acknowledges_nothing() {
     let mut cluster = Cluster::start_separately(1);
     write(&cluster.nodes[0], &["strong"], 0..1);

@@ -12,6 +12,7 @@ use super::{Section, fill, has_keys};
 use crate::rolling::{Balancer, under_load};
 
 #[test]
+#[ignore = "slow"]
 fn an_upgrade_and_its_rollback_fail_no_request() {
     let earlier = std::env::var_os("KV_EARLIER_BIN").map(PathBuf::from);
     let (old, differs) = (earlier.as_deref().unwrap_or_else(|| kv_path()), earlier.is_some());
@@ -38,6 +39,7 @@ fn an_upgrade_and_its_rollback_fail_no_request() {
         wait_for_text(&newest, || node.get("/metrics").text());
     }
     has_keys(&cluster.nodes[2]);
+    [upgrade, roll_back].iter_mut().for_each(|section| section.end(&mut cluster.nodes, &[]));
     if differs {
         cluster.nodes[2].stop();
         cluster.nodes[2].use_program(old).fails_to_start().says(1, "its cluster was upgraded");

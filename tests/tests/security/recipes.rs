@@ -1,6 +1,7 @@
 //! Follows the manual's recipes for access from other machines. Each has a client that must be refused.
 
 use kv_core::model::settings::Setting;
+use kv_tests::procedure::{assert_no_warnings, healthy};
 use kv_tests::{Execute, command};
 
 use super::on_two_machines;
@@ -10,6 +11,7 @@ const FROM_ETCD: &str = include_str!("../../../docs/from-etcd.md");
 
 /// `kv` answers questions for a password, and leaves servers running. `ask NAME SCHEME PORT PATH OPTION…` prints the
 /// status that a client on the other machine gets. `grpc NAME OPTION…` prints the result of a range request.
+/// `healthy COMMAND…` repeats a `kv status` until it says "healthy", and prints the last one.
 const TOOLS: &str = r#"
 cp "$CERTIFICATES"/* .
 kv() {
@@ -37,6 +39,11 @@ warnings() {
   "$KV" status > answer
   echo "finding $(grep -c 'need no token' answer)"
 }
+healthy() {
+  end=$(($(date +%s) + 90))
+  until "$@" --json > answer 2>&1 && grep -q 'healthy. Reads' answer || [ "$(date +%s)" -gt $end ]; do sleep 0.1; done
+  printf 'STATUS %s\n' "$(tr -d '\n' < answer)"
+}
 certificate='--cert reader.pem --key other.key'
 tls='--listen 0.0.0.0:7101 --tls-cert node.pem --tls-key node.key'
 "#;
@@ -54,12 +61,30 @@ fn follow(script: &str) -> Vec<String> {
     output.lines().map(String::from).collect()
 }
 
+/// Like [`follow`], for a script that calls `healthy` for each member. It also checks the logs of the nodes, in
+/// which refused clients are expected.
+#[track_caller]
+fn follow_recipe(script: &str, expected_warnings: &[&str]) -> Vec<String> {
+    let mut output = follow(&format!("{script}\necho LOGS; cat log hosts/*/log"));
+    let logs = output.iter().position(|it| it == "LOGS").unwrap_or_else(|| panic!("{output:#?}"));
+    assert_no_warnings(
+        &output.split_off(logs).join("\n"),
+        &[expected_warnings, &["refused: "]].concat(),
+    );
+    let statuses = output.extract_if(.., |line| line.starts_with("STATUS "));
+    let members = statuses.inspect(|line| healthy(&line["STATUS ".len()..], &[]).unwrap()).count();
+    assert!(members > 0, "the script must call `healthy`");
+    output
+}
+
 #[test]
+#[ignore = "needs namespaces"]
 fn several_machines_serve_neither_clients_nor_nodes_without_the_secret() {
     let lines: Vec<&str> = blocks(SECURITY, "Several machines")[0].lines().collect();
     let [secret, first, second] = lines[..] else { panic!("{lines:?}") };
-    let output = follow(&format!(
-        r#"{secret}
+    let output = follow_recipe(
+        &format!(
+            r#"{secret}
         {first}
         machine="nsenter --target $other --net" address=10.77.0.2
         {second}
@@ -69,17 +94,24 @@ fn several_machines_serve_neither_clients_nor_nodes_without_the_secret() {
         advice() {{ grep -c '10.77.0.2:7101 refuses the proxy.*--plain-http-from' proxy.log; }}
         until [ "$(advice)" != 0 ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
         echo "advice $(advice)"
+        kv settings replicas 2
+        healthy "$KV" status
+        healthy other "$KV" status --addr 10.77.0.2:7101
         warnings"#
-    ));
+        ),
+        &[],
+    );
     assert_eq!(output, ["client 403", "node 403", "advice 1", "log 0", "finding 0"]);
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
     let (start, users) =
         (blocks(SECURITY, "Clients on other machines")[0], blocks(SECURITY, "Users"));
-    let output = follow(&format!(
-        r#"kv secret cluster.secret
+    let output = follow_recipe(
+        &format!(
+            r#"kv secret cluster.secret
         export KV_SECRET_FILE=cluster.secret
         {start}
         ask plain http 7101 /v1/strong/keys/app%2Fk
@@ -90,15 +122,19 @@ fn a_node_with_a_certificate_says_that_it_is_open_until_it_has_users() {
         ask backend https 7101 /v1/strong/keys/app%2Fk -H "Authorization: Bearer $(cat backend.token)"
         ask backend https 7101 /v1/strong/keys/k -H "Authorization: Bearer $(cat backend.token)"
         until [ "$(warnings | tail -1)" = 'finding 0' ] || [ $((tries += 1)) = 200 ]; do sleep 0.1; done
+        healthy "$KV" status
         warnings"#,
-        users.concat()
-    ));
+            users.concat()
+        ),
+        &["without a token; create users"],
+    );
     let before = ["plain 403", "anybody 404", "log 1", "finding 1"];
     let after = ["anybody 401", "backend 404", "backend 403", "log 1", "finding 0"];
     assert_eq!(output, [&before[..], &after].concat());
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step() {
     // The certificate of the tests names another user.
     let recipe = blocks(FROM_ETCD, "Users")[0].replace("kubernetes", "reader");
@@ -111,11 +147,15 @@ fn the_recipe_for_kubernetes_refuses_clients_without_a_certificate_at_every_step
         printf '\0\0\0\0\3\n\1k' | grpc certified --data-binary @- $certificate
     "#;
     let steps: Vec<String> = recipe.lines().map(|line| format!("{line}{ask}")).collect();
-    let output = follow(&format!(
-        "kv secret s\nkv node $tls --tls-client-ca clients.pem --secret-file s{ask}{}
-        ask certified https 7101 /v1/auth $certificate",
-        steps.concat()
-    ));
+    let output = follow_recipe(
+        &format!(
+            "kv secret s\nkv node $tls --tls-client-ca clients.pem --secret-file s{ask}{}
+        ask certified https 7101 /v1/auth $certificate
+        healthy \"$KV\" status --token-file admin.token",
+            steps.concat()
+        ),
+        &[],
+    );
     // As in etcd, a missing user is an invalid argument.
     let each = [
         "anybody 400",
@@ -135,11 +175,12 @@ third=$! node=$!
 until [ "$(readlink /proc/$third/ns/net)" != "$(readlink /proc/self/ns/net)" ]; do :; done
 ip link add near type veth peer name far netns $third
 ip address add 10.77.0.1 peer 10.77.0.3 dev near && ip link set near up
-nsenter --target $third --net sh -c 'ip address add 10.77.0.3/24 dev far && ip link set far up'
+nsenter --target $third --net sh -c 'ip address add 10.77.0.3/24 dev far && ip link set far up && ip link set lo up'
 for setting in ip_forward conf/all/proxy_arp; do echo 1 > /proc/sys/net/ipv4/$setting; done
 "#;
 
 #[test]
+#[ignore = "needs namespaces"]
 fn three_machines_replace_etcd_with_and_without_tls() {
     let secured = blocks(FROM_ETCD, "Run it on three machines")[0].trim_end();
     let plain = format!("{}\n--plain-http-from private", secured.rsplit_once('\n').unwrap().0);
@@ -150,8 +191,9 @@ fn three_machines_replace_etcd_with_and_without_tls() {
                 "mkdir {name} && cp *.* {name} && cd {name}\nnsenter --target {machine} --net {own} >> ../log 2>&1 &\nnode=\"$node $!\"; cd ..\n"
             )
         };
-        let output = follow(&format!(
-            r#"{THIRD_MACHINE}
+        let output = follow_recipe(
+            &format!(
+                r#"{THIRD_MACHINE}
             kv secret cluster.secret
             {}
             ready() {{ curl -sf --noproxy '*' -o answer http://10.77.0.$1:2379/readyz; }}
@@ -164,9 +206,14 @@ fn three_machines_replace_etcd_with_and_without_tls() {
             call put 1 $certificate
             call range 3 $certificate
             grep -o '"count":"1"' answer
+            healthy "$KV" status --addr 10.77.0.1:2379
+            healthy other "$KV" status --addr 10.77.0.2:2379
+            healthy nsenter --target $third --net "$KV" status --addr 10.77.0.3:2379
             call range 3"#,
-            [("a", "$$"), ("b", "$other"), ("c", "$third")].map(start).concat()
-        ));
+                [("a", "$$"), ("b", "$other"), ("c", "$third")].map(start).concat()
+            ),
+            &["without a token; create users"],
+        );
         assert_eq!(output, ["put 200", "range 200", r#""count":"1""#, &format!("range {anybody}")]);
     }
 }
@@ -184,6 +231,7 @@ fn the_flags_of_etcd_map_to_options_and_settings_that_exist() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn neither_plain_http_nor_a_proxy_leads_around_client_certificates() {
     let output = follow(
         r#"kv node $tls --tls-client-ca clients.pem --plain-http-from private
@@ -207,6 +255,7 @@ fn neither_plain_http_nor_a_proxy_leads_around_client_certificates() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn a_proxy_says_that_it_opens_its_servers_until_they_have_users() {
     let output = follow(&format!(
         r#"kv secret s
@@ -231,6 +280,7 @@ fn a_proxy_says_that_it_opens_its_servers_until_they_have_users() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn the_image_serves_neither_public_addresses_nor_other_nodes() {
     let lines = include_str!("../../../Dockerfile").lines();
     let variables: Vec<&str> = lines.filter_map(|line| line.strip_prefix("ENV ")).collect();
@@ -255,12 +305,14 @@ fn the_image_serves_neither_public_addresses_nor_other_nodes() {
 }
 
 #[test]
+#[ignore = "needs namespaces"]
 fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
     let page = include_str!("../../../docs/three-hosts.md");
     let blocks = page.split("```sh\n").skip(1).map(|block| block.split("```").next().unwrap());
     let tools = concat!(env!("CARGO_MANIFEST_DIR"), "/deployments/without_systemd");
-    let output = follow(&format!(
-        r#"{THIRD_MACHINE}
+    let output = follow_recipe(
+        &format!(
+            r#"{THIRD_MACHINE}
         unset -f kv
         mkdir bin && ln -s "$KV" bin/kv
         export PATH={tools}:$PWD/bin:$PATH HOSTS=$PWD/hosts MACHINE_1=$$ MACHINE_2=$other MACHINE_3=$third no_proxy='*'
@@ -268,6 +320,7 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         sh -ec '{}' > printed 2>&1 || cat printed hosts/*/log
         grep -oE 'of 3 members|^world|the backup is intact' printed | uniq
         . cluster/client.env
+        for host in 1 2 3; do healthy kv status --addr https://10.77.0.$host:7101; done
         KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'needs --write for eventual/hello'
         (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
         kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
@@ -289,8 +342,10 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         repeat_with 1 4
         repeat_with 2 4
         rm -r cluster/10.77.0.1 && repeat_with 2 4"#,
-        blocks.collect::<String>()
-    ));
+            blocks.collect::<String>()
+        ),
+        &[],
+    );
     let expected =
         ["of 3 members", "world", "the backup is intact", "needs --write for eventual/hello"];
     assert_eq!(

@@ -10,6 +10,7 @@ const COMPACT: &str = "/v1/strong/history/compact";
 const ADVANCE: &str = "/v1/strong/history/advance";
 
 #[test]
+#[ignore = "slow"]
 fn earlier_revisions_survive_a_restart_until_they_are_compacted() {
     let mut cluster = cluster(1, &[]);
     let node = &cluster.nodes[0];

@@ -198,6 +198,7 @@ fn acknowledged_writes_survive_if_all_nodes_are_killed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_a_majority_nothing_is_acknowledged() {
     let mut cluster = cluster(3, &[]);
     put(&cluster.nodes[0], "k", "before");

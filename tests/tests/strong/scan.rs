@@ -49,6 +49,7 @@ fn a_scan_returns_every_key_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_size_of_a_page_is_limited() {
     let node = &cluster(1, &["--shards", "2"]).nodes[0];
     let large = "x".repeat(700 << 10);

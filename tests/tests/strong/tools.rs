@@ -141,6 +141,7 @@ fn a_node_without_a_replica_of_a_shard_knows_its_leader() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn members_can_be_added_listed_and_removed() {
     let mut cluster = Cluster::start_separately(3);
     let add =
@@ -162,6 +163,7 @@ fn members_can_be_added_listed_and_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_needed_for_a_majority_is_removed_only_by_force() {
     let mut cluster = cluster(3, &[]);
     cluster.nodes[2].kill();

@@ -77,6 +77,7 @@ fn a_transaction_across_shards_is_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn invalid_transactions_are_refused() {
     let node = &cluster(1, &[]).nodes[0];
     let store = json!({ "put": { "key": "k", "value": "v" } });

@@ -43,6 +43,7 @@ fn one(key: &str, value: Option<&str>) -> Vec<(String, Option<String>)> {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_watch_streams_changes_as_they_happen() {
     let cluster = cluster(3, &[]);
     let [first, second, third] = &cluster.nodes[..] else { unreachable!() };
@@ -111,6 +112,7 @@ fn a_resumed_watch_misses_and_repeats_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_continues_after_leaders_fail() {
     let mut cluster = cluster(3, &["--shards", "2"]);
     let (mut events, _) = watch(&cluster.nodes[0], "");
@@ -132,6 +134,7 @@ fn a_watch_continues_after_leaders_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_watch_ends_if_its_node_is_removed() {
     let cluster = cluster(3, &["--shards", "2"]);
     let [first, second, _] = &cluster.nodes[..] else { unreachable!() };
@@ -145,6 +148,7 @@ fn a_watch_ends_if_its_node_is_removed() {
 }
 
 #[test]
+#[ignore = "depends on real time limits"]
 fn a_watch_ends_if_its_node_halts() {
     let node = &cluster(1, &[]).nodes[0];
     let (mut events, _) = watch(node, "?prefix=idle");
@@ -158,6 +162,7 @@ fn a_watch_ends_if_its_node_halts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_watches_do_not_block_reads_and_writes() {
     let node = &cluster(1, &["--shards", "128"]).nodes[0];
     let mut streams: Vec<_> =
@@ -197,6 +202,7 @@ fn closed_watches_are_cleaned_up_and_a_stop_ends_open_ones() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_client_that_reads_too_slowly_gets_an_error() {
     let node = &cluster(1, &[]).nodes[0];
     let (mut events, begin) = watch(node, "");

@@ -29,6 +29,7 @@ const FAULTS: [(&str, Fault); 6] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn faults_of_sockets_and_system_calls_lose_nothing_and_admit_nobody() {
     let number = |name| std::env::var(name).map_or(1, |it| it.parse::<u64>().expect("a number"));
     let (seed, rounds) = (number("SEED"), number("ROUNDS"));

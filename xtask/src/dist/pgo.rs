@@ -34,14 +34,14 @@ pub(super) fn build(page: &Path) -> Result<PathBuf> {
             "--locked",
             "--package=kv-native",
             "--bin=kv",
-            "--profile=pgo",
+            "--release",
             "--target",
             &host,
         ]);
         cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("-C{flag}={}", path.display()));
         shell::run(cargo.env(EMBED_PAGE, page))
     };
-    let kv = workspace::target_folder()?.join(&host).join("pgo/kv");
+    let kv = workspace::target_folder()?.join(&host).join("release/kv");
     shell::step("build kv for training", "it counts which code runs", || {
         build("profile-generate", &counts)
     })?;

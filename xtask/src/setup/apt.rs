@@ -1,64 +1,54 @@
-//! Installs Debian packages, or tells the user what to install if that is not allowed.
+//! Installs Debian packages: at once as root, and otherwise only if the user agrees.
 
+use std::io::{self, BufRead, IsTerminal};
 use std::process::{Command, Stdio};
-use std::sync::Mutex;
-use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::shell;
 
-/// The time limit for one run of `apt-get`, in case a mirror does not answer.
-const LIMIT: Duration = Duration::from_secs(900);
-
-/// Installs the packages, as root or through `sudo`.
+/// Renews the lists of packages, and installs these.
 ///
 /// # Errors
 ///
 /// If there is no `apt-get`, or no permission to use it. The error says what to install by hand.
 pub(crate) fn install(packages: &[&str]) -> Result<()> {
-    // apt fails if it is running already.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock();
     let names = packages.join(" ");
-    if shell::find(&["apt-get"]).is_none() {
-        bail!(
-            "this system has no apt-get; install the equivalent of the Debian packages `{names}`, make sure \
-             that the programs are on the PATH, and try again"
-        );
+    ensure!(
+        shell::find(&["apt-get"]).is_some(),
+        "this system has no apt-get; install the equivalent of the Debian packages `{names}`, make sure that the \
+         programs are on the PATH, and try again"
+    );
+    // The lists may be outdated, and name versions that the mirror no longer has.
+    let mut script = String::from("apt-get update -qq");
+    if !packages.is_empty() {
+        script += &format!(" && apt-get install -qq -y --no-install-recommends {names}");
     }
-    let by_hand =
-        || format!("run `apt-get update && apt-get install {names}` as root, then try again");
-    let root = shell::output(Command::new("id").arg("-u"))? == "0";
-    if !root && shell::find(&["sudo"]).is_none() {
-        bail!("installing Debian packages requires root or sudo; {}", by_hand());
+    let by_hand = format!("run `{script}` as root, then try again");
+    let mut command = Command::new("env");
+    if shell::output(Command::new("id").arg("-u"))? != "0" {
+        let can_ask = io::stdin().is_terminal() && shell::find(&["sudo"]).is_some();
+        ensure!(can_ask && agrees(&script, io::stdin().lock()), "nothing was installed; {by_hand}");
+        command.args(["sudo", "env"]);
     }
-    // The package lists may be outdated and name versions that the mirror no longer has.
-    for arguments in [vec!["update", "-qq"], install_arguments(packages)] {
-        let mut command = if root { Command::new("apt-get") } else { Command::new("sudo") };
-        if !root {
-            command.arg("apt-get");
-        }
-        // Errors go to standard error. Standard output has a line for every package and is discarded.
-        command.args(arguments).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null());
-        if let Err(error) = shell::run_within(LIMIT, &mut command) {
-            bail!("{error}; to do it yourself, {}", by_hand());
-        }
-    }
-    Ok(())
+    command.args(["DEBIAN_FRONTEND=noninteractive", "sh", "-c", &script]);
+    // Errors go to standard error. Standard output has a line for every package.
+    shell::run(command.stdout(Stdio::null())).context(by_hand)
 }
 
-/// The installed version of a package.
-#[cfg(target_os = "linux")]
-pub(crate) fn version(package: &str) -> Option<String> {
-    let mut query = Command::new("dpkg-query");
-    query.args(["-W", "-f", "${db:Status-Status} ${Version}", package]);
-    let answer = shell::output(&mut query).ok()?;
-    Some(answer.strip_prefix("installed ")?.to_owned())
+fn agrees(script: &str, input: impl BufRead) -> bool {
+    eprint!("    Run `{script}` with sudo? [y/N] ");
+    let answer = input.lines().next().and_then(Result::ok).unwrap_or_default();
+    matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
-fn install_arguments<'a>(packages: &[&'a str]) -> Vec<&'a str> {
-    let mut arguments = vec!["install", "-qq", "-y", "--no-install-recommends"];
-    arguments.extend(packages);
-    arguments
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_yes_allows_sudo() {
+        let answers = ["y\n", "Yes\n", "\n", "", "no\n"].map(|it| agrees("true", it.as_bytes()));
+        assert_eq!(answers, [true, true, false, false, false]);
+    }
 }

@@ -4,52 +4,38 @@
 use std::env;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
 use super::apt;
 use crate::shell;
 
 /// The names of the browser on the PATH, and its places on macOS.
-const PROGRAMS: [&str; 5] = [
+const PROGRAMS: [&str; 6] = [
     "chromium",
     "chromium-browser",
     "google-chrome",
+    "google-chrome-stable",
     "/Applications/Chromium.app/Contents/MacOS/Chromium",
     "/Applications/Google Chrome.app/Contents/MacOS/Google Chrome",
 ];
 
-/// A browser for tests.
-pub(crate) struct Browser {
-    /// The path of Chromium, for Playwright.
-    pub(crate) chromium: PathBuf,
-    /// The path of its WebDriver server, for wasm-pack.
-    pub(crate) driver: PathBuf,
+/// Finds or installs the browser.
+pub(crate) fn chromium() -> Result<PathBuf> {
+    ensure("KV_CHROMIUM", &PROGRAMS, "chromium", "the page is tested in a real browser")
+        .context("the tests need Chromium or Chrome; if you have one, set KV_CHROMIUM to its path")
 }
 
-impl Browser {
-    /// Finds or installs the browser.
-    pub(crate) fn ensure() -> Result<Self> {
-        if let Some(found) = Self::find() {
-            return Ok(found);
-        }
-        ensure!(
-            !cfg!(target_os = "macos"),
-            "the tests need Chrome and its driver; run `brew install --cask google-chrome chromedriver`, or set \
-             KV_CHROMIUM and KV_CHROMEDRIVER to their paths"
-        );
-        let why = "the core's WebAssembly and the page are tested in a real browser";
-        shell::step("install chromium and chromium-driver", why, || {
-            apt::install(&["chromium", "chromium-driver"])
-        })?;
-        Self::find().context(
-            "chromium or chromedriver is still not on the PATH; set KV_CHROMIUM and KV_CHROMEDRIVER to their paths",
-        )
-    }
+/// Finds or installs its WebDriver server, which only wasm-pack needs.
+pub(crate) fn driver() -> Result<PathBuf> {
+    ensure("KV_CHROMEDRIVER", &["chromedriver"], "chromium-driver", "wasm-pack tests through it")
+        .context("wasm-pack needs ChromeDriver; if you have it, set KV_CHROMEDRIVER to its path")
+}
 
-    fn find() -> Option<Self> {
-        let named = |variable| env::var_os(variable).map(PathBuf::from);
-        let chromium = named("KV_CHROMIUM").or_else(|| shell::find(&PROGRAMS))?;
-        let driver = named("KV_CHROMEDRIVER").or_else(|| shell::find(&["chromedriver"]))?;
-        Some(Self { chromium, driver })
+fn ensure(variable: &str, programs: &[&str], package: &str, why: &str) -> Result<PathBuf> {
+    if let Some(found) = env::var_os(variable).map(PathBuf::from).or_else(|| shell::find(programs))
+    {
+        return Ok(found);
     }
+    shell::step(&format!("install {package}"), why, || apt::install(&[package]))?;
+    shell::find(programs).with_context(|| format!("{} is still not on the PATH", programs[0]))
 }

@@ -15,17 +15,13 @@ pub(crate) fn ensure(name: &str, make: impl FnOnce(&Path) -> Result<()>) -> Resu
     ensure_in(&folder()?, name, make)
 }
 
-/// The path of an entry, whether it exists or not.
-pub(crate) fn entry(name: &str) -> Result<PathBuf> {
-    Ok(folder()?.join(name))
-}
-
 /// Like [`ensure`], with another cache folder.
 fn ensure_in(cache: &Path, name: &str, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathBuf> {
     let entry = cache.join(name);
     if entry.is_dir() {
         return Ok(entry);
     }
+    println!("    {name} goes into {}", cache.display());
     let partial = cache.join(format!(".{name}.{}", process::id()));
     fs::create_dir_all(&partial).with_context(|| {
         format!(
@@ -60,36 +56,20 @@ mod tests {
 
     use super::*;
 
-    struct Temporary(PathBuf);
-
-    impl Temporary {
-        fn new(name: &str) -> Self {
-            let path = env::temp_dir().join(format!("kv-xtask-{name}-{}", process::id()));
-            fs::create_dir_all(&path).unwrap();
-            Self(path)
-        }
-    }
-
-    impl Drop for Temporary {
-        fn drop(&mut self) {
-            fs::remove_dir_all(&self.0).unwrap();
-        }
-    }
-
     #[test]
     fn an_entry_is_built_only_once() {
-        let cache = Temporary::new("once");
+        let cache = tempfile::tempdir().unwrap();
         let make = |folder: &Path| Ok(fs::write(folder.join("tool"), "1")?);
-        let entry = ensure_in(&cache.0, "tool-1.0", make).unwrap();
+        let entry = ensure_in(cache.path(), "tool-1.0", make).unwrap();
         assert_eq!(fs::read_to_string(entry.join("tool")).unwrap(), "1");
-        ensure_in(&cache.0, "tool-1.0", |_| bail!("built twice")).unwrap();
+        ensure_in(cache.path(), "tool-1.0", |_| bail!("built twice")).unwrap();
     }
 
     #[test]
     fn a_failed_build_leaves_no_files_behind() {
-        let cache = Temporary::new("failed");
-        let error = ensure_in(&cache.0, "tool-1.0", |_| bail!("no network")).unwrap_err();
+        let cache = tempfile::tempdir().unwrap();
+        let error = ensure_in(cache.path(), "tool-1.0", |_| bail!("no network")).unwrap_err();
         assert_eq!(error.to_string(), "no network");
-        assert_eq!(fs::read_dir(&cache.0).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(cache.path()).unwrap().count(), 0);
     }
 }

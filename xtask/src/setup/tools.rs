@@ -1,4 +1,6 @@
 //! wasm-opt, wasm-pack, wasm-bindgen and cargo-fuzz, each in a cache folder that is named after its version.
+//!
+//! A Rust program is compiled only if the PATH does not have it in that version.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,33 +14,33 @@ const WASM_PACK: &str = "0.15.1";
 const CARGO_FUZZ: &str = "0.13.2";
 const BINARYEN: &str = "132.0.0";
 
-/// The folders in which [`ensure_wasm_pack`] installs, whether it has done so or not.
-pub(crate) fn wasm_pack_folders() -> Result<[PathBuf; 2]> {
-    let folder = |name: String| Ok::<_, anyhow::Error>(cache::entry(&name)?.join("bin"));
-    Ok([
-        folder(format!("wasm-pack-{WASM_PACK}"))?,
-        folder(format!("wasm-bindgen-cli-{}", bindgen_version()?))?,
-    ])
+/// Finds or installs wasm-pack, and returns its folder.
+pub(crate) fn wasm_pack() -> Result<PathBuf> {
+    from_crates("wasm-pack", WASM_PACK, "it builds and tests the WASM package")
 }
 
-/// Finds or installs wasm-pack and the wasm-bindgen program.
-pub(crate) fn ensure_wasm_pack() -> Result<()> {
-    from_crates("wasm-pack", WASM_PACK, "it runs the tests of the WASM package")?;
-    from_crates("wasm-bindgen-cli", &bindgen_version()?, "it loads these tests into the browser")?;
-    Ok(())
+/// Finds or installs `wasm-bindgen` and `wasm-bindgen-test-runner` in the version of the crate, and returns their folder.
+pub(crate) fn wasm_bindgen() -> Result<PathBuf> {
+    let version = workspace::locked_version("wasm-bindgen")?;
+    from_crates("wasm-bindgen-cli", &version, "it runs the WASM tests")
 }
 
 /// Finds or installs cargo-fuzz, and returns the program.
-pub(crate) fn ensure_cargo_fuzz() -> Result<PathBuf> {
-    Ok(from_crates("cargo-fuzz", CARGO_FUZZ, "it runs the fuzz targets")?.join("bin/cargo-fuzz"))
+pub(crate) fn cargo_fuzz() -> Result<PathBuf> {
+    Ok(from_crates("cargo-fuzz", CARGO_FUZZ, "it runs the fuzz targets")?.join("cargo-fuzz"))
 }
 
-/// The version that the wasm-bindgen program must have, which is that of the crate.
-fn bindgen_version() -> Result<String> {
-    workspace::locked_version("wasm-bindgen")
+/// The folder on the PATH that has a program, if that is of this version.
+fn installed(program: &str, version: &str) -> Option<PathBuf> {
+    let path = shell::find(&[program])?;
+    let answer = shell::output(Command::new(&path).arg("--version")).ok()?;
+    path.parent().filter(|_| answer.split(' ').any(|word| word == version)).map(Path::to_owned)
 }
 
 fn from_crates(package: &str, version: &str, why: &str) -> Result<PathBuf> {
+    if let Some(folder) = installed(package.trim_end_matches("-cli"), version) {
+        return Ok(folder);
+    }
     cache::ensure(&format!("{package}-{version}"), |folder| {
         let what = format!("compile {package} {version}");
         shell::step(&what, &format!("{why} (in the background, once)"), || {
@@ -53,15 +55,17 @@ fn from_crates(package: &str, version: &str, why: &str) -> Result<PathBuf> {
             install(&["--locked"]).or_else(|_| install(&[]))
         })
     })
+    .map(|entry| entry.join("bin"))
 }
 
 /// The tools run for seconds but take minutes to optimize, so they are built without optimization.
 fn cargo_install(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
     command
-        .args(["install", "--quiet", "--no-track", "--debug", "--root"])
+        .args(["install", "--quiet", "--no-track", "--debug", "--no-default-features", "--root"])
         .arg(folder)
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("CARGO_PROFILE_DEV_DEBUG_ASSERTIONS", "false")
         .current_dir(folder);
     command
 }

@@ -3,109 +3,112 @@
 //! Every command selects the whole workspace and a test target. Any other selection would change the features of
 //! the dependencies, and compile them again.
 
+use std::num::NonZero;
 use std::process::Command;
+use std::thread;
 
 use anyhow::{Result, ensure};
 
-use super::artifacts::NodeTools;
-use super::{Area, Artifacts, Selection, cores};
+use super::{Area, Selection, Tier};
 use crate::page::{self, Profile};
-use crate::{shell, workspace};
+use crate::{protobuf, setup, shell, workspace};
 
 /// The most tests of real nodes that run at once, however many cores there are. They share one disk.
 const CLUSTERS_MAX: usize = 6;
+/// The targets of `unit`. They are never optimized, which would take longer than their tests do.
+const UNITS: [&str; 3] = ["--lib", "--bins", "--examples"];
 
-/// How many tests of real nodes run at once on a machine with this many cores.
-pub(super) fn clusters_at_once(cores: usize) -> usize {
-    cores.min(CLUSTERS_MAX)
-}
-
-/// Builds the programs of these areas.
-pub(super) fn build(areas: &[Area]) -> Result<()> {
-    shell::step("build the native tests", "one build for all areas", || {
-        let mut cargo = workspace::cargo();
-        cargo.args(["build", "--workspace"]);
-        for area in areas {
-            match area {
-                Area::Unit => cargo.arg("--tests"),
-                Area::Core => cargo.arg("--test=core"),
-                Area::Sim => cargo.arg("--test=sim"),
-                Area::Stage => cargo.arg("--test=stage"),
-                Area::Nodes | Area::Browser => cargo.args(["--test=nodes", "--bin=kv"]),
-                Area::Wasm | Area::Page => continue,
-            };
+/// Installs what the tests of real nodes run besides `kv`.
+pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
+    if selection.has(&[Area::Nodes]) {
+        setup::ensure_curl()?;
+        if selection.tier != Tier::Quick {
+            setup::check_namespaces()?;
+            setup::ensure_system_tools()?;
+            setup::ensure_python()?;
+            setup::ensure_prometheus()?;
         }
-        shell::run(&mut cargo)
-    })
-}
-
-/// Runs the tests beside the code, the examples, and the code in comments.
-pub(super) fn units(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    artifacts.programs()?;
-    shell::step("run the unit tests", "with the examples", || {
-        let tests = cargo_test(selection, &["--lib", "--bins", "--examples"])?;
-        shell::run(&mut shell::in_background(&tests))?;
-        if selection.filter.is_none() {
-            shell::run(&mut shell::in_background(&cargo_test(selection, &["--doc"])?))?;
-        }
-        Ok(())
-    })
-}
-
-/// Runs the tests in `kv-core/tests`.
-pub(super) fn core(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    artifacts.programs()?;
-    shell::step("test the core", "storage, Raft and protocols", || {
-        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=core"])?))
-    })
-}
-
-/// Runs the tests in `kv-sim/tests`.
-pub(super) fn simulator(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    let targets: &[&str] = if selection.is_soak {
-        &["--test=sim", "--profile=search"]
-    } else {
-        artifacts.programs()?;
-        &["--test=sim"]
-    };
-    shell::step("test simulated clusters", "scripts, seeds and injected bugs", || {
-        shell::run(&mut shell::in_background(&cargo_test(selection, targets)?))
-    })
-}
-
-/// Runs the tests in `kv-stage/tests`.
-pub(super) fn stage(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    artifacts.programs()?;
-    shell::step("test the stage", "lessons, sliders and explanations", || {
-        shell::run(&mut shell::in_background(&cargo_test(selection, &["--test=stage"])?))
-    })
-}
-
-/// Runs the tests in `tests/tests`.
-pub(super) fn nodes(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    let NodeTools { python, prometheus } = artifacts.node_tools()?;
-    artifacts.programs()?;
-    shell::step("test real nodes", "processes, files and the command line", || {
-        let mut cargo = cargo_test(selection, &["--test=nodes"])?;
-        cargo.env("KV_BIN", page::kv_path(Profile::Debug)?).env("KV_PYTHON", python);
-        cargo.env("KV_PROMETHEUS", prometheus);
-        shell::run(cargo.arg(format!("--test-threads={}", clusters_at_once(cores()))))
-    })
-}
-
-/// The command that runs the selected tests of these targets. Further arguments go to the test programs.
-///
-/// Fails if the filter matches no test, which Cargo would report as a success.
-fn cargo_test(selection: &Selection<'_>, targets: &[&str]) -> Result<Command> {
-    let command = || {
-        let mut cargo = workspace::cargo();
-        cargo.args(["test", "--workspace", "--no-fail-fast"]).args(targets);
-        cargo.arg("--").args(selection.filter).envs(selection.size());
-        cargo
-    };
-    if let Some(filter) = selection.filter {
-        let names = shell::output(command().args(["--list", "--format", "terse"]))?;
-        ensure!(!names.is_empty(), "no test of this area has `{filter}` in its name");
     }
-    Ok(command())
+    Ok(())
+}
+
+/// Builds the native programs of the selected areas.
+pub(super) fn build(selection: &Selection<'_>) -> Result<()> {
+    let (is_quick, mut targets) = (selection.tier == Tier::Quick, Vec::new());
+    for area in selection.areas {
+        targets.extend_from_slice(match area {
+            Area::Unit if is_quick && selection.areas.len() > 1 => &["--tests"],
+            Area::Core => &["--test=core"],
+            Area::Sim => &["--test=sim"],
+            Area::Stage => &["--test=stage"],
+            Area::Nodes => &["--test=nodes", "--bin=kv"],
+            Area::Browser => &["--bin=kv"],
+            Area::Unit | Area::Wasm | Area::Page => &[],
+        });
+    }
+    if !targets.is_empty() {
+        shell::step("build the native tests", "one build for all areas", || {
+            shell::run(cargo("build", selection.tier.profile()).args(targets))
+        })?;
+    }
+    if selection.has(&[Area::Unit]) {
+        shell::run(cargo("test", Profile::Debug).args(UNITS).arg("--no-run"))?;
+        if !is_quick {
+            protobuf::check()?;
+        }
+    }
+    Ok(())
+}
+
+/// The commands that run the selected tests of an area.
+pub(super) fn commands(selection: &Selection<'_>, area: Area) -> Result<Vec<Command>> {
+    let &Selection { tier, filter, .. } = selection;
+    let test = |options: &[&str]| {
+        let mut command =
+            cargo("test", if area == Area::Unit { Profile::Debug } else { tier.profile() });
+        match area {
+            Area::Unit => command.args(UNITS),
+            _ => command.arg(format!("--test={area}")),
+        };
+        command.args(["--no-fail-fast", "--"]).args(filter).args(options);
+        command
+    };
+    // Cargo would report a success if no test runs.
+    if let Some(filter) = filter {
+        let all = shell::output(&mut test(&["--list", "--format=terse"]))?;
+        ensure!(!all.is_empty(), "no test of this area has `{filter}` in its name");
+        let slow = shell::output(&mut test(&["--list", "--format=terse", "--ignored"]))?;
+        ensure!(
+            tier != Tier::Quick || all != slow,
+            "no quick test has `{filter}` in its name; add --full"
+        );
+    }
+    // Two runs, because the quick tests give their nodes other time limits.
+    let mut commands = vec![test(&[])];
+    commands.extend((tier != Tier::Quick).then(|| test(&["--ignored"])));
+    if area == Area::Nodes {
+        commands.iter_mut().try_for_each(|command| for_nodes(command, tier))?;
+    }
+    if area == Area::Unit && filter.is_none() {
+        commands.push_mut(cargo("test", Profile::Debug)).arg("--doc");
+    }
+    Ok(commands)
+}
+
+fn for_nodes(command: &mut Command, tier: Tier) -> Result<()> {
+    // These tests wait for about half of their time.
+    let clusters = thread::available_parallelism().map_or(1, NonZero::get) + 1;
+    command.arg(format!("--test-threads={}", clusters.min(CLUSTERS_MAX)));
+    command.env("KV_BIN", page::kv_path(tier.profile())?);
+    if tier != Tier::Quick {
+        command.env("KV_PYTHON", setup::ensure_python()?);
+        command.env("KV_PROMETHEUS", setup::ensure_prometheus()?);
+    }
+    Ok(())
+}
+
+fn cargo(command: &str, profile: Profile) -> Command {
+    let mut cargo = workspace::cargo();
+    cargo.args([command, "--workspace", profile.option()]);
+    cargo
 }

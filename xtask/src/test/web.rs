@@ -1,72 +1,92 @@
 //! The areas that need Node.js: `wasm`, `page` and `browser`.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, bail};
 
-use super::{Artifacts, Selection};
-use crate::page::{self, Profile};
-use crate::setup::{self, Browser, Wasm};
-use crate::{no_std, shell, workspace};
+use super::{Area, Selection, Tier};
+use crate::setup::{self, browser, tools};
+use crate::{no_std, page, shell, workspace};
 
-/// Checks that the core needs no `std`, and that it runs in Chromium exactly as it does natively.
-pub(super) fn wasm(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    setup::ensure_wasm_pack()?;
-    // The page comes first, because it needs the same build folder, and other areas wait for it.
-    artifacts.page()?;
-    let (wasm, browser) = (&Wasm::ensure()?, artifacts.browser()?);
-    no_std::check(wasm)?;
-    compare_packages(wasm)?;
-    shell::step("run the WASM tests", "the core behaves the same in Chromium", || {
-        let mut command = wasm.command("wasm-pack")?;
-        command.args(["test", "--headless", "--chrome", "--chromedriver"]).arg(&browser.driver);
-        // With the page's settings, the tests run the code that readers get, and need not compile it again.
-        setup::as_in_page(command.args(["--release", "--mode", "no-install", "kv-wasm"]));
-        // The default of 20 s is for all tests together, which need much longer.
-        command.env("WASM_BINDGEN_TEST_TIMEOUT", "900");
-        shell::run(command.envs(selection.size()))
-    })
+/// Installs the browser and what drives it.
+pub(super) fn install(selection: &Selection<'_>) -> Result<()> {
+    setup::check_node()?;
+    if selection.has(&[Area::Browser]) {
+        page::playwright()?;
+    }
+    if selection.has(&[Area::Wasm]) && selection.tier != Tier::Quick {
+        browser::chromium()?;
+        browser::driver()?;
+    }
+    Ok(())
 }
 
-/// Checks the sources of the page.
-pub(super) fn page(artifacts: &Artifacts<'_>) -> Result<()> {
-    artifacts.page()?;
-    shell::step("check the page", "its formatting, types and unit tests", || {
-        shell::run(workspace::npm("web").arg("test"))?;
-        shell::run(&mut shell::in_background(workspace::npm("web").args(["run", "check"])))
-    })
+/// Builds the WASM tests and their tools, once the page is built.
+pub(super) fn build(selection: &Selection<'_>) -> Result<()> {
+    let tier = selection.tier;
+    if !selection.has(&[Area::Wasm]) {
+        return Ok(());
+    }
+    // With the page's settings, the tests run the code that readers get, and need not compile it again.
+    shell::step("build the WASM tests", "with the core of the page", || {
+        shell::run(tier.effort().cargo("test")?.arg("--no-run").envs(tier.size()))
+    })?;
+    tools::wasm_bindgen()?;
+    if tier != Tier::Quick {
+        no_std::check()?;
+        compare_packages()?;
+    }
+    Ok(())
 }
 
-/// Runs the tests in `tests/browser`.
-pub(super) fn browser(selection: &Selection<'_>, artifacts: &Artifacts<'_>) -> Result<()> {
-    let kv = page::kv_path(Profile::Debug)?;
-    let mut npm = playwright(artifacts.browser()?, artifacts.page()?)?;
-    npm.env("KV_BIN", kv);
-    artifacts.programs()?;
-    shell::step("run the browser tests", "they use the built page as a person would", || {
-        let name = selection.filter.map(|filter| format!("--grep={filter}"));
-        shell::run(npm.args(["test", "--"]).args(name).envs(selection.size()))
-    })
+/// The command that runs the WASM tests. The quick tier runs them in Node.js, which needs no driver.
+pub(super) fn wasm(tier: Tier) -> Result<Command> {
+    if tier == Tier::Quick {
+        let mut cargo = tier.effort().cargo("test")?;
+        let runner = tools::wasm_bindgen()?.join("wasm-bindgen-test-runner");
+        cargo.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUNNER", runner);
+        return Ok(cargo);
+    }
+    let mut command = wasm_pack("test")?;
+    command.args(["--headless", "--chrome", "--chromedriver"]).arg(browser::driver()?);
+    command.args(["kv-wasm", "--", "--include-ignored"]);
+    Ok(command)
 }
 
-/// An npm command in `tests/browser` that knows where the browser and the page are.
-pub(crate) fn playwright(browser: &Browser, page: &Path) -> Result<Command> {
-    setup::install_packages("tests/browser")?;
-    let mut npm = workspace::npm("tests/browser");
-    npm.env("KV_CHROMIUM", &browser.chromium).env("KV_PAGE", page);
+/// The commands that check the sources of the page.
+pub(super) fn page(tier: Tier) -> Vec<Command> {
+    let npm = |script| {
+        let mut npm = workspace::npm("web");
+        npm.args(["run", script]);
+        npm
+    };
+    ["test"].into_iter().chain((tier != Tier::Quick).then_some("check")).map(npm).collect()
+}
+
+/// The command that runs the tests in `tests/browser`.
+pub(super) fn browser(Selection { tier, filter, .. }: &Selection<'_>) -> Result<Command> {
+    let mut npm = page::playwright()?;
+    // Any test works with the quick builds, so a name selects among all.
+    let pattern = filter.or_else(|| (*tier == Tier::Quick).then_some("@quick"));
+    npm.args(["test", "--"]).args(pattern.map(|pattern| format!("--grep={pattern}")));
+    npm.env("KV_BIN", page::kv_path(tier.profile())?);
     Ok(npm)
 }
 
+fn wasm_pack(subcommand: &str) -> Result<Command> {
+    let mut command = setup::wasm_command("wasm-pack")?;
+    command.env("PATH", shell::path_with(&setup::wasm_pack_folders()?)?);
+    setup::as_in_page(&mut command).args([subcommand, "--release", "--mode", "no-install"]);
+    Ok(command)
+}
+
 /// Checks that wasm-pack builds the same package as [`page::build`] has built without it.
-fn compare_packages(wasm: &Wasm) -> Result<()> {
+fn compare_packages() -> Result<()> {
+    let mut command = wasm_pack("build")?;
     shell::step("build the WASM package with wasm-pack", "it must be the same", || {
         let folder = workspace::wasm_target_folder()?.join("package");
-        let mut command = wasm.command("wasm-pack")?;
-        command.args(["build", "--target", "web", "--mode", "no-install", "--out-dir"]);
-        setup::as_in_page(command.arg(&folder).arg("kv-wasm"));
-        shell::run(&mut shell::in_background(&command))?;
+        shell::run(command.args(["--target", "web", "--out-dir"]).arg(&folder).arg("kv-wasm"))?;
         for file in fs::read_dir(page::package_folder())? {
             let file = file?;
             if fs::read(file.path())? != fs::read(folder.join(file.file_name()))? {

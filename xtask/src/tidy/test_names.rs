@@ -1,5 +1,4 @@
-//! Checks that the tests in the documents exist. If a command names a test that does not, Cargo runs none and
-//! reports success.
+//! Checks that the tests in the documents exist.
 
 use super::{Finding, Source};
 
@@ -21,14 +20,15 @@ pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
 
 /// The target and the test that a command names. `None` if it names no test, because it runs many.
 fn named_test(command: &str) -> Option<(&str, &str)> {
-    let words: Vec<&str> = command.split_once("cargo test ")?.1.split(' ').collect();
-    match words[..] {
-        ["-p", _, "--test", _, module] if module.ends_with("::") => None,
-        ["-p", _, "--test", "core", test] => Some(("kv-core/tests/", test)),
-        ["-p", _, "--test", "sim", test] => Some(("kv-sim/tests/", test)),
-        ["-p", _, "--test", "nodes", test] => Some(("tests/tests/", test)),
-        ["-p", _, "--test", unknown, test] => Some((unknown, test)),
-        ["-p", _, "--lib", test] => Some(("/src/", test)),
+    let words = command.split_once("cargo xtask test ")?.1.split(' ');
+    match Vec::from_iter(words.filter(|word| *word != "--full"))[..] {
+        [_, module] if module.ends_with("::") => None,
+        ["core", test] => Some(("kv-core/tests/", test)),
+        ["sim", test] => Some(("kv-sim/tests/", test)),
+        ["stage", test] => Some(("kv-stage/tests/", test)),
+        ["nodes", test] => Some(("tests/tests/", test)),
+        ["unit", test] => Some(("/src/", test)),
+        [unknown, test] => Some((unknown, test)),
         _ => None,
     }
 }
@@ -47,10 +47,10 @@ mod tests {
 
     #[test]
     fn a_command_must_name_a_test_of_its_target() {
-        let commands = "`cargo test -p a --test core keys_move`, `cargo test -p a --test core ring::`\n\
-                        `cargo test -p a --test core keys_stay`\n\
-                        | keys | `SEED=1 cargo test -p a --lib keys_stay` |\n\
-                        `cargo test -p a --lib keys_move`";
+        let commands = "`cargo xtask test core keys_move`, `cargo xtask test core ring::`\n\
+                        `cargo xtask test core keys_stay`\n\
+                        | keys | `SEED=1 cargo xtask test --full unit keys_stay` |\n\
+                        `cargo xtask test --full unit keys_move`";
         let sources = [
             source("kv-core/tests/ring.rs", "fn keys_move() {}"),
             source("a/src/ring.rs", "fn keys_stay() {}"),

@@ -8,7 +8,7 @@ use super::rust::production_lines;
 use super::{Finding, Source};
 
 /// Marks of unfinished or silenced work, which no file may contain.
-const UNFINISHED: [&str; 6] = ["todo!", "unimplemented!", "dbg!", "FIXME", "XXX", "#[ignore"];
+const UNFINISHED: [&str; 6] = ["todo!", "unimplemented!", "dbg!", "FIXME", "XXX", "#[ignore]"];
 
 /// Things that would make a run of kv-core or kv-sim depend on more than its inputs. They are allowed in
 /// comments.

@@ -165,6 +165,7 @@ fn delete(prefix: &str) -> Step {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_revision_reads_and_replays_as_it_was_until_it_is_compacted() {
     let (mut machine, mut rng) = (Machine::new(), Rng::new(1));
     let (mut listings, mut changes, mut oldest) = (Vec::new(), Vec::new(), Revision(0));
@@ -248,6 +249,7 @@ fn a_transaction_that_is_refused_changes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn without_portions_neither_a_range_nor_a_lease_can_outgrow_a_step() {
     let mut machine = Machine::new();
     machine.lease(1, LeaseAction::Grant(Micros(9)), Scope::ALL).unwrap();
@@ -265,6 +267,7 @@ fn without_portions_neither_a_range_nor_a_lease_can_outgrow_a_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn keys_that_a_range_passes_without_finding_them_count_as_effort() {
     let mut machine = Machine::new();
     for first in (0..4_000).step_by(1_000) {

@@ -20,8 +20,8 @@ pub(crate) use rest::routes;
 /// The messages, generated from their definition.
 #[allow(unreachable_pub, unused_qualifications, reason = "it is generated")]
 mod proto {
-    tonic::include_proto!("dkv.v0");
+    include!("../../../proto/generated/dkv.v0.rs");
 
     /// The compiled definition, for the reflection service.
-    pub(crate) const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("dkv.v0");
+    pub(crate) const DESCRIPTORS: &[u8] = include_bytes!("../../../proto/generated/dkv.v0.bin");
 }

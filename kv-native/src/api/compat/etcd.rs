@@ -41,9 +41,10 @@ use crate::api::http::App;
     reason = "it is generated"
 )]
 mod proto {
-    tonic::include_proto!("etcdserverpb");
+    include!("../../../proto/generated/etcdserverpb.rs");
 
-    pub(super) const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("etcdserverpb");
+    pub(super) const DESCRIPTORS: &[u8] =
+        include_bytes!("../../../proto/generated/etcdserverpb.bin");
 }
 
 const JSON_PREFIXES: [&str; 2] = ["v3", "v3beta"];

@@ -316,6 +316,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_failing_run_is_reported_and_saved_before_it_is_shrunk() {
         let folder = tempfile::tempdir().unwrap();
         let save = folder.path().to_str().unwrap();
@@ -351,6 +352,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn the_option_first_stops_at_the_first_failing_seed() {
         let all = search(&failing_plan(), &["--seeds", "0..9999", "--first"]);
         assert!(all.len() < 100, "{} seeds were run", all.len());
@@ -362,6 +364,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn a_failing_run_that_cannot_be_saved_is_reported_with_its_link() {
         let all = search(&failing_plan(), &["--seeds", "0..9", "--save", "/dev/null/runs"]);
         let messages = all.iter().filter_map(|progress| match progress {

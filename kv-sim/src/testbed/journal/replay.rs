@@ -284,6 +284,7 @@ mod tests {
 
     /// Anyone who sends a journal can give it valid checksums.
     #[test]
+    #[ignore = "slow"]
     fn a_journal_with_arbitrary_contents_is_refused_or_replayed() {
         let config = SimConfig { nodes: 3, partitions: 8, ..SimConfig::default() };
         let mut world = World::recorded(config).unwrap();

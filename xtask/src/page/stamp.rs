@@ -1,0 +1,68 @@
+//! Skips a step whose files have not changed since it last ran. Cargo does that by itself, but Vite does not.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+/// Does some work, unless its inputs and outputs are as the file `stamp` lists them. Both may be files or folders.
+pub(super) fn unless_current(
+    stamp: &Path,
+    inputs: &[PathBuf],
+    outputs: &[PathBuf],
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    // An input that changes during the work must count as changed afterwards.
+    let before = list(inputs, outputs);
+    let state = || before.clone() + &list(outputs, &[]);
+    if !fs::read_to_string(stamp).is_ok_and(|last| last == state()) {
+        work()?;
+        fs::write(stamp, state())?;
+    }
+    Ok(())
+}
+
+/// A line for each file in or below these paths, with its size and the time of its last change.
+fn list(paths: &[PathBuf], except: &[PathBuf]) -> String {
+    let lines = |path: &PathBuf| {
+        let Ok(entries) = path.read_dir() else {
+            let state = path.metadata().ok().map(|file| (file.len(), file.modified().ok()));
+            return format!("{} {state:?}\n", path.display());
+        };
+        let mut paths: Vec<_> = entries.flatten().map(|entry| entry.path()).collect();
+        paths.sort();
+        list(&paths, except)
+    };
+    paths
+        .iter()
+        .filter(|it| !it.ends_with("node_modules") && !except.contains(it))
+        .map(lines)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_is_repeated_only_after_a_change_of_its_inputs_or_outputs() {
+        let folder = tempfile::tempdir().unwrap();
+        let at = |name| folder.path().join(name);
+        let runs = || {
+            let mut has_run = false;
+            let work = || {
+                has_run = true;
+                Ok(fs::write(at("web/dist"), "built")?)
+            };
+            unless_current(&at("stamp"), &[at("web")], &[at("web/dist")], work).unwrap();
+            has_run
+        };
+        fs::create_dir(at("web")).unwrap();
+        for changed in ["web/source", "web/dist"] {
+            fs::write(at(changed), "changed").unwrap();
+            assert_eq!([runs(), runs()], [true, false]);
+            fs::remove_file(at(changed)).unwrap();
+            assert_eq!([runs(), runs()], [true, false]);
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The two ways to divide the tests: by what they test, and by what they cost.
+
+use std::fmt;
+
+use clap::ValueEnum;
+
+use crate::page::{Effort, Profile};
+
+/// A part of the tests that can run by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Area {
+    /// storage, Raft and the protocols of the core
+    Core,
+    /// simulated clusters, scripts, checkers and injected bugs
+    Sim,
+    /// lessons, sliders, explanations and diagrams, without a browser
+    Stage,
+    /// the unit tests and examples of all crates
+    Unit,
+    /// the core as WebAssembly
+    Wasm,
+    /// the TypeScript of the page
+    Page,
+    /// real nodes, their APIs and the command line
+    Nodes,
+    /// the built page in Chromium
+    Browser,
+}
+
+/// How thorough a run is. Each tier includes the one before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tier {
+    /// The Rust tests that are not ignored, and the browser tests with the tag `@quick`, on the builds of `play`.
+    Quick,
+    /// All tests, with an optimized core and the page as it is published.
+    Full,
+    /// All tests with all their seeds, variants and data.
+    Soak,
+}
+
+impl Area {
+    /// Whether its tests wait for real timers, so that they must not wait for the processor, too.
+    pub(super) fn uses_clocks(self) -> bool {
+        matches!(self, Self::Unit | Self::Nodes | Self::Browser)
+    }
+
+    /// What it tests.
+    pub(super) fn subject(self) -> String {
+        let help = self.to_possible_value().and_then(|value| value.get_help().cloned());
+        help.unwrap_or_default().to_string()
+    }
+
+    /// What a tier adds to the one before it.
+    pub(super) fn added_by(self, tier: Tier) -> &'static str {
+        let (full, soak) = match self {
+            Self::Core => ("long attacks on storage and Raft", "a search for every Raft bug"),
+            Self::Sim => ("many seeds, drills, injected bugs", "20,000 seeds, and the fuzzer"),
+            Self::Stage => ("every lesson and slider", "more seeds and clicks"),
+            Self::Unit => ("slow tests, generated code", "the packed crates"),
+            Self::Wasm => ("wasm-pack, Chromium, no_std", "200 runs instead of 40"),
+            Self::Page => ("types and formatting", ""),
+            Self::Nodes => {
+                ("faults, load, Python, Prometheus", "more data, an upgrade, containers")
+            }
+            Self::Browser => ("every screen, accessibility", "every lesson, size and theme"),
+        };
+        if tier == Tier::Soak { soak } else { full }
+    }
+}
+
+impl fmt::Display for Area {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&format!("{self:?}").to_lowercase())
+    }
+}
+
+impl Tier {
+    /// What follows `cargo xtask` to run it.
+    pub(super) fn command(self) -> &'static str {
+        match self {
+            Self::Quick => "test",
+            Self::Full => "test --full",
+            Self::Soak => "soak",
+        }
+    }
+
+    pub(super) fn next(self) -> Option<Self> {
+        match self {
+            Self::Quick => Some(Self::Full),
+            Self::Full => Some(Self::Soak),
+            Self::Soak => None,
+        }
+    }
+
+    pub(super) fn profile(self) -> Profile {
+        if self == Self::Quick { Profile::Debug } else { Profile::Search }
+    }
+
+    pub(super) fn effort(self) -> Effort {
+        if self == Self::Quick { Effort::Quick } else { Effort::Full }
+    }
+
+    /// The environment variable that tells tests to run at their full size, if they should.
+    pub(super) fn size(self) -> Option<(&'static str, &'static str)> {
+        (self == Self::Soak).then_some(("KV_SOAK", "1"))
+    }
+}
