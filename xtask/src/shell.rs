@@ -77,10 +77,11 @@ pub(crate) fn with_log<T>(path: &Path, work: impl FnOnce() -> Result<T>) -> Resu
     result
 }
 
-/// The same command with a low priority: it gets the processor time that others leave.
+/// The same command with a low priority: it gets the processor time that others leave. With the lowest one, it would
+/// never end on a busy machine.
 pub(crate) fn in_background(command: &Command) -> Command {
     let mut nice = Command::new("nice");
-    nice.args(["-n", "19"]).arg(command.get_program()).args(command.get_args());
+    nice.args(["-n", "10"]).arg(command.get_program()).args(command.get_args());
     if let Some(folder) = command.get_current_dir() {
         nice.current_dir(folder);
     }

@@ -1,7 +1,7 @@
 //! `cargo xtask test`: installs the missing tools, builds everything, and only then runs the tests.
 //!
-//! The areas that use real clocks run one after the other. The others only compute, and get the processor time that is
-//! left. Each area has a log in `target/test-logs`, which is printed if the area fails.
+//! The areas that use real clocks run one after the other. The others only compute, and run beside them; beyond the
+//! quick tier, with a low priority. Each area has a log in `target/test-logs`, which is printed if it fails.
 
 mod area;
 mod native;
@@ -115,7 +115,7 @@ impl Selection<'_> {
             command
                 .envs(self.tier.size())
                 .envs((self.areas.len() > 1).then_some(("NO_COLOR", "1")));
-            let gives_way = !area.uses_clocks() && self.areas.len() > 1;
+            let gives_way = self.tier != Tier::Quick && !area.uses_clocks() && self.areas.len() > 1;
             shell::run(&mut if gives_way { shell::in_background(&command) } else { command })
         };
         shell::step(&format!("test {area}"), &area.subject(), || {

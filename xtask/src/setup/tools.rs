@@ -43,13 +43,13 @@ fn from_crates(package: &str, version: &str, why: &str) -> Result<PathBuf> {
     }
     cache::ensure(&format!("{package}-{version}"), |folder| {
         let what = format!("compile {package} {version}");
-        shell::step(&what, &format!("{why} (in the background, once)"), || {
+        shell::step(&what, &format!("{why} (once)"), || {
             // The tools have many dependencies in common, which one build folder compiles once.
             let target = workspace::target_folder()?.join("tools");
             let install = |options: &[&str]| {
                 let mut cargo = cargo_install(folder);
                 cargo.arg("--target-dir").arg(&target).args(options);
-                shell::run(&mut shell::in_background(cargo.args([package, "--version", version])))
+                shell::run(cargo.args([package, "--version", version]))
             };
             // The latest dependencies may need a newer Rust, and a mirror may lack those in the lock file.
             install(&["--locked"]).or_else(|_| install(&[]))
