@@ -87,3 +87,15 @@ pub(super) fn of_answer(sight: &Sight<'_>, record: &OperationRecord) -> String {
         Support::Unknown => "the leader committed it".into(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_of_the_voters_are_no_majority() {
+        let of_first = |count| Support::among(&[0, 1, 2, 3], &|voter| Some(voter < count));
+        assert!(matches!(of_first(2), Support::Only(voters) if voters == [0, 1]));
+        assert!(matches!(of_first(3), Support::Majority));
+    }
+}

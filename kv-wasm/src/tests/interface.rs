@@ -61,6 +61,17 @@ fn the_result_of_a_search_is_available_as_a_script() {
     assert!(script.contains("\nanswers\ncheck\n---\n"), "{script}");
 }
 
+#[wasm_bindgen_test]
+fn the_hash_of_a_link_keeps_its_leading_zeros() {
+    let mut simulation = lab();
+    let hash = (0..500).find_map(|_| {
+        simulation.play(20, f64::INFINITY).unwrap();
+        field(&scene(&mut simulation), "hash").as_string().filter(|it| it.starts_with('0'))
+    });
+    let origin = read_link(&simulation.link().unwrap()).unwrap().js_value();
+    assert_eq!(field(&origin, "hash"), hash.unwrap());
+}
+
 fn lab() -> Simulation {
     Simulation::new(&lab_script(3, "abc").unwrap(), 0).unwrap()
 }

@@ -1,6 +1,6 @@
 //! `--addr a,b,c`: requests move on to another node, but no write that may have happened is repeated.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Stdio;
 
@@ -161,4 +161,21 @@ fn a_watch_reports_missed_changes_after_it_has_asked_every_node() {
         "unchanged",
     );
     assert_eq!(second.lost(), 1);
+}
+
+#[test]
+fn a_watch_goes_on_as_long_as_each_connection_brings_progress() {
+    let node = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = node.local_addr().unwrap().to_string();
+    // The client gives up after ten failures in a row. The last event ends it, because it is no JSON.
+    let events = (1..=11).map(|id| format!("id: {id}")).chain(["data: ?".into()]);
+    std::thread::spawn(move || {
+        for (event, mut client) in events.zip(node.incoming().flatten()) {
+            BufReader::new(&client).lines().map(Result::unwrap).find(String::is_empty);
+            let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close";
+            write!(client, "{head}\r\n\r\n{event}\n\n").unwrap();
+        }
+    });
+    let ended = kv_tests::kv(&["watch", "--addr", &address]);
+    assert!(ended.err.contains("--after 11"), "{ended:?}");
 }

@@ -123,7 +123,6 @@ fn findings_name_the_settings_that_allow_longer_keys_and_larger_transactions() {
 }
 
 #[test]
-#[ignore = "slow"]
 fn a_delete_returns_more_records_than_one_step_may() {
     let cluster = cluster(1, &[BUDGET]);
     fill(&cluster.nodes[0], 20);
