@@ -64,6 +64,24 @@ fn owners_can_be_required_even_if_others_stand_in() {
 }
 
 #[test]
+fn a_write_that_a_full_owner_passes_on_still_requires_its_owners() {
+    let mut net = Net::cluster(3);
+    net.disk(0).limit(Some(0));
+    let large = put("k", &"v".repeat(64 << 10));
+    let write = |owners| with(large.clone(), |it| it.owner_writes = Some(owners));
+    // The log has reserved some room before.
+    for _ in 0..200 {
+        if net.node(0).report(net.now.mono).is_some_and(|it| it.disk_full) {
+            break;
+        }
+        net.write(0, write(2));
+    }
+    let answer = net.ask(0, write(3));
+    assert!(answer.is_err(), "one of the three owners has no room: {answer:?}");
+    net.write(0, write(2));
+}
+
+#[test]
 fn a_request_can_use_fewer_replicas() {
     let mut net = Net::cluster(3);
     let one = with(put("k", "v"), |options| options.replicas = Some(1));

@@ -5,7 +5,6 @@ use std::env;
 use super::scripts;
 
 #[test]
-#[ignore = "slow"]
 fn scenarios_match_their_transcripts() {
     let failures = scripts::run_all(env::var_os("UPDATE").is_some());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
