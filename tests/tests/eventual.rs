@@ -233,10 +233,11 @@ fn the_client_commands_work() {
     done(&["put", "twice", "z"]);
     assert_eq!(done(&["get", "twice"]), "z");
 
+    done(&["settings", "request_timeout_ms", "25000"]);
     let settings = done(&["settings"]);
     let row = settings.lines().find(|line| line.starts_with("request_timeout_ms ")).unwrap();
     assert!(
-        row.contains("000 ms ") && row.contains(" 2000 ") && row.contains(" 10 to 60000 "),
+        row.contains(" 25000 ms ") && row.contains(" 2000 ") && row.contains(" 10 to 60000 "),
         "{row}"
     );
     assert!(done(&["settings", "read_quorum", "1"]).starts_with("read_quorum = 1 nodes"));
