@@ -104,7 +104,7 @@ test('a command that is refused says why, until the next one', async ({ page, op
   await expect(page.locator('.refused')).toHaveCount(0);
 });
 
-test('with "More faults", a click chooses a server or a cable and breaks nothing', async ({ page }) => {
+test('with "More faults", a click chooses a server or a cable and breaks nothing @quick', async ({ page }) => {
   await button(page, 'More faults').click();
   await figure(page, 'n5').click();
   await button(page, 'Cut off').click();
@@ -112,6 +112,7 @@ test('with "More faults", a click chooses a server or a cable and breaks nothing
   await page.getByLabel('Direction').selectOption('From n3 to n2');
   await button(page, 'Take 500 ms').click();
   await expect(page.locator('.stage .badge')).toHaveText('500 ms');
+  await expect(sentence(page)).toContainText(/n3.*n2/);
   await button(page, 'Done').click();
   await shows(page, 'n5', 'Pull the plug');
   await expect(button(page, /^Repair the cable between n\d and n5/)).toHaveCount(4);

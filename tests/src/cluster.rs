@@ -1,5 +1,6 @@
 //! A cluster of nodes on this machine, in a temporary folder.
 
+use kv_core::model::settings::{Setting, Settings};
 use kv_native::local::{cluster_list, name_at};
 use tempfile::TempDir;
 
@@ -76,6 +77,14 @@ impl Cluster {
                 node.status().settings
             });
         }
+    }
+
+    /// Returns to the default time limit, for a test that waits for requests to fail.
+    #[must_use]
+    pub fn with_default_limit(self) -> Self {
+        let default = Settings::default().get(Setting::RequestTimeoutMs);
+        self.configure(&serde_json::json!({ "request_timeout_ms": default }));
+        self
     }
 
     /// Adds a node that joins through the first one, and waits until it is healthy.

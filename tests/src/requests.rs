@@ -72,12 +72,8 @@ impl NodeProcess {
         eventually(&body, || self.call("PATCH", "/v1/settings", &[], body.as_bytes()).is(200));
     }
 
-    /// Gives the cluster of a quick test time limits that no slow machine reaches. The ignored tests keep the defaults:
-    /// they have optimized nodes, and many of them wait for a limit to pass.
+    /// Gives a cluster time limits that no slow machine reaches. A test that waits for one to pass lowers it again.
     pub(crate) fn extend_time_limits(&self) {
-        if std::env::args().any(|argument| argument.ends_with("-ignored")) {
-            return;
-        }
         let limits = br#"{"request_timeout_ms": 20000}"#;
         // A node that was started with users refuses this.
         let change = || self.call("PATCH", "/v1/settings", &[], limits).status;

@@ -92,7 +92,7 @@ fn a_watch_continues_from_the_history_after_all_nodes_were_killed() {
 #[test]
 #[ignore = "slow"]
 fn an_idle_watch_reports_its_progress_and_ends_without_a_leader_if_it_asked_for_one() {
-    let mut cluster = cluster(3, &[]);
+    let mut cluster = cluster(3, &[]).with_default_limit();
     let request = json!({ "create_request": { "key": "idle", "progress_notify": true } });
     let mut responses =
         Etcd::at(&cluster.nodes[0]).stream("watch", "Grpc-Metadata-Hasleader: true\r\n", request);
@@ -164,7 +164,7 @@ fn a_client_that_gives_up_leaves_the_line_unless_it_has_asked_again() {
 #[test]
 #[ignore = "slow"]
 fn a_member_without_a_replica_is_healthy_only_while_there_is_a_leader() {
-    let mut cluster = cluster(4, &[]);
+    let mut cluster = cluster(4, &[]).with_default_limit();
     let has_replica = |node: &NodeProcess| {
         !Etcd::at(node).call("maintenance/status", json!({})).unwrap()["raftTerm"].is_null()
     };

@@ -207,7 +207,7 @@ fn a_cluster_behind_proxies_serves_all_keys_while_a_node_is_down() {
 #[test]
 #[ignore = "slow"]
 fn a_read_goes_to_another_owner_if_a_node_falls_silent() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start(3).with_default_limit();
     let proxy = proxy(&cluster, &[0, 1, 2]);
     // So many keys are spread over all servers.
     let keys = keys(1_000);
@@ -399,4 +399,15 @@ fn serve(handle: impl Fn(TcpStream) -> io::Result<()> + Clone + Send + 'static) 
         }
     });
     address
+}
+
+#[test]
+fn a_listing_shows_the_newest_sibling() {
+    let cluster = Cluster::start(1);
+    let (node, path) = (&cluster.nodes[0], "/v1/eventual/keys/key0");
+    let nothing = node.get(path).header("kv-context").to_owned();
+    for value in ["old", "new"] {
+        node.call("PUT", path, &[("KV-Context", &nothing)], value.as_bytes()).expect(200);
+    }
+    assert_eq!(all(&proxy(&cluster, &[0]))["key0"], "new");
 }

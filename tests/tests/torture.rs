@@ -107,7 +107,7 @@ fn kills() {
 #[test]
 #[ignore = "slow"]
 fn the_cluster_works_while_each_node_in_turn_is_paused() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start(3).with_default_limit();
     let load = load(&cluster, 2);
     for paused in 0..3 {
         // One of the nodes is the leader. When it continues, it does not know yet that it has been replaced.
@@ -123,7 +123,7 @@ fn the_cluster_works_while_each_node_in_turn_is_paused() {
 #[test]
 #[ignore = "slow"]
 fn without_a_majority_nothing_is_acknowledged() {
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::start(3).with_default_limit();
     let load = load(&cluster, 3);
     for left in 0..3 {
         let stopped = [(left + 1) % 3, (left + 2) % 3];

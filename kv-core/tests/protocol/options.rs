@@ -61,6 +61,9 @@ fn owners_can_be_required_even_if_others_stand_in() {
     let read = |owners| with(sloppy(get("k")), |it| it.owner_reads = Some(owners));
     assert!(net.ask(owned[0], read(2)).is_err());
     assert_eq!(values(&net.ask(owned[0], read(1))), ["v"]);
+    net.change(owned[0], set(&[(Setting::SloppyQuorum, 1)]));
+    net.write(owned[0], put("k", "v"));
+    assert!(net.ask(owned[0], with(put("k", "v"), |it| it.sloppy = Some(false))).is_err());
 }
 
 #[test]

@@ -154,5 +154,7 @@ mod tests {
         assert_eq!(after.mono, before.mono);
         assert_eq!(after.wall.0 + 5_000_000, before.wall.0);
         assert_eq!((clocks.drift(), clocks.ahead()), (-50_000, -5_000_000));
+        clocks.jump(5_000_000);
+        assert_eq!(clocks.at(Mono(3_000_000)).wall, before.wall);
     }
 }

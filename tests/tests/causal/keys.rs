@@ -73,7 +73,7 @@ fn every_answer_has_the_expected_words_and_fields() {
 #[test]
 #[ignore = "slow"]
 fn a_request_waits_until_what_it_depends_on_has_arrived() {
-    let mut cluster = start(2, &[]);
+    let mut cluster = start(2, &[]).with_default_limit();
     // The answer leaves when the second node has its shard on disk.
     assert_eq!(
         ask(&cluster.nodes[1], "PUT", "/key-value-store-shard/reshard", r#"{"shard-count":1}"#).0,

@@ -77,6 +77,12 @@ fn strange_requests_get_a_short_answer() {
     let refused = etcd.stream("watch", "", json!({ "create_request": reversed })).next().unwrap();
     assert_eq!(refused["result"]["cancel_reason"], "mvcc: watcher range is empty");
     assert_eq!(etcd.call("lease/timetolive", json!({ "ID": 2 })).unwrap()["TTL"], "-1");
+    etcd.call("lease/grant", json!({ "ID": 3, "TTL": 600 })).unwrap();
+    let lease = || etcd.call("lease/timetolive", json!({ "ID": 3 })).unwrap();
+    assert_eq!(
+        kv_tests::wait_until("time passes", lease, |it| it["TTL"] != "600")["grantedTTL"],
+        "600"
+    );
     assert_eq!(
         etcd.call("lease/keepalive", json!({ "ID": 2 })).unwrap()["result"]["TTL"],
         Value::Null

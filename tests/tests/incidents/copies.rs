@@ -33,7 +33,7 @@ fn a_replacement_gets_the_causal_shard_of_the_member_that_it_replaces() {
 #[test]
 #[ignore = "slow"]
 fn copies_that_a_dying_owner_never_confirmed_become_hints() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start(3).with_default_limit();
     cluster.configure(&json!({ "gossip_allowed_ms": 60_000 }));
     cluster.nodes[2].pause();
     batches(&cluster.nodes[0], "eventual", 2_000, &json!({ "action": "put", "value": "v" }));

@@ -11,7 +11,7 @@ use super::{leader, machine};
 #[test]
 #[ignore = "slow"]
 fn a_leader_whose_disk_hangs_steps_aside() {
-    let cluster = machine::cluster();
+    let cluster = machine::cluster().with_default_limit();
     cluster.nodes.iter().for_each(|node| _ = node.store("/v1/causal/keys/k", b"v"));
     for node in &cluster.nodes {
         wait_for("causal has settled", Some(true), || node.status().causal.map(|it| it.settled));

@@ -11,7 +11,7 @@ const MARK: &str = "CONFIDENTIAL";
 #[test]
 #[ignore = "slow"]
 fn the_recording_survives_a_kill_and_has_no_keys_values_or_passwords() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::start(3).with_default_limit();
     let put = |cluster: &Cluster, keyspace| {
         cluster.nodes[0].put(&format!("/v1/{keyspace}/keys/{MARK}"), MARK.as_bytes())
     };

@@ -37,7 +37,7 @@ fn a_lost_zone_is_removed() {
 #[test]
 #[ignore = "slow"]
 fn shards_go_on_without_their_majority() {
-    let mut cluster = Cluster::start_with(5, &["--shards", "8"]);
+    let mut cluster = Cluster::start_with(5, &["--shards", "8"]).with_default_limit();
     fill(&cluster);
     // Whatever the placement is, two of the replicas of some shard take the names in the runbook.
     let replicas = cluster.nodes[0].get("/v1/shards").json()["shards"][0]["replicas"].clone();
@@ -67,7 +67,8 @@ fn shards_go_on_without_their_majority() {
 #[test]
 #[ignore = "slow"]
 fn a_lone_survivor_goes_on() {
-    let (mut cluster, mut section) = (Cluster::start(3), Section::of("Of the metadata group"));
+    let (mut cluster, mut section) =
+        (Cluster::start(3).with_default_limit(), Section::of("Of the metadata group"));
     fill(&cluster);
     let data = cluster.nodes[0].data.display().to_string();
     cluster.nodes[0].kv(&["recover", &data, "--yes"]).says(2, "Stop it first");
@@ -128,7 +129,7 @@ fn the_last_copy_of_a_causal_shard_is_not_removed_silently() {
 #[ignore = "slow"]
 fn a_stale_backup_names_what_it_lacks() {
     let options = ["--shards", "8", "--causal-shards", "2"];
-    let mut cluster = Cluster::start_with(4, &options);
+    let mut cluster = Cluster::start_with(4, &options).with_default_limit();
     fill(&cluster);
     cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
     let shell = Section::empty();

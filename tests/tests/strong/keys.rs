@@ -200,7 +200,7 @@ fn acknowledged_writes_survive_if_all_nodes_are_killed() {
 #[test]
 #[ignore = "slow"]
 fn without_a_majority_nothing_is_acknowledged() {
-    let mut cluster = cluster(3, &[]);
+    let mut cluster = cluster(3, &[]).with_default_limit();
     put(&cluster.nodes[0], "k", "before");
     let stale = format!("{}?read=stale", at("k"));
     eventually("n1 has the value", || cluster.nodes[0].get(&stale).is(200));

@@ -83,9 +83,7 @@ pub(super) fn commands(selection: &Selection<'_>, area: Area) -> Result<Vec<Comm
             "no quick test has `{filter}` in its name; add --full"
         );
     }
-    // Two runs, because the quick tests give their nodes other time limits.
-    let mut commands = vec![test(&[])];
-    commands.extend((tier != Tier::Quick).then(|| test(&["--ignored"])));
+    let mut commands = vec![test(if tier == Tier::Quick { &[] } else { &["--include-ignored"] })];
     if area == Area::Nodes {
         commands.iter_mut().try_for_each(|command| for_nodes(command, tier))?;
     }
