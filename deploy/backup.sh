@@ -28,11 +28,13 @@ report=$(TMPDIR=. kv backup --verify unfinished)
 echo "$report"
 cluster=$(echo "$report" | sed -n 's/^saved  *from cluster \([0-9a-f]*\) .*/\1/p')
 [ -n "$cluster" ] || { echo "kv does not name the cluster; use the kv of this script's release" >&2; exit 1; }
-mv -T unfinished "kv-$(date -u +%Y-%m-%dT%H%M%SZ)-$cluster"
+new="kv-$(date -u +%Y-%m-%dT%H%M%SZ)-$cluster"
+mv -T unfinished "$new"
 sync .
 
 # Nodes that have lost their data may have founded an empty cluster. Its backups must not push out those with the data.
-printf '%s\n' kv-????-??-??T??????Z-"$cluster" | sort -r | tail -n "+$((keep + 1))" | xargs -r rm -r
+# Later dates come from a wrong clock, now or then. Such backups stay, and push none out.
+printf '%s\n' kv-????-??-??T??????Z-"$cluster" | sort -r | sed -n "/^$new\$/,\$p" | tail -n "+$((keep + 1))" | xargs -r rm -r
 for name in kv-????-??-??T??????Z*; do
     [ "${name##*-}" = "$cluster" ] ||
         echo "$name stays, because it may be of another cluster. Delete it once you are sure that no keys are missing" >&2

@@ -33,7 +33,9 @@ for file in etc/*; do
 done
 # With an outdated list, a node that loses its disk could found a second cluster, and a restore could wait for a host
 # that is gone.
-sed -i "s/^KV_CLUSTER=.*/$(grep ^KV_CLUSTER= etc/kv.env)/" /etc/kv/kv.env
+for option in KV_CLUSTER KV_JOIN; do
+    sed -i "s/^$option=.*/$(grep "^$option=" etc/kv.env)/" /etc/kv/kv.env
+done
 
 systemctl daemon-reload
 systemctl enable --now kv

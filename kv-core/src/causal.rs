@@ -35,7 +35,7 @@ mod tombstones;
 mod wait_or_forward;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::model::id::{
@@ -43,7 +43,7 @@ use crate::model::id::{
 };
 use crate::model::limit::Limit;
 use crate::model::message::causal::CausalMessage;
-use crate::model::message::{CorrelationId, Message};
+use crate::model::message::{CorrelationId, Hello, Message};
 use crate::model::request::causal::CausalRequest;
 use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
@@ -85,6 +85,8 @@ pub struct Env<'a> {
     pub impaired: &'a BTreeSet<NodeId>,
     /// The nodes whose links have no room for large writes.
     pub crowded: &'a BTreeSet<NodeId>,
+    /// How the linked nodes have introduced themselves.
+    pub linked: &'a BTreeMap<NodeId, Hello>,
     /// The members that take no new requests, but still answer the earlier ones.
     pub stopping: &'a BTreeSet<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
@@ -186,7 +188,7 @@ impl Causal {
                 replica.on_copy(env, (from, correlation), &start, &seen, waits);
             }
             CausalMessage::Page { correlation, updates, next, seen } => {
-                if replica.on_page(env, (from, correlation), &updates, next, *seen) {
+                if replica.on_page(env, (from, correlation), (updates, next), &seen, waits) {
                     router.resume(env, replica);
                 }
             }

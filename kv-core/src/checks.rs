@@ -31,7 +31,7 @@ use bytes::Bytes;
 use self::digest::{Hashing, PartDigest};
 use self::rounds::{Messages, PART_BYTES, Rounds, TIMEOUT};
 use self::stopped_replicas::Stops;
-use crate::format::check::StopReason;
+use crate::format::check::{StopReason, StoppedReplica};
 use crate::model::event::EventKind;
 use crate::model::event::check::CheckEvent;
 use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica};
@@ -44,7 +44,7 @@ use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError};
 use crate::storage::disk::Disk;
-use crate::storage::{RETRY_WHILE_READING, Store};
+use crate::storage::{Batch, RETRY_WHILE_READING, Store};
 
 /// The time between two steps of hashing, for all groups together.
 const STEP_PAUSE: Micros = Micros::from_millis(10);
@@ -282,6 +282,14 @@ impl Checks {
         self.send(env, requests);
         let asks = self.rounds.begin(now, env.groups, env.reachable, env.settings);
         self.send(env, asks);
+    }
+
+    /// Forgets that a replica was stopped, in the batch that removes the replica.
+    pub fn forget(&mut self, group: GroupId, batch: &mut Batch) {
+        if self.is_stopped(group) {
+            self.stops.resume(group);
+            batch.remove(StoppedReplica::key(group));
+        }
     }
 
     /// Lets the replicas of a new era serve. Call this a few times a second.

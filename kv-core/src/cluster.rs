@@ -388,6 +388,7 @@ impl Cluster {
         // Its users may have been created since this node asked to join.
         let loses_users = mine.is_some_and(|mine| !mine.auth.users.is_empty());
         let may_adopt = free
+            && self.joining.former.as_ref().is_none_or(|it| it.cluster == layout.cluster)
             && !loses_keys
             && !loses_users
             && layout.is_member(self.me.node, self.me.incarnation);
@@ -406,6 +407,7 @@ impl Cluster {
     /// clients whose changes it fulfils are answered.
     pub fn adopted(&mut self, now: Now, adoption: Adoption, at: LogPosition, out: &mut Outbox) {
         let Adoption { layout, switched } = adoption;
+        self.note_founding(&layout, switched);
         self.me.cluster = Some(layout.cluster);
         self.me.version = layout.version;
         self.partitions = layout.ring.partitions();

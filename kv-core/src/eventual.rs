@@ -42,13 +42,13 @@ use self::replica::answers::Sender;
 use self::replica::merkle::Tree;
 use self::replica::partition_clock::clock_key;
 use self::scan::Scans;
-use crate::model::error::RequestError;
+use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{
     BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, PrefetchId, RequestId,
 };
-use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::scan::Scanning;
+use crate::model::message::{CorrelationId, Message};
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
@@ -446,7 +446,12 @@ fn deliver(
     match origin {
         Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
         Origin::Peer(node, correlation) => {
-            let message = EventualMessage::Forwarded { correlation, result: result.map(Box::new) };
+            let answer =
+                |result| Message::Eventual(EventualMessage::Forwarded { correlation, result });
+            let mut message = answer(result.map(Box::new));
+            if env.layout.version < crate::format::version_of(&message) {
+                message = answer(Err(Unavailable::TooFewAnswers.into()));
+            }
             env.out.send(node, partition, after, message);
         }
         Origin::Batch { .. } | Origin::Nobody => {}

@@ -158,6 +158,12 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 /// The first cluster version whose nodes understand a message, including the commands in it.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
+    if let Message::Eventual(EventualMessage::Forwarded { result: Err(error), .. }) = message
+        && let RequestError::Unavailable(Unavailable::Refilling | Unavailable::DeleteQuorum { .. }) =
+            error
+    {
+        return ClusterVersion::DELETE_ERRORS;
+    }
     if needs_checks(message) || needs_timing(message) || matches!(message, Message::Detour(_)) {
         return ClusterVersion::CROSS_CHECKS;
     }

@@ -229,6 +229,12 @@ pub enum Bug {
     CutLinksIgnored,
     /// Nodes do not compare a data folder with what they remember of it.
     MarksIgnored,
+    /// A node with an outdated folder begins with an empty one.
+    OutdatedDataDropped,
+    /// A replica of `causal` keeps the values of an outdated folder that the others have deleted.
+    OutdatedValuesReturn,
+    /// A node believes a peer that says its folder is outdated, although it can prove the same of the peer's.
+    StrayBelieved,
     /// After a start, a node claims to have seen all counters that it had reserved, without asking the other owners.
     LostWritesClaimed,
     /// A node writes as its old actor, although a member that is down may know of writes that it has lost.
@@ -445,7 +451,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 64] = [
+    pub const PROMISES: [Self; 67] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -504,6 +510,9 @@ impl Bug {
         Self::RecoveryAdvisedEarly,
         Self::EffectsListedApart,
         Self::MarksIgnored,
+        Self::OutdatedDataDropped,
+        Self::OutdatedValuesReturn,
+        Self::StrayBelieved,
         Self::LostWritesClaimed,
         Self::LostDotsReused,
         Self::OldUsersTrusted,

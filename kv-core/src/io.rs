@@ -73,7 +73,7 @@ pub enum Founding {
         /// any order.
         nodes: Vec<String>,
     },
-    /// Like [`Self::Join`], for a node that has set an outdated folder aside. It says so while it waits.
+    /// Like [`Self::Join`], for a node whose folder was [renewed](crate::node::renew). It says so while it waits.
     Rejoin,
 }
 

@@ -26,6 +26,7 @@ pub mod offline_recovery;
 mod opening;
 mod queues;
 mod readiness;
+mod renewal;
 mod settings;
 mod status;
 mod step_aside;
@@ -61,9 +62,10 @@ use crate::model::id::{JobId, LogPosition};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::message::detour::Load;
 use crate::model::message::gossip::Condition as Announced;
+use crate::model::message::raft::EntryId;
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
-use crate::model::settings::{Setting, SettingsDocument};
+use crate::model::settings::Setting;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::outdated_detection::{self, Witness};
@@ -80,6 +82,7 @@ pub use halt::Halt;
 pub use opening::OpenError;
 pub use queues::Queue;
 pub use readiness::NotReady;
+pub use renewal::renew;
 pub use view::{NodeView, PeerView};
 
 pub use crate::cluster::{BadClaim, claims_place};
@@ -121,6 +124,10 @@ pub struct Node {
     /// The states of shards that backups are reading here.
     pins: Pins,
     admin: Admin,
+    /// Where the logs of the shards ended when they were opened.
+    opened_logs: Vec<EntryId>,
+    /// Whether it has lost data, and still lacks copies or votes.
+    is_refilling: bool,
     halted: Option<(Halt, String)>,
 }
 
@@ -255,6 +262,7 @@ impl Node {
         let mut env = causal::Env {
             now,
             stopping: self.gossip.stopping(),
+            linked: self.cluster.linked(),
             layout,
             settings: &self.settings,
             reachable: self.gossip.reachable(),
@@ -420,6 +428,9 @@ impl Node {
             }
         }
         self.with_witness(now, |witness, env| witness.on_timer(env, disk));
+        if halt::follow_verdict(self, now) {
+            return;
+        }
         if self.store.lacks_files() {
             self.gossip.note_blocked_store();
         }
@@ -429,7 +440,7 @@ impl Node {
         let entropy = self.rng.any();
         let replicas = self.settings.get(Setting::Replicas);
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
-            self.adopt(now, adoption, disk);
+            layout_switch::adopt(self, now, adoption, disk);
         }
         self.cold_inputs.on_timer(now.mono, &mut self.out);
         self.with_eventual(now, disk, Eventual::on_timer);
@@ -443,6 +454,8 @@ impl Node {
                 self.groups.retreat(now.mono, |node| self.gossip.works_well(node));
             }
             self.with_admin(now, disk, Admin::review);
+            self.cluster.remind_unadmitted(&mut self.out);
+            self.is_refilling = readiness::is_refilling(self);
             self.checks.forget_old(now.mono, &self.groups);
             self.with_checks(now, disk, Checks::review);
             self.set_review_timer(now.mono + self.review_interval());
@@ -533,10 +546,10 @@ impl Node {
             self.out.event(EventKind::Raft { group, event });
             self.strong.on_raft_event(group, event);
             if let RaftEvent::Dropped { from, reason: raft::DropReason::EntriesLost } = event {
-                self.halt_as_outdated(from.node);
+                halt::as_outdated(self, from.node, false);
             }
             if let RaftEvent::Conflict { at } = event
-                && let Some(group) = self.groups.get(group)
+                && let Some(group) = self.groups.get(group).filter(|group| group.has_conflict())
             {
                 // It may have the only copy of acknowledged writes, so it stays until an operator has saved them.
                 self.checks.on_conflict(group, at);
@@ -571,7 +584,8 @@ impl Node {
     fn install_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
         let is_installed = match self.with_metadata(now, |it, env| it.received(env, disk)) {
             Some(Received::Correction(layout)) => {
-                let adopted = self.adopt(now, Adoption { layout, switched: false }, disk);
+                let adopted =
+                    layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
                 if adopted {
                     self.checks.on_replaced(now.mono, METADATA, &mut self.out);
                 }
@@ -592,7 +606,7 @@ impl Node {
     /// full.
     fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut dyn Disk) -> bool {
         if self.epoch() < layout.epoch {
-            return self.adopt(now, Adoption { layout, switched: false }, disk);
+            return layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
         }
         let mut batch = Batch::default();
         batch.put_record(LAYOUT, &layout);
@@ -602,66 +616,6 @@ impl Node {
             self.with_causal(now, disk, Causal::on_layout);
         }
         written.is_ok()
-    }
-
-    /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
-    /// if the disk is full. The layout will arrive again.
-    fn adopt(&mut self, now: Now, adoption: Adoption, disk: &mut dyn Disk) -> bool {
-        if !self.check_version(adoption.layout.version) {
-            return false;
-        }
-        let mut batch = layout_switch::batch(self.cluster.layout(), &adoption);
-        let is_new_era =
-            self.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
-        let group = (adoption.switched || is_new_era).then(|| {
-            let (layout, entropy) = (&adoption.layout, self.rng.any());
-            self.with_metadata(now, |_, env| metadata::begin(env, layout, entropy, &mut batch))
-        });
-        if adoption.switched {
-            self.with_strong(now, disk, |it, env| it.forget_shards(env, &mut batch));
-        }
-        let founds =
-            adoption.switched && layout_switch::is_founder(&adoption.layout, self.replica());
-        let shards = self.with_strong_in(now, Some(&adoption.layout), disk, |_, env| {
-            if founds { strong::create_shards(env, &mut batch) } else { Vec::new() }
-        });
-        let Ok(at) = self.store.apply_always(&batch, disk) else { return false };
-        if let Some(mut group) = group {
-            group.written(at);
-            self.groups.remove(METADATA);
-            self.groups.insert(group);
-        }
-        self.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
-            strong.insert_shards(env, shards.unwrap_or_default(), at);
-        });
-        let (layout, switched) = (adoption.layout.clone(), adoption.switched);
-        let newcomers = layout_switch::newcomers(&layout, &self.cluster, &self.groups);
-        self.out.send_as_member_of(layout.cluster, at);
-        if switched && self.cluster.layout().is_some() {
-            self.gossip.replace_document(SettingsDocument::default());
-        }
-        layout_switch::report(self.cluster.layout(), &adoption, self.replica().node, &mut self.out);
-        self.cluster.adopted(now, adoption, at, &mut self.out);
-        self.note_users(now, switched);
-        for node in newcomers {
-            // Sent right behind the layout, so that the new member uses no other settings.
-            self.gossip.send_settings(node, false, &mut self.out);
-        }
-        self.metadata.request_review();
-        self.with_settings(now, SettingsInForce::refresh);
-        self.gossip.adopt(now, &layout, &self.settings);
-        if self.cluster.membership().is_some() {
-            self.with_eventual(now, disk, Eventual::on_layout);
-            self.with_causal(now, disk, Causal::on_layout);
-            self.with_strong(now, disk, Strong::on_layout);
-        } else {
-            self.gossip.stop();
-            self.cold_inputs.give_up_all(&mut self.out);
-            self.eventual.leave(&mut self.out);
-            self.strong.leave(&mut self.out);
-            self.causal.leave(&mut self.out);
-        }
-        true
     }
 
     /// Takes note of the users and members of a new layout, which may be the first since a start or a join.
@@ -674,8 +628,8 @@ impl Node {
             true => self.known_users.begin(now.mono, layout.epoch, others),
             false => self.known_users.adopt(now.mono, layout.epoch, others),
         }
-        let has_users = self.cluster.membership().is_some_and(|it| !it.auth.users.is_empty());
-        self.known_users.set_has_users(now, has_users);
+        let checks_rights = self.cluster.membership().is_some_and(|it| it.auth.enabled);
+        self.known_users.set_checks_rights(now, checks_rights);
         self.access.set_users(&layout.auth);
         self.update_access(now);
     }

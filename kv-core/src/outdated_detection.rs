@@ -8,9 +8,12 @@
 //! A member that starts first waits for the checks of all other members, but only briefly: they may be down. The only
 //! member waits too if its shell asks for that, because its folder may be from before the others joined.
 //!
+//! If each of two nodes lacks what the other has seen, their histories have forked: one runs on a *stray* copy. Neither
+//! believes the other then, and the one that most members contradict stops.
+//!
 //! As in Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), a node does not decide alone
-//! that what it lacks was never promised. Left out: restoring only the lost part. The node begins again as a new
-//! incarnation instead.
+//! that what it lacks was never promised. Left out: restoring only the lost part. The node keeps its data under a
+//! new incarnation instead.
 
 mod record;
 
@@ -87,12 +90,32 @@ enum LinkState {
     Unchecked,
     /// The peer's folder is outdated.
     Outdated,
-    /// Both folders have passed, but the peer is still starting.
+    /// The peer has this mark, which this node's folder does not include.
+    Accuses(Mark),
+    /// Each folder lacks what the other has seen.
+    Forked,
+    /// The peer has accused this node from outside of its established cluster.
+    Dismissed,
+    /// The peer is still starting. Both folders have passed, or the peer's own is in doubt.
     Starting,
     /// Both folders have passed, but this node is still starting.
     Passed,
     /// The protocols use the link.
     Open,
+}
+
+/// What the checks have proved about this node's own folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It has gone back in time.
+    Outdated {
+        /// The node with the proof.
+        by: NodeId,
+        /// Whether the node was started on it before.
+        has_run: bool,
+    },
+    /// It is a copy that has run apart from the cluster.
+    Stray,
 }
 
 impl Witness {
@@ -156,7 +179,9 @@ impl Witness {
     pub fn holds_up(&self, request: &Request) -> bool {
         let is_being_checked = |peer| {
             let state = self.links.get(peer).map(|(_, state)| state);
-            state.is_some_and(|state| !matches!(state, LinkState::Open | LinkState::Outdated))
+            state.is_some_and(|state| {
+                matches!(state, LinkState::Unchecked | LinkState::Starting | LinkState::Passed)
+            })
         };
         self.is_starting()
             || matches!(request, Request::Admin(AdminRequest::AddPeer { peer }) if is_being_checked(peer))
@@ -208,30 +233,32 @@ impl Witness {
         }
     }
 
-    /// Handles a check. Returns whether it proves that this node's own folder is outdated.
-    #[must_use]
-    pub fn on_check(&mut self, env: &mut Env<'_>, from: Replica, check: &FolderCheck) -> bool {
+    /// Handles a check. Ask for the [verdict](Self::verdict) afterwards.
+    pub fn on_check(&mut self, env: &mut Env<'_>, from: Replica, check: &FolderCheck) {
         let link = self.links.get(&from.node).filter(|(peer, _)| peer.replica() == from);
         let (Some(&(_, state)), Some(start)) = (link, check.past.starts.last()) else {
             env.out.dropped(from.node, DropReason::ProtocolViolation);
-            return false;
+            return;
         };
         // After a recovery without its majority, a node owes nothing to the members that were removed.
         let is_relevant = env.layout.is_none_or(|layout| {
             layout.is_member(from.node, from.incarnation) || layout.epoch < check.epoch
         });
         let lacks = |mark| believes_marks() && !self.record.past(env.store).includes(mark);
-        if is_relevant && check.mark.is_some_and(lacks) {
-            return true;
-        }
+        let proof = check.mark.filter(|mark| is_relevant && lacks(*mark));
         if check.answer && check.lane == Lane::Urgent {
             self.send_check(env, from.node, false);
         }
-        if matches!(state, LinkState::Passed | LinkState::Open) {
-            return false;
+        if matches!(state, LinkState::Passed | LinkState::Open | LinkState::Dismissed) {
+            return;
         }
         let mark = self.record.mark(from);
-        if believes_marks() && mark.is_some_and(|mark| !check.past.includes(mark)) {
+        let is_outdated = believes_marks() && mark.is_some_and(|mark| !check.past.includes(mark));
+        if proof.is_some() && is_outdated && !is_injected(Bug::StrayBelieved) {
+            self.set_state(from.node, LinkState::Forked);
+        } else if let Some(proof) = proof.filter(|_| self.is_starting() || !check.is_starting) {
+            self.set_state(from.node, LinkState::Accuses(proof));
+        } else if is_outdated {
             if state != LinkState::Outdated {
                 env.out.event(EventKind::PeerOutdated(from.node));
             }
@@ -248,7 +275,48 @@ impl Witness {
             }
         }
         self.end_start_if_checked(env);
-        false
+    }
+
+    /// Weighs the checks, once the start is over. Ask after each check and timer, before the protocols get a link.
+    pub fn verdict(&mut self, env: &mut Env<'_>) -> Option<Verdict> {
+        if self.is_starting() || self.links.values().all(|(_, state)| *state == LinkState::Open) {
+            return None;
+        }
+        let member = |node: &NodeId| env.layout.and_then(|layout| layout.members.get(node));
+        let members = env.layout.map_or(0, |layout| layout.members.len());
+        let is_member =
+            |peer: &Hello| member(&peer.node).is_some_and(|it| it.incarnation == peer.incarnation);
+        let count = |wanted| {
+            self.links.values().filter(|(peer, it)| *it == wanted && is_member(peer)).count()
+        };
+        let (agreeing, forked) =
+            (count(LinkState::Open) + count(LinkState::Passed), count(LinkState::Forked));
+        let is_established = agreeing > 0 && members < 2 * (agreeing + 1);
+        for (&by, (peer, state)) in &mut self.links {
+            let LinkState::Accuses(mark) = *state else { continue };
+            // A stray node knows only the starts of copies.
+            let may_be_stray = !self.record.has_start_of(mark)
+                && member(&by).is_none_or(|member| member.address != peer.address);
+            if is_established && may_be_stray {
+                *state = LinkState::Dismissed;
+            } else if forked > 0 {
+                return Some(Verdict::Stray);
+            } else {
+                return Some(Verdict::Outdated {
+                    by,
+                    has_run: self.record.starts_without(mark) > 1,
+                });
+            }
+        }
+        (members < 2 * forked).then_some(Verdict::Stray)
+    }
+
+    /// The linked nodes whose folders have another history than this node's.
+    pub fn strays(&self) -> impl Iterator<Item = &Hello> {
+        let links = self.links.values();
+        links
+            .filter(|(_, state)| matches!(state, LinkState::Forked | LinkState::Dismissed))
+            .map(|(peer, _)| peer)
     }
 
     /// Takes the next link that the protocols may use from now on.
@@ -319,6 +387,9 @@ impl Witness {
     fn end_start(&mut self, env: &mut Env<'_>) {
         self.phase = Phase::Running;
         self.start_timer.stop();
+        if self.verdict(env).is_some() {
+            return; // The others must not take this node's word.
+        }
         for node in self.nodes(|_| true) {
             if self.links.get(&node).is_some_and(|(peer, _)| checks_folders(peer)) {
                 self.send_check(env, node, false);

@@ -51,6 +51,7 @@ pub use self::placement::{NewShard, create_shards};
 pub use self::replay_for_backup::Remains;
 use self::requests::Operations;
 pub use self::requests::{OPERATIONS_MAX, WATCHES_MAX};
+pub(crate) use self::shard::state_location::stream_of;
 pub use self::shard::state_location::{digest, peek};
 use self::shard::{Shards, state_location};
 pub use self::store_key::{data as data_key, describe_key, value_of};

@@ -14,6 +14,7 @@ pub(crate) mod link;
 pub(crate) mod log;
 pub(crate) mod meter;
 pub(crate) mod mutex;
+pub(crate) mod names;
 pub(crate) mod recorder;
 pub(crate) mod transport;
 pub(crate) mod truncate;

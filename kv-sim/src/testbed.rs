@@ -306,7 +306,7 @@ impl Testbed {
         if let Some(machine) = self.machines.get(usize::from(index)) {
             self.hash.take(&machine.disk.written());
             if let Some(cause) = machine.node().and_then(Node::halt_cause) {
-                if cause == Halt::Outdated {
+                if matches!(cause, Halt::Outdated { .. }) {
                     self.queue.enter(self.now + Micros(1), Scheduled::Renew { node: index });
                 }
                 // A halted node's process ends, so its clients see their connections close.

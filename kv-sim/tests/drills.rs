@@ -81,6 +81,12 @@ fn everything_keeps_its_copies() {
 
 #[test]
 #[ignore = "slow"]
+fn a_repair_never_loses_more_than_the_fault_did() {
+    check("repair");
+}
+
+#[test]
+#[ignore = "slow"]
 fn replicas_that_differ_are_found() {
     check("agreement");
 }
@@ -113,6 +119,13 @@ fn lifetimes_end_on_time() {
 #[ignore = "slow"]
 fn clusters_survive_upgrades_restores_and_recoveries() {
     check("operations");
+}
+
+#[test]
+fn the_first_run_of_each_repair_loses_nothing() {
+    for drill in DRILLS.iter().filter(|drill| drill.promise == "repair") {
+        assert_eq!(drill.run(2, trace), Ok(()));
+    }
 }
 
 /// These runs are beyond the few seeds that every test run tries.
@@ -224,6 +237,8 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::MarksIgnored | Bug::LostWritesClaimed | Bug::LostDotsReused => {
             "rollback without a witness"
         }
+        Bug::OutdatedDataDropped | Bug::OutdatedValuesReturn => "any folders lost",
+        Bug::StrayBelieved => "stray copy",
         Bug::AddressesUnchecked => "firewall",
         Bug::WakeOutlastsRequests => "cut of dormant links",
         Bug::ReadyBehindSlowLink => "links too slow for a request",

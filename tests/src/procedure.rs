@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::{NodeProcess, eventually};
 
 /// Parts of the warnings that a slow machine can cause by itself. If one still applied, its node would not be healthy.
-const SLOWNESS: [&str; 7] = [
+const SLOWNESS: [&str; 8] = [
+    "does not have its copies and votes back yet",
     "a new voter did not catch up",
     "its successor was not elected in time",
     "is suspected: no heartbeat",

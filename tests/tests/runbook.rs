@@ -6,6 +6,7 @@ mod folders;
 mod losses;
 mod namesakes;
 mod passwords;
+mod repairs;
 mod replicas;
 pub(crate) mod rollback;
 mod upgrade;

@@ -1,6 +1,6 @@
 //! Changed settings take effect in every API, or are refused.
 
-use kv_tests::{Execute, NodeProcess, TIMEOUT, call_within};
+use kv_tests::{Cluster, Execute, NodeProcess, TIMEOUT, call_within};
 use serde_json::{Value, json};
 
 /// The name of an API, and a function that writes this number of bytes through it. It returns whether the
@@ -128,4 +128,44 @@ fn the_manual_lists_all_settings() {
         Some(_) => std::fs::write(path, format!("{text}{HEAD}{table}")).unwrap(),
         None => assert_eq!(listed, table, "run this test with UPDATE=1"),
     }
+}
+
+#[test]
+fn a_put_needs_only_w_replicas() {
+    let mut cluster = Cluster::start(3);
+    cluster.configure(&json!({ "read_quorum": 3, "write_quorum": 1 }));
+    cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
+    let node = &cluster.nodes[0];
+    kv_tests::wait_for_text("all reads fail in eventual", || node.get("/v1/cluster").text());
+    node.put("/items/foo", br#"{"value":"v"}"#).expect(200);
+    node.put("/v1/eventual/keys/k", b"v").expect(200);
+    kv_tests::assert_contains(
+        &node.delete("/v1/eventual/keys/k").expect(503).text(),
+        "without a context",
+    );
+}
+
+#[test]
+fn lowering_a_limit_strands_nothing() {
+    let [node, other] = [(); 2].map(|()| NodeProcess::single(&[]));
+    let (long, cart) = (format!("/v1/strong/keys/{}", "k".repeat(2_000)), "/v1/eventual/keys/cart");
+    node.configure(&json!({ "key_bytes_max": 2_000 }));
+    node.store(&long, b"v");
+    node.configure(&json!({ "key_bytes_max": 1_024 }));
+    node.get(&long).expect(200);
+    let [own, foreign] = ["own", "foreign"].map(|it| node.folder().join(it).display().to_string());
+    other.kv(&["backup", &foreign]).ok();
+    node.kv(&["restore", &foreign]).ok();
+
+    let put = |context: &str, value: &str| {
+        node.call("PUT", cart, &[("KV-Context", context)], value.as_bytes())
+    };
+    let nothing = node.get(cart);
+    let written = ["a", "b", "c"].map(|it| put(nothing.header("kv-context"), it).expect(200));
+    node.configure(&json!({ "siblings_max": 2, "transaction_keys_max": 0 }));
+    node.delete(&long).expect(200);
+    put(written[0].header("kv-context"), "d").expect(200);
+    node.kv(&["backup", &own]).ok();
+    node.kv(&["restore", &own]).says(2, "kv settings siblings_max 3");
+    assert_eq!(node.get(cart).header("kv-siblings"), "3");
 }

@@ -9,7 +9,7 @@ use crate::page::{self, Profile};
 use crate::{shell, workspace};
 
 /// The commit of the release before this one.
-const EARLIER: &str = "a83faad68041824bb8b0d964b265320cd38bad3e";
+const EARLIER: &str = "76cc916279cab118a5334475ff44e81e034d3f37";
 
 /// Runs the test of a rolling upgrade with both releases.
 pub(crate) fn run() -> Result<()> {

@@ -7,6 +7,9 @@
 //! lost with a disk.
 //!
 //! A member that is down delays only that. The replica serves once it has copied from those that it can reach.
+//!
+//! An outdated folder may hold values whose tombstones are gone. So for the partitions that it does not serve yet, a
+//! replica asks for all writes, and removes those of its own that a source has deleted.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -14,10 +17,10 @@ use alloc::collections::BTreeMap;
 use super::timers::BUSY_TICK;
 use super::{Env, send};
 use crate::format::causal::State;
-use crate::model::causality::Seen;
+use crate::model::causality::{Seen, Span, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
-use crate::model::message::causal::CausalMessage;
+use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::{Micros, Mono};
 
@@ -39,6 +42,8 @@ struct Copying {
     start: Cursor,
     /// What the source had at the first page.
     theirs: Option<Seen>,
+    /// The partitions that this node served at the first page. Of all others, the source sends every write.
+    served: Span,
     attempts: u64,
     /// By how many ticks the pauses are longer, because pages have arrived twice.
     extra_ticks: u64,
@@ -56,17 +61,47 @@ impl Copies {
         self.0.get(&source).is_some_and(|copying| copying.theirs.is_some())
     }
 
-    /// Begins a copy, or its next page. `theirs` is what the source had at the first page.
-    pub(super) fn begin_page(
+    pub(super) fn begin(
         &mut self,
         source: NodeId,
         correlation: CorrelationId,
         start: Cursor,
-        theirs: Option<Seen>,
+        served: Span,
     ) {
-        let extra_ticks = self.0.get(&source).map_or(0, |copying| copying.extra_ticks);
-        let copying = Copying { correlation, start, theirs, extra_ticks, ..Copying::default() };
-        self.0.insert(source, copying);
+        self.0.insert(source, Copying { correlation, start, served, ..Copying::default() });
+    }
+
+    /// `theirs` is what the source had at the first page.
+    pub(super) fn next_page(
+        &mut self,
+        source: NodeId,
+        correlation: CorrelationId,
+        start: Cursor,
+        theirs: Seen,
+    ) {
+        if let Some(copying) = self.0.get_mut(&source) {
+            *copying = Copying {
+                correlation,
+                start,
+                theirs: Some(theirs),
+                attempts: 0,
+                due: Mono::default(),
+                ..*copying
+            };
+        }
+    }
+
+    /// Where the current page of a copy begins, and the partitions of which it has only the writes that this node lacks.
+    pub(super) fn page_of(&self, source: NodeId) -> Option<(&Cursor, Span)> {
+        self.0.get(&source).map(|copying| (&copying.start, copying.served))
+    }
+
+    /// Whether an earlier page of some copy has brought this write, or shown that it is deleted.
+    pub(super) fn have_passed(&self, Update { key, version }: &Update) -> bool {
+        self.0.values().any(|copying| {
+            copying.theirs.as_ref().is_some_and(|theirs| theirs.may_have_deleted(key, version))
+                && is_before(key, &copying.start)
+        })
     }
 
     pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, state: &State) {
@@ -75,11 +110,13 @@ impl Copies {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
                 copying.due =
                     env.now.mono + Micros(BUSY_TICK.0 * (copying.attempts + copying.extra_ticks));
+                let mut seen = Box::new(state.seen.clone());
+                seen.keep_only(copying.served);
                 let request = CausalMessage::Copy {
                     correlation: copying.correlation,
                     generation: state.generation,
                     start: copying.start.clone(),
-                    seen: Box::new(state.seen.clone()),
+                    seen,
                 };
                 send(env.out, *source, LogPosition::START, request);
             }
@@ -107,6 +144,10 @@ impl Copies {
     pub(super) fn end(&mut self, source: NodeId) {
         self.0.remove(&source);
     }
+}
+
+pub(super) fn is_before(key: &[u8], cursor: &Cursor) -> bool {
+    (partition_of(key), key) < (cursor.partition, &cursor.key)
 }
 
 /// The last page that was sent to each replica.
@@ -168,7 +209,8 @@ mod tests {
         let (mut copies, source, now) = (Copies::default(), NodeId::default(), Mono::default());
         let (first, mut later) = (Seen::default(), Seen::default());
         later.raise(Generation(2), Span::ALL);
-        copies.begin_page(source, 8, Cursor::at(1), Some(first.clone()));
+        copies.begin(source, 7, Cursor::at(0), Span::ALL);
+        copies.next_page(source, 8, Cursor::at(1), first.clone());
         assert_eq!(copies.on_page(now, source, 7, later.clone()), None);
         assert_eq!(copies.on_page(now, source, 8, later), Some(first));
     }

@@ -173,6 +173,22 @@ impl Claims {
                 }
             }
         }
+        let sharding = &env.layout.causal;
+        // A folder that knows this generation already is from another history, with other writes under the same dots.
+        if self.state.admission == Some((env.layout.cluster, Epoch(0)))
+            && self.state.generation < sharding.generation
+        {
+            // The partitions of other shards stay until those have copied them.
+            let (cleaned, damaged) = (sharding.settled, Generation(sharding.generation.0 - 1));
+            let kept = State {
+                admission,
+                cleaned,
+                damaged,
+                serving: Span::default(),
+                ..self.state.clone()
+            };
+            return self.commit(env, Batch::default(), kept).is_ok();
+        }
         // While this node was no member, the others have raised their floors without its writes.
         self.state.admission == admission
             || self.commit(env, remove_all_but(Span::default()), empty).is_ok()
@@ -206,8 +222,7 @@ impl Claims {
         let (mut batch, mut ranks, mut freed) = (Batch::default(), BTreeMap::new(), 0);
         let mut stored = Vec::new();
         for update in updates {
-            // It may have been replaced by a delete whose tombstone is gone.
-            if self.state.seen.covers(&update.key, update.version.dot) {
+            if self.state.seen.may_have_deleted(&update.key, &update.version) {
                 continue;
             }
             let summary = |version: &Version| (version.rank(), value_bytes(version));

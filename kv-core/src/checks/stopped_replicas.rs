@@ -50,7 +50,7 @@ impl Stops {
         }
         let mut batch = Batch::default();
         for group in &self.unwritten {
-            let key = [STOPPED, &group.0.to_be_bytes()].concat();
+            let key = StoppedReplica::key(*group);
             match self.stopped.get(group) {
                 Some(stopped) => batch.put_record(key, stopped),
                 None => batch.remove(key),

@@ -12,14 +12,15 @@
 //! way, whatever the order of their lists.
 //!
 //! If a majority of the list has lost its disks and all other nodes are silent, that majority founds a new
-//! cluster. No node can tell that there was one before.
+//! cluster. No node can tell that there was one before. So its nodes keep their promises until all listed nodes have
+//! joined. If one of these turns out to have the older cluster, they stop serving keys.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Cluster, RETRY};
+use super::{Adoption, Cluster, RETRY};
 use crate::codec;
 use crate::format::keys::PROMISE;
 use crate::format::node::Promise;
@@ -27,9 +28,10 @@ use crate::hash;
 use crate::io::Founding;
 use crate::model::error::JoinConflict;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId, Replica};
+use crate::model::id::{BootCount, Epoch, LogPosition, NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterMessage;
+use crate::model::ring::layout::{Layout, Member};
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
 use crate::storage::disk::Disk;
@@ -38,6 +40,8 @@ use crate::storage::{Batch, Store};
 /// How long the other nodes of a list leave the founding to its first node.
 const FIRST_WAIT: Micros = Micros::from_millis(1_000);
 
+/// For how long a new cluster also gives way to an older one that only unlisted nodes have. Those dial it at once.
+const NEW_FOR: Micros = Micros::from_millis(60_000);
 /// How long a node waits for its cluster before it records an event that says for whom.
 const REPORT_AFTER: Micros = Micros::from_millis(1_000);
 
@@ -58,6 +62,14 @@ pub(super) struct Ballot {
     promise: Option<Promise>,
     /// The log position at which the promise becomes durable, once it is written.
     promise_at: Option<LogPosition>,
+    /// The nodes that have sent the layout of another cluster since their latest hello.
+    elsewhere: BTreeSet<NodeId>,
+    /// Whether this process has seen a majority of the list without data.
+    saw_empty_majority: bool,
+    /// A node that has the cluster from before this founding.
+    older: Option<NodeId>,
+    /// Of the nodes that wait with renewed folders, the one with the latest layout.
+    best_survivor: Option<(Epoch, NodeId)>,
     /// The last event text that says for whom this node waits.
     reported: String,
 }
@@ -127,7 +139,20 @@ impl Cluster {
     /// Notes whether a listed node is in a cluster. Its hello says so even if it cannot send anything else, for example
     /// because its disk hangs.
     pub fn on_hello(&mut self, peer: &Hello) {
-        let Ballot { nodes, in_cluster, .. } = &mut self.joining.ballot;
+        let Ballot { nodes, in_cluster, elsewhere, older, best_survivor, promise, .. } =
+            &mut self.joining.ballot;
+        elsewhere.remove(&peer.node);
+        best_survivor.take_if(|(_, node)| *node == peer.node);
+        older.take_if(|node| *node == peer.node && [None, self.me.cluster].contains(&peer.cluster));
+        // The first node of a list is the one that was there before the others, if any was.
+        if let Some((mine, theirs)) = self.layout.as_ref().zip(peer.cluster)
+            && promise.is_some()
+            && mine.cluster != theirs
+            && nodes.first().is_some_and(|(first, _)| *first == peer.node)
+            && !mine.members.contains_key(&peer.node)
+        {
+            *older = Some(peer.node);
+        }
         if peer.cluster.is_some() && nodes.iter().any(|(node, _)| *node == peer.node) {
             in_cluster.insert(peer.node);
         } else {
@@ -145,8 +170,78 @@ impl Cluster {
             peer.cluster.is_some_and(|theirs| theirs != mine.cluster)
                 && !(is_trusted && mine.is_member(peer.node, peer.incarnation))
                 && (mine.members.contains_key(&peer.node)
+                    || self.joining.ballot.elsewhere.contains(&peer.node)
                     || self.joining.ballot.nodes.iter().any(|(node, _)| *node == peer.node))
         })
+    }
+
+    /// Takes in a layout that only says which cluster its sender has. Returns false if it is meant to be adopted.
+    /// `has_objects` says whether this node stores any key of `eventual`.
+    pub fn note_other_cluster(
+        &mut self,
+        now: Mono,
+        from: NodeId,
+        theirs: &Layout,
+        has_objects: impl FnOnce() -> bool,
+    ) -> bool {
+        let is_new = self.me.boot == BootCount(1)
+            && now < self.joining.opened + NEW_FOR
+            && !self.joining.has_data();
+        let (me, ballot) = (&self.me, &mut self.joining.ballot);
+        let is_renewed = theirs.is_member(from, Member::GIVEN_UP);
+        if me.cluster == Some(theirs.cluster) || theirs.is_member(me.node, me.incarnation) {
+            return is_renewed;
+        }
+        let is_listed = ballot.nodes.iter().any(|(node, _)| *node == from);
+        if let Some(mine) = &self.layout {
+            ballot.elsewhere.insert(from);
+            let may_be_second =
+                ballot.promise.is_some() && is_listed || is_new && ballot.saw_empty_majority;
+            // If all nodes have founded it, each cluster has the other's members. Only an empty one gives way then.
+            let has_all_keys =
+                mine.members.len() as u64 <= mine.replicas && mine.causal.shards.len() < 2;
+            let is_empty = || is_listed && has_all_keys && !self.holds_keys && !has_objects();
+            if theirs.members.contains_key(&me.node)
+                && (may_be_second && !mine.members.contains_key(&from) || is_empty())
+            {
+                ballot.older = Some(from);
+            }
+        } else if is_renewed {
+            ballot.best_survivor = ballot.best_survivor.max(Some((theirs.epoch, from)));
+        }
+        true
+    }
+
+    /// The name of a node that has an older cluster, beside which this node's was founded.
+    #[must_use]
+    pub fn older_cluster(&self) -> Option<String> {
+        self.joining.ballot.older.map(|node| self.name_of(node))
+    }
+
+    /// Adds the promise that this node has under a new layout to the batch with that layout.
+    pub fn keep_promise(&self, Adoption { layout, switched }: &Adoption, batch: &mut Batch) {
+        match self.promise_in(layout, *switched) {
+            promise if promise == self.joining.ballot.promise && !switched => {}
+            Some(promise) => batch.put_record(PROMISE, &promise),
+            None => batch.remove(PROMISE),
+        }
+    }
+
+    /// Follows a new layout, once the batch of [`Self::keep_promise`] is written.
+    pub(super) fn note_founding(&mut self, layout: &Layout, switched: bool) {
+        self.joining.ballot.promise = self.promise_in(layout, switched);
+        self.joining.ballot.older.take_if(|_| switched);
+    }
+
+    fn promise_in(&self, layout: &Layout, switched: bool) -> Option<Promise> {
+        let ballot = &self.joining.ballot;
+        let is_new = if switched {
+            self.layout.is_none() && !self.joining.has_data()
+        } else {
+            ballot.promise.is_some()
+        };
+        let lacks_listed = ballot.nodes.iter().any(|(node, _)| !layout.members.contains_key(node));
+        (is_new && lacks_listed).then_some(Promise { founder: layout.founder, round: 0 })
     }
 
     /// Notes that a peer is in this node's cluster now. Its link, and thus its hello, may be older than a merge.
@@ -163,7 +258,10 @@ impl Cluster {
     }
 
     fn knows_cluster(&self) -> bool {
-        self.known_member().is_some() || self.joining.is_unreached
+        self.known_member().is_some()
+            || self.joining.ballot.best_survivor.is_some()
+            || self.waits_for_readmission()
+            || self.joining.is_unreached
     }
 
     /// The listed nodes that are in no cluster, as far as this node can see, in the order of the list.
@@ -183,8 +281,12 @@ impl Cluster {
         if self.layout.is_some() {
             return;
         }
+        self.joining.ballot.saw_empty_majority |=
+            self.joining.ballot.majority() <= self.free_nodes().len();
         if self.linked.get(&peer).is_some_and(|peer| peer.cluster.is_some()) {
             self.joining.is_unreached = false;
+            self.ask_to_join(peer, out);
+        } else if self.waits_for_readmission() {
             self.ask_to_join(peer, out);
         }
         if let Some((_, promised)) = &mut self.joining.ballot.asking {
@@ -248,7 +350,8 @@ impl Cluster {
     #[must_use]
     pub fn on_released(&mut self, from: NodeId, round: u64) -> bool {
         let ballot = &mut self.joining.ballot;
-        let is_released = ballot.promise == Some(Promise { founder: from, round });
+        let is_released =
+            self.layout.is_none() && ballot.promise == Some(Promise { founder: from, round });
         if is_released {
             (ballot.promise, ballot.promise_at) = (None, None);
         }
@@ -321,11 +424,8 @@ impl Cluster {
                 self.me.address
             );
         }
-        if self.joining.was_outdated() {
-            return String::from(
-                "its data folder was outdated, so it waits for its cluster to admit it again: start \
-                 all other members, and see \"Outdated folder\" in the runbook if that does not help",
-            );
+        if let Some(reason) = self.waits_after_loss() {
+            return reason;
         }
         if let Some(member) = self.known_member() {
             let member = self.name_of(member);
@@ -376,9 +476,36 @@ impl Cluster {
         )
     }
 
+    /// What a node says if its own folder was outdated, or those of all members that it reaches.
+    fn waits_after_loss(&self) -> Option<String> {
+        let own = self.joining.former.as_ref().map(|layout| (layout.epoch, self.me.node));
+        let best = own.max(self.joining.ballot.best_survivor);
+        let is_member =
+            |peer: &&Hello| peer.cluster.is_some() || self.joining.known_member == Some(peer.node);
+        let member = self.linked.values().find(is_member);
+        let cause = match self.waits_for_readmission() {
+            true => "its data folder was outdated, so it waits for its cluster to admit it again",
+            false if best.is_some() && member.is_none() => {
+                "the members that it reaches have outdated folders"
+            }
+            false => return None,
+        };
+        Some(match (member, best) {
+            (Some(member), _) => {
+                format!("{cause}. If this lasts, run kv status at {}", self.name_of(member.node))
+            }
+            (None, Some((_, best))) => format!(
+                "{cause}. Start all other members. If they all wait too, stop {}, run kv recover DIR on its data folder, and start it again",
+                self.name_of(best)
+            ),
+            (None, None) => format!("{cause}. Start all other members"),
+        })
+    }
+
     fn name_of(&self, node: NodeId) -> String {
         let listed = self.joining.ballot.nodes.iter().find(|(listed, _)| *listed == node);
-        let linked = self.linked.get(&node).map(|peer| &peer.name);
+        let linked =
+            self.linked.values().chain([&self.me]).find(|it| it.node == node).map(|it| &it.name);
         let name = listed.map(|(_, name)| name).or(linked);
         name.map_or_else(|| format!("{node}"), |name| crate::text::line(name))
     }

@@ -24,7 +24,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId, Replica, RequestId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
-use crate::model::ring::layout::Member;
+use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Mono, Now};
 use crate::outbox::Outbox;
@@ -35,6 +35,8 @@ pub(super) struct Joining {
     founding: Founding,
     /// If its store was loaded from a backup: the users and roles, and whether there are causal keys.
     restored: Option<(Arc<Auth>, bool)>,
+    /// If its folder was renewed: the layout that it knew then.
+    pub(super) former: Option<Box<Layout>>,
     pub(super) opened: Mono,
     /// A node that has answered and belongs to a cluster. There is thus a cluster to join, and none to
     /// found.
@@ -53,6 +55,7 @@ impl Joining {
         Self {
             founding: founding.clone(),
             restored: None,
+            former: None,
             opened,
             known_member: None,
             is_unreached: false,
@@ -62,9 +65,9 @@ impl Joining {
         }
     }
 
-    /// Whether this node begins anew because its folder was outdated.
-    pub(super) fn was_outdated(&self) -> bool {
-        self.founding == Founding::Rejoin
+    /// Whether the cluster that this node is about to be in is known to have data.
+    pub(super) fn has_data(&self) -> bool {
+        self.restored.is_some() || self.founding == Founding::Rejoin
     }
 
     pub(super) fn is_merging(&self) -> bool {
@@ -72,12 +75,35 @@ impl Joining {
     }
 
     pub(super) fn on_joined(&mut self) {
+        self.former = None;
         self.merging = None;
         self.refusal = None;
     }
 }
 
 impl Cluster {
+    /// Makes a node whose folder was renewed wait for the cluster of its `former` layout, however it was started.
+    #[must_use]
+    pub fn after_renewal(mut self, former: Option<Layout>) -> Self {
+        if let Some(former) = former {
+            self.joining = Joining::new(self.joining.opened, &Founding::Rejoin, 0);
+            self.joining.former = Some(Box::new(former));
+        }
+        self
+    }
+
+    /// Whether this node's folder was renewed, and its cluster has not admitted it since.
+    #[must_use]
+    pub fn waits_for_readmission(&self) -> bool {
+        self.layout.is_none() && self.joining.founding == Founding::Rejoin
+    }
+
+    /// The layout that says whom this node should keep links to.
+    #[must_use]
+    pub fn layout_to_dial(&self) -> Option<&Layout> {
+        self.membership().or(self.joining.former.as_deref())
+    }
+
     /// Makes this node found a cluster like that of the backup in its store, however it was started.
     pub fn restore(&mut self, description: &Description, has_causal_keys: bool) {
         (self.partitions, self.shards) = (description.partitions, description.shards);
@@ -157,6 +183,9 @@ impl Cluster {
             out.send(who.node, None, self.layout_at, ClusterMessage::Adopt(layout));
             return;
         }
+        if self.older_cluster().is_some() {
+            return;
+        }
         let linked = self.linked.get(&who.node).map(|hello| hello.incarnation);
         if reachable.contains(&who.node) && linked != Some(who.incarnation) {
             return; // The request is late, and an answer would reach another node.
@@ -185,6 +214,21 @@ impl Cluster {
         };
         if let Err(error) = self.propose(command, out) {
             refuse(error, out);
+        }
+    }
+
+    /// Sends the layout to the nodes that wait in the places of members. They may have founded a cluster of their own
+    /// since their hellos.
+    pub fn remind_unadmitted(&self, out: &mut Outbox) {
+        let Some(layout) = self.membership() else { return };
+        let waits = |peer: &&Hello| peer.cluster.is_none() && super::claims_place(layout, peer);
+        for peer in self.linked.values().filter(waits) {
+            out.send(
+                peer.node,
+                None,
+                self.layout_at,
+                ClusterMessage::Adopt(Box::new(layout.clone())),
+            );
         }
     }
 
@@ -379,6 +423,14 @@ impl Cluster {
     }
 
     pub(super) fn ask_to_join(&self, node: NodeId, out: &mut Outbox) {
+        let theirs = self.linked.get(&node).and_then(|peer| peer.cluster);
+        if let Some(former) = self.joining.former.as_ref().filter(|it| theirs != Some(it.cluster)) {
+            // Nodes with empty folders must know that there is a cluster.
+            out.send(node, None, LogPosition::START, ClusterMessage::Adopt(former.clone()));
+            if theirs.is_some() {
+                return;
+            }
+        }
         let join = ClusterMessage::Join { who: self.me.clone(), size: self.size() };
         out.send(node, None, LogPosition::START, join);
     }

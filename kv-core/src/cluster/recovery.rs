@@ -5,13 +5,14 @@
 //! operator does, on a stopped node.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use super::{change, shard_placement};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::{Epoch, Era, Generation, NodeId, Replica, ShardId};
 use crate::model::message::cluster::ClusterCommand;
 use crate::model::release::ClusterVersion;
-use crate::model::ring::layout::Layout;
+use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 
 /// How many epochs and causal generations a recovery of the metadata group skips at least. Other nodes and clients may
@@ -19,19 +20,32 @@ use crate::model::ring::sharding::ShardingChange;
 const LEAP: u64 = 1_000_000;
 
 /// The layout with which a survivor goes on without the majority of the metadata group. It has only the members to
-/// keep. `me` may have a new incarnation. `entropy` tells two recoveries from the same layout apart.
+/// keep. `me` may have a new incarnation. The `chosen` shards go on with its replicas, whatever the others have.
+/// `entropy` tells two recoveries from the same layout apart.
 pub fn without_majority(
     before: &Layout,
     me: Replica,
     keep: &BTreeSet<NodeId>,
+    chosen: &[ShardId],
     entropy: u64,
 ) -> Result<Layout, RequestError> {
     let mut layout = before.clone();
     layout.epoch.0 += LEAP + entropy % LEAP;
     layout.eras.push(Era(layout.epoch.0));
+    let (survivors, epoch) =
+        (Vec::from_iter(chosen.iter().map(|shard| (*shard, me))), layout.epoch);
+    begin_eras(&mut layout, &survivors, epoch);
     layout.recovers_shards = true;
     let member = layout.members.get_mut(&me.node).ok_or(Invalid::UnknownMember)?;
-    (member.incarnation, member.leaving) = (me.incarnation, false);
+    member.leaving = false;
+    let Member { name, address, placement, release, .. } = member.clone();
+    let admission = ClusterCommand::AddMember {
+        name,
+        incarnation: me.incarnation,
+        address,
+        placement,
+        release,
+    };
     let unchanged = Layout { epoch: layout.epoch, ..before.clone() };
     shard_placement::place(&mut layout, &unchanged);
     layout.epoch.0 += 1;
@@ -42,7 +56,7 @@ pub fn without_majority(
     }
     let lost = before.members.keys().filter(|node| **node != me.node && !keep.contains(node));
     let removals = lost.map(|&node| ClusterCommand::RemoveMember { node, force: true });
-    for command in removals.chain([ClusterCommand::Finalize(ClusterVersion::RECOVERY)]) {
+    for command in removals.chain([admission, ClusterCommand::Finalize(ClusterVersion::RECOVERY)]) {
         layout = change::apply(&layout, &command)?.unwrap_or(layout);
     }
     Ok(layout)

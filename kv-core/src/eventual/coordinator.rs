@@ -29,7 +29,7 @@ use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::{CorrelationId, Lane};
 use crate::model::request::ReplyLimit;
-use crate::model::request::eventual::{EventualRequest, Receipt};
+use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::outbox::Outbox;
@@ -119,18 +119,31 @@ impl Steps<'_, '_> {
         if let EventualRequest::Watch(request) = request {
             return self.replica.watch(self.env, origin, request);
         }
-        let (call, writes) = match Call::new(self.env, origin, &request, timeout, reply_limit) {
+        let (mut call, writes) = match Call::new(self.env, origin, &request, timeout, reply_limit) {
             Ok(checked) => checked,
             Err(error) => return self.refuse(origin, error),
         };
         if self.open.len() >= OPERATIONS_MAX || !self.open.fits(call.bytes, self.env.settings) {
             return self.refuse(origin, RequestError::Busy);
         }
+        if self.is_for_put(origin, &writes) {
+            let now = self.env.now.mono;
+            call.plan.put_reads_until = Some(now + Micros((call.plan.deadline - now).0 / 2));
+        }
         let correlation = self.replica.new_correlation();
         match writes.is_empty() {
             true => self.start_read(correlation, call, Purpose::Answer),
             false => self.start_write(correlation, call, writes, request),
         }
+    }
+
+    /// Whether an operation is a put, or the read for a put in a batch.
+    fn is_for_put(&self, origin: Origin, writes: &[KeyWrite]) -> bool {
+        let Origin::Batch { correlation, write } = origin else {
+            return matches!(writes, [write] if write.value.is_some());
+        };
+        let batch = self.open.get(&correlation).map(|entry| &entry.operation);
+        matches!(batch, Some(Operation::Draft { writes, .. }) if writes[write].value.is_some())
     }
 
     fn new_receipt(&self) -> Receipt {

@@ -304,7 +304,9 @@ fn has_clock(replica: &Replica, partition: PartitionId) -> bool {
 /// The nodes that get this node's copy of a partition. There are none if its owners stay the same.
 fn receivers(layout: &Layout, me: NodeId, partition: PartitionId) -> Vec<NodeId> {
     let mut owners = layout.owners(partition);
-    let stays = layout.old_owners(partition).is_none() && owners.contains(&me);
+    let stays = layout.old_owners(partition).is_none()
+        && owners.contains(&me)
+        && !layout.is_incomplete(partition);
     owners.retain(|owner| !stays && *owner != me);
     owners
 }

@@ -27,6 +27,7 @@ use self::repair_traffic::Traffic;
 use self::watch_feed::Feed;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
+use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
@@ -168,6 +169,10 @@ impl Replica {
     }
 
     pub(super) fn claim_own_writes(&mut self, env: &mut Env<'_>) {
+        // A folder that has gone back in time may not know all owners.
+        if env.unchecked_start.is_some() && !is_injected(Bug::LostWritesClaimed) {
+            return;
+        }
         let (me, layout) = (self.me, env.layout);
         let others = |partition| layout.writers(partition).into_iter().filter(move |it| *it != me);
         for (partition, last) in self.counters.claim(others) {

@@ -302,6 +302,10 @@ impl Scans {
         if let Some(cause) = scan.missing(env.layout, |node| !env.reachable.contains(node)) {
             return end_early(env, scan, cause.into());
         }
+        let needs_all_keys = !scan.request.local && scan.request.coverage != Coverage::Reachable;
+        if needs_all_keys && scan.partitions().any(|it| env.layout.is_incomplete(PartitionId(it))) {
+            return end_early(env, scan, Unavailable::Refilling.into());
+        }
         let mut nodes = BTreeSet::new();
         for partition in scan.partitions() {
             let (readers, need) = scan.readers(env.layout, replica.id(), partition);

@@ -9,7 +9,8 @@ use crate::model::request::causal::Cursor;
 /// The durable state of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
-    /// The cluster, and the epoch in which it admitted this node. `None` until the state has been read.
+    /// The cluster, and the epoch in which it admitted this node. `None` until the state has been read. The epoch
+    /// is 0 while the node waits to be admitted again.
     pub(crate) admission: Option<(ClusterId, Epoch)>,
     pub(crate) generation: Generation,
     pub(crate) seen: Seen,
@@ -17,7 +18,7 @@ pub(crate) struct State {
     pub(crate) serving: Span,
     /// The last generation in which the node has removed the partitions of other shards.
     pub(crate) cleaned: Generation,
-    /// The last generation in which the node has found damage.
+    /// The last generation in which the node has found damage, or had an outdated folder.
     pub(crate) damaged: Generation,
     /// From where on the readable writes must still be rewritten after that.
     pub(crate) salvage: Option<Cursor>,

@@ -1,9 +1,12 @@
 //! The record of a replica that a check has stopped.
 
+use alloc::vec::Vec;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::id::{Era, Index, NodeId};
+use super::keys::STOPPED;
+use crate::model::id::{Era, GroupId, Index, NodeId};
 
 /// A replica that must not serve, also after a restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,6 +14,12 @@ pub(crate) struct StoppedReplica {
     /// The record does not apply to a replica of another era.
     pub(crate) era: Era,
     pub(crate) reason: StopReason,
+}
+
+impl StoppedReplica {
+    pub(crate) fn key(group: GroupId) -> Vec<u8> {
+        [STOPPED, &group.0.to_be_bytes()].concat()
+    }
 }
 
 /// Why a replica was stopped.

@@ -10,7 +10,7 @@
 use alloc::vec::Vec;
 
 use super::delays::{Delays, LAPSE, REPEATS, Seconds};
-use super::round_trips::{RoundTrips, millis};
+use super::round_trips::{RETRANSMISSION, RoundTrips, millis};
 use crate::collections;
 use crate::collections::pairs::Pairs;
 use crate::injected_bugs::{Bug, is_injected};
@@ -50,6 +50,8 @@ pub(crate) struct Performance {
     /// Since when the reverse has been true for some member.
     slower_disk_since: Option<Mono>,
     second: u64,
+    /// When this member last did worse than its distance from the others explains.
+    troubled_at: Mono,
     standing: Standing,
 }
 
@@ -137,7 +139,7 @@ impl Performance {
         let lapses: usize = self.peers.values().map(|peer| peer.link.lapses()).sum();
         let are_links_lossy = lapses >= REPEATS * self.peers.len();
         let (own, ceiling) = (self.own.repeated(), self.own.ceiling());
-        let (mut heard, mut compared, mut better) = (0, 0, 0);
+        let (mut heard, mut compared, mut better, mut better_anyway) = (0, 0, 0, 0);
         for (node, peer) in self.peers.iter() {
             let Some(theirs) = peer.fresh(now) else { continue };
             self.ceilings.extend(Some((peer.link.ceiling(), node)).filter(|(it, _)| *it > 0));
@@ -145,6 +147,9 @@ impl Performance {
             if !is_impaired(node) {
                 compared += 1;
                 better += u32::from(peer.does_better(theirs, own, are_links_lossy));
+                let as_far =
+                    Timing { other_links: theirs.other_links.max(peer.link.shortest()), ..theirs };
+                better_anyway += u32::from(peer.does_better(as_far, own, are_links_lossy));
                 knows_slower_disk |= exceeds(theirs.disk, ceiling, peer.link.current());
                 if !self.is_impaired() && exceeds(ceiling, theirs.disk, peer.link.current()) {
                     self.faster_disks.push(node);
@@ -153,6 +158,9 @@ impl Performance {
         }
         self.slower_disk_since = self.slower_disk_since.or(Some(now)).filter(|_| knows_slower_disk);
         collections::sort(&mut self.ceilings);
+        if 2 * better_anyway > compared {
+            self.troubled_at = now;
+        }
         // Two members need each other for every write, whichever of them leads.
         self.standing.update(now, (heard > 1).then_some(2 * better > compared));
     }
@@ -181,9 +189,9 @@ impl Performance {
         self.is_impaired() || self.standing.does_worse
     }
 
-    /// Whether it is impaired, and not merely waiting for the end of its probation.
+    /// Whether it is impaired, and not merely far away, or waiting for the end of its probation.
     pub(crate) fn still_does_worse(&self, now: Mono) -> bool {
-        self.is_impaired() && now - self.standing.bad_at <= DOUBT
+        self.is_impaired() && now - self.troubled_at <= DOUBT
     }
 
     /// The members that have been lost more than once lately. They may have restarted, and not know that yet.
@@ -198,6 +206,23 @@ impl Performance {
         let holds = worst.holds.count();
         let alike = self.peers.values().filter(|peer| holds <= HOLDS_MAX * peer.holds.count());
         (HOLDS_MAX < holds && alike.count() == 1 && outruns_stragglers()).then_some(node)
+    }
+
+    /// The members whose link to this one loses or delays many messages, while the other links of both do not.
+    pub(crate) fn lossy_links(&self, now: Mono) -> impl Iterator<Item = NodeId> {
+        let is_lossy = move |(node, peer): &(NodeId, &Peer)| {
+            let own = self.ceilings.iter().find(|(_, other)| other != node);
+            let usual =
+                own.zip(peer.fresh(now)).map(|((own, _), theirs)| theirs.other_links.max(*own));
+            // A link that is full, or has just become slow, has a finding of its own.
+            peer.holds.count() == 0
+                && !peer.link.keeps_breaking()
+                && usual.is_some_and(|usual| {
+                    exceeds(peer.link.repeated(), usual.max(peer.link.shortest()), RETRANSMISSION)
+                })
+                && peer.link.is_erratic()
+        };
+        self.peers.iter().filter(is_lossy).map(|(node, _)| node)
     }
 
     pub(super) fn round_trips(&self, now: Mono) -> impl Iterator<Item = (NodeId, Micros)> {

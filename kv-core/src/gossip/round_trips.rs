@@ -13,13 +13,20 @@ const LOST_MAX: u8 = 3;
 /// A time is not returned later than this, because the clocks may run at different speeds.
 const KEPT_MAX: Micros = Micros::from_millis(5_000);
 
+/// A retransmission delays a message by at least this much.
+pub(super) const RETRANSMISSION: Millis = 25;
+
 /// The record of one link.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RoundTrips {
     delays: Delays,
     breaks: Seconds,
+    /// When a probe was lost, or took much longer than the one before.
+    spikes: Seconds,
     /// The last round trips, the latest first.
     latest: [Millis; 3],
+    /// The shortest round trip since this node started.
+    shortest: Option<Millis>,
     sent: u8,
     /// The last probe since the link broke, and when it arrived.
     received: Option<(Probe, Mono)>,
@@ -49,6 +56,9 @@ impl RoundTrips {
                 0..=LOST_MAX => {
                     self.missed = self.missed.wrapping_add(lost);
                     self.delays.note_losses(lost);
+                    if lost > 0 || probe.missed != last.missed {
+                        self.spikes.note();
+                    }
                     self.delays.note_losses(probe.missed.wrapping_sub(last.missed).min(LOST_MAX));
                 }
                 _ if probe.sent <= last.sent => return, // It was overtaken, or is a duplicate.
@@ -66,8 +76,12 @@ impl RoundTrips {
         }
         if let Some(echo) = probe.echo {
             let took = millis(now - echo);
+            if self.latest[0].saturating_add(RETRANSMISSION) < took {
+                self.spikes.note();
+            }
             self.latest = [took, self.latest[0], self.latest[1]];
             self.delays.note(took);
+            self.shortest = Some(self.shortest.map_or(took, |it| it.min(took)));
         }
     }
 
@@ -87,6 +101,12 @@ impl RoundTrips {
     pub(super) fn next_second(&mut self) {
         self.delays.next_second();
         self.breaks.next_second();
+        self.spikes.next_second();
+    }
+
+    /// Whether round trips keep jumping, unlike those of a link that has become slow.
+    pub(super) fn is_erratic(&self) -> bool {
+        self.spikes.count() > 3
     }
 
     pub(super) fn keeps_breaking(&self) -> bool {
@@ -101,6 +121,11 @@ impl RoundTrips {
     /// See [`Delays::repeated`]. The other end counts the breaks, because a node that crashes forgets them.
     pub(super) fn repeated(&self) -> Millis {
         if self.is_said_to_break { LAPSE } else { self.delays.repeated() }
+    }
+
+    /// How far away the member is; 0 if that is unknown.
+    pub(super) fn shortest(&self) -> Millis {
+        self.shortest.unwrap_or_default()
     }
 
     /// See [`Delays::lapses`].

@@ -44,7 +44,7 @@ fn explains(cause: &Finding, effect: &Finding) -> bool {
     match effect.problem {
         _ if lists_effects_apart() => false,
         P::Silent => kind == P::TwoClusters && is_near(),
-        P::NoQuorum => (is_outage || blocks) && is_near(),
+        P::NoQuorum => (is_outage || blocks || kind == P::TwoClusters) && is_near(),
         P::Impaired => is_outage || (blocks || is_slow) && is_near(),
         P::NoLeader => is_outage || blocks || delays,
         P::MissedWrites => is_outage || blocks || delays || kind == P::Lagging,

@@ -190,7 +190,7 @@ fn availability(
         name: service.name().into(),
         parts: unreadable + count(existing, &|it| !it.writes),
         unreadable,
-        unwritable: unreadable.max(count(lost, &|it| it.writes)),
+        unwritable: count(lost, &|it| it.writes || service == Service::Metadata),
         leaderless: count(existing, &|it| {
             Service::Strong <= service
                 && !it.writes

@@ -11,6 +11,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::observations::Observations;
 use super::quorums::{Quorum, Service};
@@ -35,12 +36,14 @@ pub(super) fn all(
         unconfirmed(seen),
         links(seen),
         slow_links::finding(seen),
+        slow_links::lossy(seen),
         addresses(seen),
         failures(seen),
         namesakes(seen),
         missed_writes(seen),
         settings(seen),
         two_clusters::finding(seen),
+        two_clusters::strays(seen),
         users::open_access(seen),
         users::expiring_tokens(seen),
         stale_reads(seen),
@@ -72,8 +75,36 @@ fn add_last_resort(seen: &Observations<'_>, lost: &[Quorum], findings: &mut [Fin
     });
     if let Some(effect) = effect {
         let cause = findings[effect].cause.map_or(effect, |it| it as usize);
-        findings[cause].advice += " Only if the missing replicas are lost for good, see \"Lost majority\" in the runbook.";
+        match recovery(seen, lost) {
+            Some(command) => {
+                findings[cause].advice = format!("{command} See \"Lost majority\" in the runbook.")
+            }
+            None => {
+                findings[cause].advice += " Only if the missing replicas are lost for good, see \"Lost majority\" in the runbook."
+            }
+        }
     }
+}
+
+/// The command that lets the cluster go on, if all its machines run, so that waiting cannot help.
+fn recovery(seen: &Observations<'_>, lost: &[Quorum]) -> Option<String> {
+    if !seen.members().all(|it| seen.report(it).is_some() || seen.is_unadmitted(it)) {
+        return None;
+    }
+    let (_, best) = seen
+        .reports()
+        .max_by_key(|(member, report)| (report.epoch, !report.refilling, Reverse(*member)))?;
+    let name = &best.name;
+    match lost.iter().find(|quorum| quorum.service == Service::Metadata) {
+  None => seen.members().all(|it| !seen.is_unadmitted(it)).then(|| format!("Run kv members remove --force --accept-data-loss at {name}. It removes no member, and each shard goes on with its best replica.")),
+  Some(metadata) if metadata.gone_majority(seen).is_empty() => None,
+  Some(_) => {
+   let others = seen.reports().map(|(_, it)| it.name.as_str()).filter(|it| it != name);
+   let others = Vec::from_iter(others).join(",");
+   let keep = if others.is_empty() { "" } else { " --keep " };
+   Some(format!("Leave the others running, stop {name}, run kv recover DIR{keep}{others} on its data folder, and start it again. If the outdated members have taken writes in strong meanwhile, this chooses the history of {name}."))
+  }
+ }
 }
 
 fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
@@ -244,12 +275,13 @@ fn no_quorum(
     if missing.is_empty() {
         missing.extend(lost.iter().filter(|it| it.service == service).flat_map(Quorum::members));
     }
-    (state.unwritable > 0).then(|| Finding {
+    let parts = state.unwritable.max(state.unreadable);
+    (parts > 0).then(|| Finding {
         problem: Problem::NoQuorum,
-        summary: format!("There is no quorum for {}.", service.parts(state.unwritable)),
+        summary: format!("There is no quorum for {}.", service.parts(parts)),
         consequence: String::from(match service {
             Service::Metadata => "Members, users and roles cannot be changed.",
-            _ if state.unreadable == 0 => "Writes of these keys fail. Reads work.",
+            _ if state.unwritable == 0 => "Reads of these keys fail, and deletes without a context. Puts work.", _ if state.unreadable == 0 => "Writes of these keys fail. Reads work.",
             _ => "Requests for these keys fail.",
         }),
         advice,

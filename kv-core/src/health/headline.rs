@@ -16,6 +16,9 @@ pub(super) fn of(seen: &Observations<'_>, diagnosis: &Diagnosis) -> String {
     let failures = failures(seen, keyspaces);
     let effect = match &failures {
         Some(failures) => failures,
+        None if seen.topology.incomplete > 0 => {
+            "In eventual, scans and reads of missing keys fail."
+        }
         None if keyspaces.iter().any(|it| it.leaderless > 0) => {
             "Some requests wait for an election."
         }
@@ -41,17 +44,21 @@ pub(super) fn of(seen: &Observations<'_>, diagnosis: &Diagnosis) -> String {
 /// Which requests lack a quorum, if any do.
 fn failures(seen: &Observations<'_>, keyspaces: &[Availability]) -> Option<String> {
     let clause = |what: &str, fits: fn(&Availability) -> bool| {
-        let failing = keyspaces.iter().filter(|it| it.unwritable > 0 && fits(it));
+        let failing = keyspaces.iter().filter(|it| it.unwritable + it.unreadable > 0 && fits(it));
         let names: Vec<String> = failing.map(|it| it.name.clone()).collect();
         (!names.is_empty()).then(|| format!("{what} fail in {}", listed(&names)))
     };
     let clauses = [
-        clause("all reads and writes", |it| it.unreadable == it.parts),
+        clause("all reads and writes", |it| it.unreadable.min(it.unwritable) == it.parts),
+        clause("all reads", |it| it.unreadable == it.parts && it.unwritable == 0),
+        clause("some reads", |it| it.unreadable < it.parts && it.unwritable == 0),
         clause("all writes and some reads", |it| {
             it.unwritable == it.parts && (1..it.parts).contains(&it.unreadable)
         }),
         clause("all writes", |it| it.unwritable == it.parts && it.unreadable == 0),
-        clause("some reads and writes", |it| it.unwritable < it.parts && it.unreadable > 0),
+        clause("some reads and writes", |it| {
+            (1..it.parts).contains(&it.unwritable) && it.unreadable > 0
+        }),
         clause("some writes", |it| it.unwritable < it.parts && it.unreadable == 0),
     ];
     let text = Vec::from_iter(clauses.into_iter().flatten()).join("; ");

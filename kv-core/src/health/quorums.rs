@@ -93,7 +93,10 @@ impl Quorum {
 
     /// Whether the quorum exists, as far as anybody knows.
     pub(super) fn exists(&self, seen: &Observations<'_>) -> bool {
-        let serves = |it| seen.works(it) && seen.report(it).is_none_or(|it| !it.refuses_keys);
+        let serves = |it| {
+            seen.works(it)
+                && seen.report(it).is_none_or(|it| !it.refuses_keys && it.older_cluster.is_none())
+        };
         (self.service == Service::Metadata || seen.members().any(serves))
             && self.is_among(seen, None, &|member| self.may_count(seen, member))
     }
@@ -176,8 +179,17 @@ impl Quorum {
 /// The needs of the partitions of `eventual`, each with the number of partitions that have them.
 fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u64> {
     let topology = seen.topology;
-    let need = |members: &Vec<u16>, setting| {
-        let need = topology.setting(setting).min(members.len() as u64);
+    let [r, w] = [Setting::ReadQuorum, Setting::WriteQuorum].map(|it| topology.setting(it));
+    // A put without a context reads first, but does not insist on an R above W.
+    let reads = if writes && w < r {
+        w
+    } else if topology.readers.is_empty() {
+        r
+    } else {
+        r.max(topology.read_need)
+    };
+    let need = |members: &Vec<u16>, need: u64| {
+        let need = need.min(members.len() as u64);
         match topology.setting(Setting::SloppyQuorum) {
             0 => (members.clone(), need),
             _ => (seen.members().collect(), need),
@@ -185,12 +197,10 @@ fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u
     };
     let mut counts = BTreeMap::new();
     for (partition, owners) in topology.owners.iter().enumerate() {
-        // A write without a context reads first.
-        let mut needs =
-            vec![need(topology.readers.get(partition).unwrap_or(owners), Setting::ReadQuorum)];
+        let mut needs = vec![need(topology.readers.get(partition).unwrap_or(owners), reads)];
         let writers =
             [owners].into_iter().chain(topology.old_owners.get(partition)).filter(|_| writes);
-        needs.extend(writers.map(|members| need(members, Setting::WriteQuorum)));
+        needs.extend(writers.map(|members| need(members, w)));
         *counts.entry(needs).or_default() += 1;
     }
     counts

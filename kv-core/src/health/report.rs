@@ -59,6 +59,9 @@ pub struct MemberReport {
     /// The members to which a round trip takes over a quarter of the request timeout, each with its milliseconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub slow_links: BTreeMap<String, u64>,
+    /// The members whose link to it loses or delays many messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lossy_links: Vec<String>,
     /// The linked members that do not answer when it dials them, each with its address.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cannot_dial: BTreeMap<String, String>,
@@ -74,7 +77,7 @@ pub struct MemberReport {
     pub causal_lag: Option<u64>,
     /// The number of writes of `eventual` that it keeps for owners that missed them.
     pub missed_writes: u64,
-    /// The files that it has set aside, until the operator deletes them.
+    /// The copy of its outdated folder, until the operator deletes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outdated: Option<OutdatedFolder>,
     /// The members whose name another machine has tried to use lately, each with the address of that machine.
@@ -86,6 +89,15 @@ pub struct MemberReport {
     /// The linked nodes that are members or listed as founders, but belong to another cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub in_other_clusters: Vec<String>,
+    /// The node that has an older cluster, if this member's was founded beside it. It then serves no keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub older_cluster: Option<String>,
+    /// The linked nodes whose data folders have another history than its own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strays: Vec<String>,
+    /// Whether it has lost data, and does not have its copies and votes back yet.
+    #[serde(default)]
+    pub refilling: bool,
     /// What its server measures. A simulated node has none.
     pub vitals: Option<Vitals>,
 }

@@ -33,6 +33,12 @@ pub struct Topology {
     pub old_owners: Vec<Vec<u16>>,
     /// While partitions move: the members whose answers count for a read of each.
     pub readers: Vec<Vec<u16>>,
+    /// How many of them must answer. That exceeds R while a move lowers N.
+    #[serde(default)]
+    pub read_need: u64,
+    /// The number of partitions in which most owners are refilling, so that no key counts as absent.
+    #[serde(default)]
+    pub incomplete: u64,
     /// The replicas of each shard of `strong`.
     pub strong: Vec<Vec<u16>>,
     /// The replicas of each shard of `causal`. Empty until that keyspace is used.
@@ -109,6 +115,11 @@ impl Topology {
             owners: each_partition(true, &|it| layout.owners(it)),
             old_owners: each_partition(is_moving, &|it| layout.old_owners(it).unwrap_or_default()),
             readers: each_partition(is_moving, &|it| layout.readers(it)),
+            read_need: layout
+                .read_need(settings.get(Setting::ReadQuorum), settings.get(Setting::WriteQuorum)),
+            incomplete: (0..layout.ring.partitions())
+                .filter(|it| layout.is_incomplete(PartitionId(*it)))
+                .count() as u64,
             strong: layout.shards.iter().map(|shard| listed(&mut shard.replicas.iter())).collect(),
             causal: layout.causal.shards.iter().map(|shard| listed(&mut shard.iter())).collect(),
             settings: TABLE

@@ -222,6 +222,13 @@ impl Seen {
         self.at(partition_of(key)).covers(dot)
     }
 
+    /// Whether a write that the node does not store may have been deleted, with a tombstone that is gone. A later one
+    /// that it covers was lost with a disk instead.
+    #[must_use]
+    pub fn may_have_deleted(&self, key: &[u8], version: &Version) -> bool {
+        version.context.stamp <= self.forgotten && self.covers(key, version.dot)
+    }
+
     /// The lowest floor in a span.
     #[must_use]
     pub fn floor(&self, span: Span) -> Generation {

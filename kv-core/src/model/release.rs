@@ -29,10 +29,12 @@ impl ClusterVersion {
     pub const LARGE_DELETES: Self = Self(3);
     /// Adds the settings `key_bytes_max` and `transaction_keys_max`.
     pub const LIMIT_SETTINGS: Self = Self(3);
+    /// Passes on why a delete of `eventual` cannot find out what it removes.
+    pub const DELETE_ERRORS: Self = Self(4);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self::FIRST;
     /// The newest version that this release supports. New clusters begin with it.
-    pub const NEWEST: Self = Self::CROSS_CHECKS;
+    pub const NEWEST: Self = Self::DELETE_ERRORS;
 }
 
 /// The program that a node runs. The default is this one.

@@ -32,6 +32,11 @@ pub use size::ReplyLimit;
 /// How many bytes a key may have.
 pub const KEY_BYTES: core::ops::RangeInclusive<usize> = 1..=1_024;
 
+/// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
+/// applies only if there are siblings. Each owner may accept this much during a partition, and the smallest memory
+/// budget must suffice to merge and read all of it.
+pub const SIBLINGS_BYTES_MAX: usize = 8 << 20;
+
 /// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {

@@ -10,6 +10,8 @@
 //! cluster changes it. Left out: settings of a single keyspace or node.
 
 mod error;
+#[cfg(test)]
+mod tests;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -120,9 +122,9 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1, max: 9 },
         default: 3,
         unit: "nodes",
-        meaning: "N: how many nodes store each key.",
+        meaning: "N: how many nodes store each key of eventual and strong.",
         trade_off: "More copies survive more failures, but need more disk space and more messages \
-             per write.",
+             per write. While N is being lowered, reads may need more than R replicas.",
     },
     Spec {
         setting: Setting::ReadQuorum,
@@ -130,7 +132,7 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1, max: 9 },
         default: 2,
         unit: "nodes",
-        meaning: "R: how many replicas must answer a read.",
+        meaning: "R: how many replicas must answer a read of eventual; all, if there are fewer.",
         trade_off: "If R + W > N, a read sees the latest acknowledged write. With a smaller R, \
              reads are faster and work with more nodes down.",
     },
@@ -140,7 +142,8 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1, max: 9 },
         default: 2,
         unit: "nodes",
-        meaning: "W: how many nodes must have a write on disk before it is acknowledged.",
+        meaning: "W: how many replicas must have a write of eventual on disk before it is \
+             acknowledged; all, if there are fewer.",
         trade_off: "With a larger W, fewer writes are lost when disks fail. With a smaller W, \
              writes are faster and work with more nodes down.",
     },
@@ -152,9 +155,9 @@ pub const TABLE: [Spec; 25] = [
         unit: "",
         meaning: "Whether read repair comes before the answer: a read that finds stale replicas \
              first repairs enough of them for a quorum.",
-        trade_off: "If it is on, a read never returns older data than an earlier read, as long as \
-             R is a majority of N and at least W. If it is off, the first read after a failure is \
-             faster.",
+        trade_off: "With read_repair, a get then never returns older data than an earlier one, as \
+             long as R is a majority of N and at least W. If it is off, the first read \
+             after a failure is faster.",
     },
     Spec {
         setting: Setting::RequestTimeoutMs,
@@ -246,8 +249,9 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Switch,
         default: 0,
         unit: "",
-        meaning: "Whether other nodes stand in for owners that are down, and count towards R and \
-             W. They hand the writes over when the owners return.",
+        meaning: "Whether other nodes stand in for owners that are down. They count towards W, \
+             and towards R for the keys that they hold. They hand the writes over when the \
+             owners return.",
         trade_off: "If it is on, a key stays writable with most of its owners down, but a read may \
              miss the latest write even if R + W > N.",
     },
@@ -298,7 +302,7 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1 << 10, max: 1 << 30 },
         default: 64 << 20,
         unit: "bytes/s",
-        meaning: "How fast each node copies partitions to their new owners.",
+        meaning: "How fast each node copies partitions of eventual to their new owners.",
         trade_off: "At a higher rate, members join and leave sooner. A lower one leaves more of \
              the network and the disks to clients.",
     },
@@ -318,7 +322,8 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 2, max: 1_000 },
         default: 100,
         unit: "values",
-        meaning: "How many concurrent values a key may have before further ones are refused.",
+        meaning: "How many concurrent values and deletes a key may have before further ones are \
+             refused. Together, they may have 8 MiB.",
         trade_off: "A higher limit refuses fewer writes, but every read and write of the key \
              carries all of its values.",
     },
@@ -348,7 +353,7 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 1 << 10, max: 1 << 40 },
         default: 4 << 30,
         unit: "bytes",
-        meaning: "The most history that a node keeps for all strong shards together.",
+        meaning: "The most history that a node keeps. Each strong shard gets an equal part.",
         trade_off: "A higher limit keeps the history for its full time under more writes, but \
              needs more disk space.",
     },
@@ -368,7 +373,7 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 0, max: 1_000_000 },
         default: 20_000,
         unit: "keys",
-        meaning: "How many keys a transaction may compare, read or return.",
+        meaning: "How many keys a transaction that writes may compare, read or return.",
         trade_off: "A higher limit accepts larger transactions, but a node does nothing else while \
              it applies one.",
     },
@@ -608,86 +613,5 @@ impl SettingsDocument {
         at_least(Setting::GossipAllowedMs, 2 * interval);
         at_least(Setting::ElectionTimeoutMs, 5 * heartbeat);
         values
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alloc::string::ToString;
-
-    use super::*;
-
-    #[test]
-    fn each_setting_has_its_row_and_a_valid_default() {
-        for (index, spec) in TABLE.iter().enumerate() {
-            assert_eq!(spec.setting as usize, index, "{}", spec.name);
-            assert_eq!(spec.setting.check(spec.default), Ok(()));
-            assert_eq!(Setting::of_name(spec.name), Some(spec.setting));
-        }
-        assert_eq!(Settings::default().check_combination(), Ok(()));
-    }
-
-    #[test]
-    fn invalid_values_are_rejected_with_a_reason() {
-        let settings = Settings::default();
-        let error = settings.with(&[(Setting::ReadQuorum, 4)]).unwrap_err().to_string();
-        assert!(error.contains("read_quorum (4) cannot exceed replicas (3)"), "{error}");
-        let error = settings.with(&[(Setting::GossipIntervalMs, 5)]).unwrap_err().to_string();
-        assert!(error.contains("from 20 to 60000"), "{error}");
-        let both = [(Setting::ReadQuorum, 4), (Setting::Replicas, 5)];
-        assert!(settings.with(&both).is_ok());
-    }
-
-    #[test]
-    fn documents_merge_to_the_same_values_in_any_order() {
-        let mut left = SettingsDocument::default();
-        left.choose(&[(Setting::ReadQuorum, 1)], Stamp(5), NodeId(1));
-        let mut right = SettingsDocument::default();
-        right.choose(&[(Setting::ReadQuorum, 3)], Stamp(5), NodeId(2));
-        right.choose(&[(Setting::WriteQuorum, 1)], Stamp(4), NodeId(2));
-        let (mut a, mut b) = (left.clone(), right.clone());
-        assert_eq!(a.merge(&right, Wall(0)).len(), 2);
-        assert_eq!(b.merge(&left, Wall(0)).len(), 0);
-        assert_eq!(a, b);
-        assert_eq!(a.digest(), b.digest());
-        assert_eq!(a.values(3).get(Setting::ReadQuorum), 3);
-    }
-
-    #[test]
-    fn conflicting_choices_are_adjusted_to_valid_values() {
-        let mut document = SettingsDocument::default();
-        document.choose(&[(Setting::ReadQuorum, 3)], Stamp(1), NodeId(1));
-        assert_eq!(document.values(2).get(Setting::ReadQuorum), 2);
-        assert_eq!(document.values(3).get(Setting::ReadQuorum), 3);
-        let mut other = SettingsDocument::default();
-        other.choose(&[(Setting::RaftHeartbeatMs, 200)], Stamp(1), NodeId(2));
-        document.choose(&[(Setting::ElectionTimeoutMs, 500)], Stamp(1), NodeId(1));
-        document.merge(&other, Wall(0));
-        assert_eq!(document.values(3).check_combination(), Ok(()));
-    }
-
-    #[test]
-    fn a_new_choice_replaces_one_made_by_a_clock_that_was_ahead() {
-        let mut ahead = SettingsDocument::default();
-        ahead.choose(&[(Setting::ReadQuorum, 1)], Stamp(9_000), NodeId(9));
-        let mut here = ahead.clone();
-        here.choose(&[(Setting::ReadQuorum, 2)], Stamp(5), NodeId(1));
-        ahead.merge(&here, Wall(0));
-        assert_eq!(ahead.values(3).get(Setting::ReadQuorum), 2);
-        let mut forged = SettingsDocument::default();
-        forged.choose(&[(Setting::ReadQuorum, 3)], Stamp(u64::MAX), NodeId(9));
-        assert_eq!(here.merge(&forged, Wall(0)), []);
-    }
-
-    #[test]
-    fn the_latest_stamp_that_a_node_accepts_can_still_be_replaced() {
-        let now = Wall(1_800_000_000_000_000);
-        let stamps = (0..300).map(|years| Stamp::at(Wall(now.0 + years * 31_536_000_000_000)));
-        let latest = stamps.take_while(|stamp| stamp.is_plausible(now)).last().unwrap();
-        let mut here = SettingsDocument::default();
-        here.choose(&[(Setting::ReadQuorum, 1)], latest, NodeId(9));
-        let mut there = here.clone();
-        here.choose(&[(Setting::ReadQuorum, 3)], Stamp::at(now), NodeId(1));
-        assert_eq!(there.merge(&here, Wall(now.0 + 1_000)), [Setting::ReadQuorum]);
     }
 }

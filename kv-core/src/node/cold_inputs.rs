@@ -217,7 +217,7 @@ impl Work {
         matches!(
             message,
             Message::Export(ExportMessage::Read { .. })
-                | Message::Causal(CausalMessage::Copy { .. })
+                | Message::Causal(CausalMessage::Copy { .. } | CausalMessage::Page { .. })
                 | Message::Eventual(
                     EventualMessage::Scanning(Scanning::Scan { .. })
                         | EventualMessage::HandOffClock { .. }

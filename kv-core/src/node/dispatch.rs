@@ -4,17 +4,15 @@
 //! know whether it is a [detour](detours).
 
 use alloc::boxed::Box;
-use alloc::format;
-use alloc::string::ToString;
 
 use bytes::Bytes;
 
 use super::cold_inputs::{self, ColdInputs, Progress, Work};
 use super::metadata::{self, METADATA};
-use super::{Call, Halt, Node, inputs};
+use super::{Call, Node, halt, inputs, layout_switch};
 use crate::cluster::BadClaim;
 use crate::detours::{self, Change, Detours};
-use crate::eventual::Eventual;
+use crate::eventual::{Eventual, OBJECTS};
 use crate::gossip::Digest;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Frame;
@@ -26,7 +24,6 @@ use crate::model::message::detour::Load;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::{Envelope, Hello, Message};
-use crate::model::release::ClusterVersion;
 use crate::model::request::Request;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
@@ -57,9 +54,8 @@ impl Node {
         }
         match message {
             Message::Folder(check) => {
-                if self.with_witness(now, |it, env| it.on_check(env, sender, &check)) {
-                    self.halt_as_outdated(from);
-                }
+                self.with_witness(now, |it, env| it.on_check(env, sender, &check));
+                halt::follow_verdict(self, now);
             }
             Message::Cluster(message) => {
                 let work = Work::Message { cluster, sender, message: Message::Cluster(message) };
@@ -91,7 +87,7 @@ impl Node {
                 self.on_gossip(now, from, message, disk);
             }
             Message::Causal(message) if self.causal.proves_loss(&message) => {
-                self.halt_as_outdated(from);
+                halt::as_outdated(self, from, false);
             }
             Message::Eventual(_) | Message::Causal(_) | Message::Export(_) => {
                 if self.is_first_arrival(from, &message) {
@@ -195,20 +191,23 @@ impl Node {
         });
         let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
         let (epoch, mut lacks_users) = (layout.epoch, false);
+        let has_objects = || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));
         if is_before_recovery {
             self.send_layout(sender.node);
+        } else if self.cluster.note_other_cluster(now.mono, sender.node, &layout, has_objects) {
+            return;
         } else if let Some(adoption) = self.cluster.consider(layout) {
             // A later incarnation has run at this address, so the machine has returned to an earlier folder.
             let me = self.cluster.hello();
             let listed = adoption.layout.members.get(&me.node);
             if listed.is_some_and(|it| it.incarnation != me.incarnation && it.address == me.address)
             {
-                return self.halt_as_outdated(sender.node);
+                return halt::as_outdated(self, sender.node, false);
             }
             // While layouts are in doubt, the greater epoch proves nothing. A recovery ends the doubt.
             let is_new_era = self.cluster.layout().is_none_or(|it| it.eras != adoption.layout.eras);
             let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);
-            let is_adopted = may_adopt && self.adopt(now, adoption, disk);
+            let is_adopted = may_adopt && layout_switch::adopt(self, now, adoption, disk);
             lacks_users = !is_adopted && !has_same_users;
         }
         if !lacks_users {
@@ -301,30 +300,6 @@ impl Node {
             self.out.send(node, None, LogPosition::START, GossipMessage::Released);
         }
     }
-
-    /// Halts if the cluster has a version that this release does not know. That happens if a node returns to its
-    /// earlier release while the upgrade is being finalized. Returns whether the node may go on.
-    pub(super) fn check_version(&mut self, version: ClusterVersion) -> bool {
-        let release = &self.cluster.hello().release;
-        let is_supported = version <= release.newest;
-        if !is_supported {
-            let name = &release.name;
-            let reason =
-                format!("the cluster has version {version}, which release {name} does not support");
-            self.halt_with(Halt::TooOld, &reason);
-        }
-        is_supported
-    }
-
-    /// Halts because a message of another node has proved that the data folder is outdated.
-    pub(super) fn halt_as_outdated(&mut self, by: NodeId) {
-        let (event, layout) = (EventKind::Outdated { by }, self.cluster.layout());
-        let name = |node: NodeId| match self.witness.peer(node) {
-            Some(peer) => crate::text::line(&peer.name),
-            None => layout.map_or_else(|| node.to_string(), |it| it.name_of(node)),
-        };
-        self.halt(Halt::Outdated, event.describe(name), event);
-    }
 }
 
 // Links.
@@ -379,6 +354,7 @@ impl Node {
             });
             self.cluster.on_hello(&peer);
             self.with_witness(now, |it, env| it.on_link_up(env, peer));
+            halt::follow_verdict(self, now);
         } else {
             self.out.event(EventKind::LinkDown(node));
             self.with_witness(now, |it, env| it.on_link_down(env, node, disk));
@@ -416,8 +392,11 @@ impl Node {
         }
         let member = self.cluster.has_member(peer.replica());
         let is_elsewhere = peer.cluster != self.cluster.hello().cluster;
-        if member && !is_elsewhere && !self.check_version(peer.version) {
+        if member && !is_elsewhere && !halt::check_version(self, peer.version) {
             return;
+        }
+        if self.is_in_other_cluster(&peer) && !member {
+            self.send_layout(node); // So that both sides know which cluster is the older one.
         }
         self.cluster.link(peer, true);
         self.cluster.on_link_up(now.mono, node, &mut self.out);

@@ -7,7 +7,7 @@ use super::readiness::is_behind;
 use super::{Node, PeerView};
 use crate::cluster::claims_place;
 use crate::health::{Disagreement, GroupReport, MemberReport};
-use crate::model::id::{Replica, ShardId};
+use crate::model::id::{GroupId, Replica, ShardId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
@@ -23,10 +23,11 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
     let detour =
         |peer: &PeerView| (name(peer), peer.detour.iter().map(|it| layout.name_of(*it)).collect());
     let silence = |peer: &PeerView| (name(peer), peer.silent.map_or(0, Micros::as_millis));
-    let disagreements = view.disagreements.iter().map(|(group, &agreement)| Disagreement {
-        shard: ShardId::of_group(*group).map(|shard| shard.0),
-        agreement,
-    });
+    let is_own = |id: GroupId| !groups.get(id).is_some_and(Group::has_inherited_conflict);
+    let disagreements =
+        view.disagreements.iter().filter(|(id, _)| is_own(**id)).map(|(group, &agreement)| {
+            Disagreement { shard: ShardId::of_group(*group).map(|shard| shard.0), agreement }
+        });
     let votes = |group: &Group| group.membership().is_voter(group.me());
     let voting = groups.iter().zip(&view.groups).filter(|(it, _)| votes(it));
     let is_copying = layout.causal.shard_of(view.node).is_some()
@@ -66,13 +67,26 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         namesakes: cluster.namesakes(now),
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
         in_other_clusters: elsewhere.map(|it| it.name.clone()).collect(),
+        older_cluster: cluster.older_cluster(),
+        strays: node.witness.strays().map(|peer| crate::text::line(&peer.name)).collect(),
+        refilling: node.is_refilling,
+        lossy_links: gossip.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),
         ..MemberReport::default()
     }
 }
 
 fn group(view: &GroupView, layout: &Layout, is_behind: bool) -> GroupReport {
-    let names =
-        |replicas: &BTreeSet<Replica>| replicas.iter().map(|it| layout.name_of(it.node)).collect();
+    // While a new incarnation replaces the former one, it must not count for both.
+    let name = |it: &Replica| match view
+        .membership
+        .voters
+        .iter()
+        .any(|new| new.node == it.node && new != it)
+    {
+        true => format!("{} (former)", layout.name_of(it.node)),
+        false => layout.name_of(it.node),
+    };
+    let names = |replicas: &BTreeSet<Replica>| replicas.iter().map(name).collect();
     GroupReport {
         shard: ShardId::of_group(view.group).map(|shard| shard.0),
         term: view.term.0,

@@ -35,6 +35,11 @@ pub(super) fn reason_to_refuse(
             Some(_) => Unavailable::Removed.into(),
         });
     }
+    if let Some(member) = cluster.older_cluster()
+        && !matches!(request, Request::Admin(_))
+    {
+        return Some(Unavailable::SecondCluster { member: member.into() }.into());
+    }
     match (checks.agreement(METADATA), request) {
         (_, Request::Admin(AdminRequest::TrustReplica(_) | AdminRequest::Compact)) => None,
         // An operator must still be able to read the status, and to choose a replica.

@@ -40,7 +40,7 @@ impl Node {
     #[must_use]
     pub fn addresses(&self) -> Vec<(NodeId, String)> {
         let me = self.cluster.hello().node;
-        let members = self.cluster.membership().into_iter().flat_map(|layout| &layout.members);
+        let members = self.cluster.layout_to_dial().into_iter().flat_map(|layout| &layout.members);
         members
             .filter(|(node, _)| **node != me)
             .map(|(node, member)| (*node, member.address.clone()))

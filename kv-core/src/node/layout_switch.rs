@@ -1,27 +1,101 @@
-//! What a switch from the `known` layout to a new one writes and reports. [`Node::adopt`](super::Node::adopt) makes it.
+//! The switch from the `known` layout to a new one, which concerns all protocols.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::metadata;
+use super::{Halt, METADATA, Node, SettingsInForce, halt, metadata, opening};
+use crate::causal::Causal;
 use crate::cluster::{Adoption, Cluster};
+use crate::eventual::Eventual;
 use crate::format::keys;
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, Replica};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
+use crate::model::settings::SettingsDocument;
+use crate::model::time::Now;
 use crate::outbox::Outbox;
 use crate::raft::groups::Groups;
 use crate::storage::Batch;
+use crate::storage::disk::Disk;
+use crate::strong::{self, Strong};
+
+/// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
+/// if the disk is full. The layout will arrive again.
+pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dyn Disk) -> bool {
+    if !halt::check_version(node, adoption.layout.version) {
+        return false;
+    }
+    let mut batch = batch(node.cluster.layout(), &adoption);
+    node.cluster.keep_promise(&adoption, &mut batch);
+    let is_readmitted = node.cluster.waits_for_readmission();
+    let is_new_era = node.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
+    let group = (adoption.switched || is_new_era).then(|| {
+        let (layout, entropy) = (&adoption.layout, node.rng.any());
+        node.with_metadata(now, |_, env| metadata::begin(env, layout, entropy, &mut batch))
+    });
+    if adoption.switched {
+        node.with_strong(now, disk, |it, env| it.forget_shards(env, &mut batch));
+    }
+    let founds = adoption.switched && is_founder(&adoption.layout, node.replica());
+    let shards = node.with_strong_in(now, Some(&adoption.layout), disk, |_, env| {
+        if founds { strong::create_shards(env, &mut batch) } else { Vec::new() }
+    });
+    let Ok(at) = node.store.apply_always(&batch, disk) else { return false };
+    if let Some(mut group) = group {
+        group.written(at);
+        node.groups.remove(METADATA);
+        node.groups.insert(group);
+    }
+    node.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
+        strong.insert_shards(env, shards.unwrap_or_default(), at);
+    });
+    let (layout, switched) = (adoption.layout.clone(), adoption.switched);
+    let newcomers = newcomers(&layout, &node.cluster, &node.groups);
+    node.out.send_as_member_of(layout.cluster, at);
+    if switched && node.cluster.layout().is_some() {
+        node.gossip.replace_document(SettingsDocument::default());
+    }
+    report(node.cluster.layout(), &adoption, node.replica().node, &mut node.out);
+    node.cluster.adopted(now, adoption, at, &mut node.out);
+    if is_readmitted && let Err(error) = opening::open_shards(node, now, disk) {
+        node.halt_with(Halt::Disk, &error);
+        return true;
+    }
+    node.is_refilling |= layout.is_refilling(node.replica().node);
+    node.note_users(now, switched);
+    for newcomer in newcomers {
+        // Sent right behind the layout, so that the new member uses no other settings.
+        node.gossip.send_settings(newcomer, false, &mut node.out);
+    }
+    node.metadata.request_review();
+    node.with_settings(now, SettingsInForce::refresh);
+    node.gossip.adopt(now, &layout, &node.settings);
+    tell_keyspaces(node, now, disk);
+    true
+}
+
+fn tell_keyspaces(node: &mut Node, now: Now, disk: &mut dyn Disk) {
+    if node.cluster.membership().is_some() {
+        node.with_eventual(now, disk, Eventual::on_layout);
+        node.with_causal(now, disk, Causal::on_layout);
+        node.with_strong(now, disk, Strong::on_layout);
+    } else {
+        node.gossip.stop();
+        node.cold_inputs.give_up_all(&mut node.out);
+        node.eventual.leave(&mut node.out);
+        node.strong.leave(&mut node.out);
+        node.causal.leave(&mut node.out);
+    }
+}
 
 /// Stores the layout, and removes what belongs to the time before its cluster.
-pub(super) fn batch(known: Option<&Layout>, adoption: &Adoption) -> Batch {
+fn batch(known: Option<&Layout>, adoption: &Adoption) -> Batch {
     let mut batch = Batch::default();
     batch.put_record(keys::LAYOUT, &adoption.layout);
     if adoption.switched && known.is_some() {
         batch.remove(keys::SETTINGS);
     }
     if adoption.switched {
-        batch.remove(keys::PROMISE);
         batch.remove(keys::RESTORE);
     }
     batch
@@ -32,7 +106,7 @@ pub(super) fn is_founder(layout: &Layout, me: Replica) -> bool {
     layout.at == FOUNDED_AT && layout.founder == me.node
 }
 
-pub(super) fn report(known: Option<&Layout>, adoption: &Adoption, me: NodeId, out: &mut Outbox) {
+fn report(known: Option<&Layout>, adoption: &Adoption, me: NodeId, out: &mut Outbox) {
     let layout = &adoption.layout;
     if adoption.switched && layout.founder != me {
         out.event(EventKind::Joined(layout.cluster));
@@ -54,7 +128,7 @@ pub(super) fn report(known: Option<&Layout>, adoption: &Adoption, me: NodeId, ou
 }
 
 /// The members that a layout adds, if this node leads the metadata group and is linked to them.
-pub(super) fn newcomers(layout: &Layout, cluster: &Cluster, groups: &Groups) -> Vec<NodeId> {
+fn newcomers(layout: &Layout, cluster: &Cluster, groups: &Groups) -> Vec<NodeId> {
     let leads = metadata::is_leader(groups);
     let linked = cluster.linked();
     let new = |node: &NodeId, incarnation| {

@@ -4,27 +4,26 @@
 //! of that durable, so an interrupted recovery has changed nothing. When the node runs again, it recovers the shards
 //! that need it.
 //!
-//! An outdated folder, such as one whose log is cut at its damage, may have lost votes and counters that other nodes rely on. So the node then goes on
-//! as a new incarnation.
+//! A folder that is [renewed](super::renewal), or whose log is cut at its damage, goes on as a new incarnation.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use thiserror::Error;
 
-use super::OpenError;
 use super::metadata::{self, METADATA};
 use super::opening::{check_version, read};
+use super::{OpenError, renewal};
 use crate::cluster::recovery;
-use crate::format::keys::{IDENTITY, LAYOUT, PAST};
+use crate::format::check::{StopReason, StoppedReplica};
+use crate::format::keys::{IDENTITY, LAYOUT};
 use crate::format::node::Identity;
 use crate::model::error::RequestError;
 use crate::model::id::{Incarnation, Index, LogPosition, NodeId, Replica, ShardId, Term};
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::release::Release;
-use crate::model::ring::layout::Layout;
+use crate::model::ring::layout::{Layout, Member};
 use crate::model::time::Mono;
-use crate::outdated_detection::is_log_outdated;
 use crate::raft::{self, Group, Limits, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{Batch, Damage, Store, StoreOptions};
@@ -44,6 +43,8 @@ pub struct Survivor {
     pub damage: Option<(Damage, u64)>,
     /// Whether the folder lacks something that others rely on.
     is_outdated: bool,
+    /// The shards in which it has another history than the other members.
+    diverged: Vec<ShardId>,
     store: Store,
     identity: Identity,
     /// The end of the log of the metadata group, with the latest term that the node knows.
@@ -84,6 +85,7 @@ impl Survivor {
         let (identity, mut layout) = identity.zip(layout).ok_or(RecoveryError::NotMember)?;
         let me =
             Replica { node: NodeId::of_name(&identity.name), incarnation: identity.incarnation };
+        let is_renewed = layout.is_member(me.node, Member::GIVEN_UP);
         let (mut end, mut membership) =
             (EntryId { term: Term(1), index: layout.at }, Membership::default());
         if let Some(opened) = Opened::read(METADATA, me, &store, disk).map_err(OpenError::from)? {
@@ -96,29 +98,47 @@ impl Survivor {
             end = EntryId { term: opened.state().0, index: log.last().index.max(layout.at) };
             membership = Membership::clone(log.membership().1);
         }
-        if !layout.is_member(me.node, me.incarnation) {
+        if !is_renewed && !layout.is_member(me.node, me.incarnation) {
             return Err(RecoveryError::NotMember);
         }
         if let Some(member) = layout.members.get_mut(&me.node) {
             member.release = release.clone();
         }
-        let mut shards = Vec::new();
-        for group in Opened::list(&store, disk).map_err(OpenError::from)? {
+        let (mut shards, mut diverged) = (Vec::new(), Vec::new());
+        for (shard, opened) in renewal::shards(me, &store, disk)? {
             // A replica that has never received a snapshot has no keys.
-            let opened = Opened::read(group, me, &store, disk).map_err(OpenError::from)?;
             if opened.is_some_and(|opened| Index(0) < opened.log().last().index) {
-                shards.extend(ShardId::of_group(group));
+                shards.push(shard);
+                let stopped =
+                    read(&mut store, disk, &StoppedReplica::key(shard.group()), "a check")?;
+                if is_renewed
+                    && let Some(StoppedReplica { reason: StopReason::Conflicts { .. }, .. }) =
+                        stopped
+                {
+                    diverged.push(shard);
+                }
             }
         }
-        let starts = read(&mut store, disk, PAST, "the record of earlier starts").ok().flatten();
-        let is_outdated = damage.is_some()
-            || starts.is_some_and(|it| is_log_outdated(&it, identity.boot, &store, disk));
-        Ok(Self { layout, membership, me, shards, damage, is_outdated, store, identity, end })
+        let is_outdated =
+            is_renewed || damage.is_some() || renewal::has_outdated_log(&mut store, disk);
+        Ok(Self {
+            layout,
+            membership,
+            me,
+            shards,
+            damage,
+            is_outdated,
+            diverged,
+            store,
+            identity,
+            end,
+        })
     }
 
-    /// Treats the folder as outdated even if it is intact, because another node has proved that it is.
-    pub fn mark_outdated(&mut self) {
-        self.is_outdated = true;
+    /// Whether the node has run on an outdated folder. A recovery here chooses its history of `strong`.
+    #[must_use]
+    pub fn has_diverged(&self) -> bool {
+        !self.diverged.is_empty()
     }
 
     /// Whether the node cannot go on as the incarnation that it was.
@@ -142,6 +162,7 @@ impl Survivor {
             &self.layout,
             Replica { incarnation, ..self.me },
             keep,
+            &self.diverged,
             entropy,
         )?;
         Ok(Layout { at: self.end.index.next(), ..layout })
@@ -150,7 +171,7 @@ impl Survivor {
     /// Makes the node the only voter of the metadata group, and removes all other members except those to keep.
     /// `entropy` must be random.
     pub fn recover(
-        self,
+        mut self,
         keep: &BTreeSet<NodeId>,
         entropy: u64,
         disk: &mut dyn JobDisk,
@@ -164,6 +185,9 @@ impl Survivor {
         Group::remove(METADATA, &mut batch);
         Group::open(opened.in_era(layout.era()), Limits::default(), entropy, Mono(0))
             .write(&mut batch);
+        if self.is_outdated {
+            renewal::end_incarnation(&mut self.store, &*disk, true, &mut batch)?;
+        }
         batch.put_record(LAYOUT, &layout);
         batch.put_record(IDENTITY, &Identity { incarnation: me.incarnation, ..self.identity });
         Ok(self.store.replace_log(&batch, disk)?)

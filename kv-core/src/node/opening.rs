@@ -6,6 +6,7 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::fmt;
 
 use serde::de::DeserializeOwned;
@@ -32,7 +33,7 @@ use crate::model::message::Hello;
 use crate::model::message::folder::Start;
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::PARTITIONS;
-use crate::model::ring::layout::{Layout, SHARDS};
+use crate::model::ring::layout::{Layout, Member, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::outbox::Outbox;
@@ -78,7 +79,7 @@ pub enum OpenError {
     },
     /// A backup was loaded only in part. Nothing changed.
     RestoreInterrupted,
-    /// The folder has lost durable data, for this reason, and other members can replace it. The shell must go on as
+    /// The folder has lost durable data, for this reason, and its node has other members. The shell must go on as
     /// after [`Halt::Outdated`](super::Halt::Outdated).
     Outdated(String),
 }
@@ -138,7 +139,7 @@ impl core::error::Error for OpenError {}
 
 impl OpenError {
     /// What the folder has lost, if that is the problem. A disk that cannot be read at the moment has lost nothing.
-    fn loss(&self) -> Option<String> {
+    pub(super) fn loss(&self) -> Option<String> {
         match self {
             Self::Storage(storage::OpenError::Damaged(damage)) => Some(damage.to_string()),
             Self::Storage(storage::OpenError::RootDamaged) => {
@@ -187,8 +188,10 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let (mut store, recovery) = Store::open(boot.storage, disk).map_err(OpenError::Storage)?;
     let mut rng = Rng::new(boot.entropy);
     let identity = identify(&mut store, &*disk, &boot.name, &mut rng)?;
-    let layout: Option<Layout> = read(&mut store, &*disk, LAYOUT, "the layout")?;
+    let me = NodeId::of_name(&boot.name);
+    let mut layout: Option<Layout> = read(&mut store, &*disk, LAYOUT, "the layout")?;
     check_version(layout.as_ref(), &boot.release)?;
+    let former = layout.take_if(|layout| layout.is_member(me, Member::GIVEN_UP));
     let restored = restored(&mut store, &*disk)?;
     let document: SettingsDocument =
         read(&mut store, &*disk, SETTINGS, "the settings")?.unwrap_or_default();
@@ -196,7 +199,6 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let (record, at) = record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
 
     let Identity { incarnation, boot: count, .. } = identity;
-    let me = NodeId::of_name(&boot.name);
     let mut out = Outbox::new(me, incarnation, now);
     out.hold_messages_until(at);
     if let Some(layout) = &layout {
@@ -218,7 +220,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         early_requests: EarlyRequests::default(),
         cold_inputs: ColdInputs::default(),
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
-        cluster: Cluster::new(now, hello, boot, rng.any(), layout),
+        cluster: Cluster::new(now, hello, boot, rng.any(), layout).after_renewal(former),
         eventual: Eventual::new(me, incarnation, count, counters, clocks),
         strong: Strong::new(me, incarnation, count, now.mono),
         causal: Causal::new(me, incarnation, count),
@@ -238,6 +240,8 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         upkeep: Upkeep::new(now.mono),
         pins: Pins::new(me, correlation),
         admin: Admin::new(correlation),
+        opened_logs: Vec::new(),
+        is_refilling: false,
         halted: None,
     };
     if let Some((description, has_causal_keys)) = &restored {
@@ -330,7 +334,13 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), Ope
         let limits = metadata::limits(&node.settings, Some(layout));
         node.groups.insert(raft::Group::open(opened, limits, node.rng.any(), now.mono));
     }
+    open_shards(node, now, disk)
+}
+
+/// Opens the shards in the store. A node with a renewed folder does that when it is admitted.
+pub(super) fn open_shards(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), OpenError> {
     node.with_strong(now, disk, |strong, env| strong.open(env)).transpose()?;
+    node.opened_logs = super::halt::ends_of_logs(&node.groups);
     Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }
 
@@ -355,6 +365,7 @@ fn resume(
     node.cluster.resume(promise, at);
     node.gossip.document_written(at);
     node.note_users(now, true);
+    node.is_refilling = super::readiness::is_refilling(node);
     if let Some(layout) = node.cluster.membership().cloned() {
         node.gossip.adopt(now, &layout, &node.settings);
         node.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
@@ -365,7 +376,7 @@ fn resume(
         let replicas = node.settings.get(Setting::Replicas);
         let adoption = node.cluster.seek_membership(now, entropy, replicas, &mut node.out);
         if let Some(adoption) = adoption {
-            node.adopt(now, adoption, disk);
+            super::layout_switch::adopt(node, now, adoption, disk);
         }
     }
     node.settle(now, true, disk);

@@ -8,11 +8,12 @@ use alloc::format;
 
 use thiserror::Error;
 
-use super::{Node, NodeView};
+use super::{METADATA, Node, NodeView};
 use crate::gossip::Gossip;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Code;
 use crate::model::id::{GroupId, NodeId, ShardId};
+use crate::model::message::raft::Membership;
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
 use crate::raft::Group;
@@ -42,10 +43,12 @@ pub enum NotReady {
     Disconnected { reached: usize, members: usize },
     #[error("this node reaches too few members, and links are refused: {reason}")]
     Refused { reason: Box<str> },
-    #[error(
-        "other members have founded a second cluster; keep all data folders, and see kv status"
-    )]
+    #[error("the listed nodes are in two clusters; keep all data folders, and see kv status")]
     TwoClusters,
+    #[error(
+        "this node has lost data, and does not have its copies and votes back yet; if this lasts, see kv status"
+    )]
+    Refilling,
     #[error(
         "a round trip from this node to {to} takes nearly as long as a request may; check the network, and use another node"
     )]
@@ -75,7 +78,9 @@ impl NotReady {
             | Self::Refused { .. }
             | Self::TwoClusters
             | Self::TooFar { .. } => Code::NoQuorum,
-            Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => Code::CatchingUp,
+            Self::Refilling | Self::MetadataBehind | Self::ShardBehind(_) | Self::CausalBehind => {
+                Code::CatchingUp
+            }
             Self::UsersUnconfirmed => Code::NoLeader,
             Self::ReplicaDiffers(_) => Code::DataUnreadable,
         }
@@ -114,6 +119,9 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if condition.is_stalled() {
         return Err(NotReady::DiskStalled);
     }
+    if cluster.older_cluster().is_some() {
+        return Err(NotReady::TwoClusters);
+    }
     let reachable = gossip.reachable();
     let (reached, members) = (reachable.len(), layout.members.len());
     if 2 * reached < members {
@@ -121,6 +129,9 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
             Some(_) => NotReady::TwoClusters,
             None => NotReady::Disconnected { reached, members },
         });
+    }
+    if node.is_refilling {
+        return Err(NotReady::Refilling);
     }
     if let Some(member) = out_of_reach(node, members) {
         return Err(NotReady::TooFar { to: layout.name_of(member).into() });
@@ -140,6 +151,25 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
         return Err(NotReady::UsersUnconfirmed);
     }
     Ok(())
+}
+
+/// Whether a node has come back as a new incarnation, and lacks a copy or a vote that it should have.
+pub(super) fn is_refilling(node: &Node) -> bool {
+    let (me, Some(layout)) = (node.replica(), node.cluster.membership()) else { return false };
+    let has_former_voter = |group: &Group| {
+        let Membership { voters, outgoing, .. } = group.membership();
+        voters.iter().chain(outgoing).any(|voter| voter.node == me.node && *voter != me)
+    };
+    let lacks_part = || {
+        let metadata = node.groups.get(METADATA).and_then(Group::settled_membership);
+        metadata.is_none_or(|it| !it.contains(me))
+            || layout.shards.iter().any(|it| !it.settled && it.replicas.contains(&me.node))
+            || layout.causal.shard_of(me.node).is_some()
+                && !layout.causal.progress.contains_key(&me.node)
+    };
+    layout.is_refilling(me.node)
+        || node.groups.iter().any(has_former_voter)
+        || node.is_refilling && lacks_part()
 }
 
 /// A member that this node needs, and whose link is up but too slow for a request, while other nodes do better.

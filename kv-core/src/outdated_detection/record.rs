@@ -51,6 +51,16 @@ impl Record {
         Past { starts: self.starts.clone(), seq: store.last_seq() }
     }
 
+    /// Whether a mark is from a process that ran on this folder.
+    pub(super) fn has_start_of(&self, mark: Mark) -> bool {
+        self.starts.iter().any(|start| start.id == mark.start)
+    }
+
+    /// How many starts, including this one, are known to have come after the folder lost a mark.
+    pub(super) fn starts_without(&self, mark: Mark) -> usize {
+        self.starts.iter().filter(|start| mark.boot <= start.boot && start.id != mark.start).count()
+    }
+
     /// The newest batch on which anything that the node sends now may depend.
     #[must_use]
     pub fn announced(&self, store: &Store) -> u64 {

@@ -53,6 +53,12 @@ impl Group {
         self.core.has_conflict
     }
 
+    /// Whether this replica has a conflict, and is what an earlier incarnation of its node has left.
+    #[must_use]
+    pub fn has_inherited_conflict(&self) -> bool {
+        self.core.has_conflict && !self.membership().contains(self.core.me)
+    }
+
     /// Whether a snapshot was requested with [`Self::request_snapshot`], and has not arrived.
     #[must_use]
     pub fn awaits_snapshot(&self) -> bool {

@@ -183,6 +183,12 @@ impl Opened {
         self.group
     }
 
+    /// The era of the replica.
+    #[must_use]
+    pub fn era(&self) -> Era {
+        self.era
+    }
+
     /// The term, and the vote in it.
     #[must_use]
     pub fn state(&self) -> (Term, Option<Replica>) {

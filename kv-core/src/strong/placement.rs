@@ -165,6 +165,8 @@ impl Placement {
             let placement = env.layout.shards.get(shard.0 as usize);
             !is_assigned && placement.is_some_and(|placement| placement.settled)
         });
+        // The assigned members may have lost their folders, too. This node's refill ends only once they are back.
+        let to_leave = to_leave.filter(|_| !env.layout.is_refilling(env.me.node));
         for shard in to_leave.collect::<Vec<_>>() {
             let Some(group) = env.groups.touch(shard.group()) else { continue };
             if !self.dismissed.contains(&shard) && group.membership().is_voter(group.me()) {
@@ -216,6 +218,7 @@ impl Placement {
         batch.remove(state_location::stream_key(shard));
         batch.remove(commits::commit_key(shard));
         env.groups.remove(shard.group());
+        env.checks.forget(shard.group(), batch);
         state_location::remove_state(shard, batch);
         env.store.note_dead_range();
         self.dismissed.remove(&shard);

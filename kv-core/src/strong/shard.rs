@@ -42,6 +42,7 @@ use crate::model::id::{Index, ShardId};
 use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::Entry;
+use crate::model::request::strong::Condition;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
 use crate::raft::{Group, ReadId};
@@ -220,8 +221,16 @@ impl Shards {
             {
                 let Some((change, size)) = change_of(correlation) else { continue };
                 bytes += size;
+                let effort = match &change {
+                    Change::Write { operations, .. }
+                        if operations.iter().all(|it| it.condition == Condition::Any) =>
+                    {
+                        Effort::of(env.settings).at_least_usual()
+                    }
+                    _ => Effort::of(env.settings),
+                };
                 let command = Command { stamp, keeps_history, change }
-                    .encode_with(first_portion(env), Effort::of(env.settings));
+                    .encode_with(first_portion(env), effort);
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

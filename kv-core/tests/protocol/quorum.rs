@@ -10,7 +10,7 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
 use super::calls::{
-    get, is_fetch, is_hand_off, is_store, is_written, put, set, values, with, with_quorums,
+    delete, get, is_fetch, is_hand_off, is_store, is_written, put, set, values, with, with_quorums,
 };
 use super::net::{Net, id};
 
@@ -30,6 +30,21 @@ fn a_read_finds_the_last_write_while_replicas_are_removed() {
         assert!(layout.replicas == 1 && layout.moving.is_some());
     }
     assert_eq!(values(&net.ask(2, get("k"))), ["v"]);
+}
+
+#[test]
+fn a_put_does_without_silent_readers_and_keeps_what_it_has_not_seen() {
+    let mut net = Net::cluster(3);
+    net.change(0, set(&[(Setting::ReadQuorum, 3), (Setting::WriteQuorum, 1)]));
+    net.run(1_000);
+    net.hold(is_store);
+    net.write(2, put("k", "unseen"));
+    net.hold(|it| is_store(it) || is_fetch(it));
+    net.write(0, put("k", "new"));
+    let error = net.ask(0, delete("k")).unwrap_err().to_string();
+    assert!(error.contains("a delete without a context must first read 3"), "{error}");
+    net.release();
+    assert_eq!(values(&net.ask(1, get("k"))), ["new", "unseen"]);
 }
 
 #[test]

@@ -52,6 +52,7 @@ pub(super) struct InitArgs {
 /// What all hosts share.
 struct Cluster<'a> {
     args: &'a InitArgs,
+    is_new: bool,
     authority: Authority,
     secret: String,
     password: String,
@@ -144,6 +145,7 @@ impl<'a> Cluster<'a> {
         Ok(Self {
             args,
             also,
+            is_new,
             authority: Authority::open(&args.dir, is_new)?,
             secret: secret?,
             password: password?,
@@ -163,6 +165,12 @@ impl<'a> Cluster<'a> {
             "KV_NAME={host}\nKV_LISTEN=0.0.0.0:{PORT}\nKV_CLUSTER={members}\nKV_SECRET_FILE=/etc/kv/{SECRET}\n\
              KV_TLS_CERT=/etc/kv/node.pem\nKV_TLS_KEY=/etc/kv/node.key\nKV_TLS_CLIENT_CA=/etc/kv/ca.pem\n"
         );
+        // Hosts that are added later could found a second cluster among themselves.
+        let earlier = fs::read_to_string(folder.join("etc/kv.env"));
+        if !self.is_new && !earlier.is_ok_and(|options| !options.contains("KV_JOIN=")) {
+            let all = Vec::from_iter(hosts.iter().map(|host| format!("{host}:{PORT}")));
+            options += &format!("KV_JOIN={}\n", all.join(","));
+        }
         let mut files = vec![
             (SECRET, self.secret.clone()),
             ("ca.pem", fs::read_to_string(dir.join("ca.pem"))?),
@@ -176,6 +184,10 @@ impl<'a> Cluster<'a> {
         }
         files.push(("kv.env", options));
         create_folder(&folder.join("etc"))?;
+        // This host may have been the first in an earlier run.
+        [PASSWORD, "backup.env"]
+            .iter()
+            .try_for_each(|name| remove(&folder.join("etc").join(name)))?;
         files
             .iter()
             .try_for_each(|(name, text)| write_private(&folder.join("etc").join(name), text))?;

@@ -18,6 +18,7 @@ pub(super) struct Opening {
     boot: Boot,
     /// If the user has chosen no name, the one in the folder counts. The host name of a container changes.
     has_chosen_name: bool,
+    only_joins: bool,
     data: PathBuf,
     restore: Option<Restore>,
     /// The addresses of the other nodes that the options name.
@@ -35,6 +36,7 @@ impl Opening {
         Self {
             boot,
             has_chosen_name: config.name.is_some(),
+            only_joins: config.only_joins,
             data: data.to_owned(),
             restore: backup.map(|backup| Restore::new(backup, data)),
             peers: config
@@ -51,6 +53,7 @@ impl Opening {
             FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
             _ => Exit::failed(error.to_string()),
         })?;
+        outdated_restart::finish(&self.data, &mut disk)?;
         let restorer = match &self.boot.founding {
             Founding::Listed { nodes } if self.restore.is_some() => {
                 nodes.first().filter(|first| **first != self.boot.name).cloned()
@@ -66,6 +69,9 @@ impl Opening {
             self.boot.founding = Founding::Join;
         } else if let Some(restore) = &restore {
             restore.load((&self.boot, &self.peers), clock.now().wall, &mut disk)?;
+        }
+        if self.only_joins {
+            self.boot.founding = Founding::Join;
         }
         let outdated = OutdatedFiles::latest(&self.data);
         if outdated.is_some() {
@@ -98,7 +104,7 @@ impl Opening {
             opened => opened,
         };
         opened.map_err(|error| match error {
-            OpenError::Outdated(reason) => outdated_restart::renew(&self.data, &reason),
+            OpenError::Outdated(reason) => outdated_restart::renew(&self.data, &reason, false),
             // The error names a segment by its number, which is also the name of its file.
             _ => Exit::failed(format!(
                 "the data folder {} cannot be used: {error}",

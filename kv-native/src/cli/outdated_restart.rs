@@ -1,4 +1,4 @@
-//! What `kv node` does if its data folder is outdated: it sets the files aside, and starts again.
+//! What `kv node` does if its data folder is outdated: it starts again, and renews the folder.
 
 use std::env;
 use std::os::unix::process::CommandExt;
@@ -8,13 +8,13 @@ use std::process::Command;
 use tracing::warn;
 
 use super::Exit;
-use crate::server::disk::OutdatedFiles;
+use crate::server::disk::{FileDisk, OutdatedFiles};
 use crate::server::log;
 
 /// Replaces this process by one that starts as a new incarnation. That also ends all threads which use the old files.
 /// Returns only if it fails.
-pub(super) fn renew(data: &Path, reason: &str) -> Exit {
-    if let Err(exit) = announce(data, reason) {
+pub(super) fn renew(data: &Path, reason: &str, has_diverged: bool) -> Exit {
+    if let Err(exit) = announce(data, reason, has_diverged) {
         return exit;
     }
     log::flush();
@@ -25,24 +25,29 @@ pub(super) fn renew(data: &Path, reason: &str) -> Exit {
         Err(error) => error,
     };
     Exit::failed(format!(
-        "the node must begin anew, because {reason}, but cannot restart itself: {error}. Start it again"
+        "the node must renew its folder, because {reason}, but cannot restart itself: {error}. Start it again"
     ))
 }
 
-/// Makes the next start set the files aside.
-pub(super) fn announce(data: &Path, reason: &str) -> Result<(), Exit> {
-    OutdatedFiles::announce(data, reason).map_err(|error| {
+/// Makes the next start renew the folder.
+pub(super) fn announce(data: &Path, reason: &str, has_diverged: bool) -> Result<(), Exit> {
+    OutdatedFiles::announce(data, reason, has_diverged).map_err(|error| {
         Exit::failed(format!(
-            "the node must not use its files, because {reason}, but cannot set them aside: {error}. Move {} away, and start the node with an empty folder and --join",
+            "the node must not use its files, because {reason}, but cannot note that: {error}. Make room in {}, and start the node while the other members run",
             data.display()
         ))
     })
 }
 
+/// Renews the folder if an earlier start has found it outdated.
+pub(super) fn finish(data: &Path, disk: &mut FileDisk) -> Result<(), Exit> {
+    OutdatedFiles::finish(data, disk).map_err(|error| Exit::failed(format!("the outdated folder {} cannot be renewed: {error}; nothing was lost. Check the disk and its free space, and try again", data.display())))
+}
+
 /// Tells the operator why the node is not a member yet.
 pub(super) fn explain(files: &OutdatedFiles) {
     warn!(
-        "this node has lost data that it had acknowledged ({}). Its old files are in {}. It joins its cluster as a new incarnation, and copies its data from the others. If it keeps waiting, start all other members: they may have writes that it has lost. If that does not help, see \"Outdated folder\" in the runbook",
+        "this node has lost data that it had acknowledged ({}). It keeps the rest, with a copy in {}, and joins its cluster as a new incarnation. If it keeps waiting, kv status says what to do",
         files.reason(),
         files.path.display()
     );

@@ -1,10 +1,9 @@
 //! `kv recover`: lets a stopped node go on without the majority of its cluster, or with a damaged log.
 
-mod copy;
-
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use clap::Args;
 use kv_core::model::id::{NodeId, PartitionId, ShardId};
@@ -17,9 +16,9 @@ use rustix::process::geteuid;
 use serde_json::json;
 
 use super::run_node::{allow_many_files, keep_files_private, random};
-use super::{Exit, Kind, ask, confirm, tell};
+use super::{Exit, Kind, ask, confirm, outdated_restart, tell};
 use crate::client::probe;
-use crate::server::disk::{FileDisk, FolderError, OutdatedFiles};
+use crate::server::disk::{FileDisk, FolderError, save_copy};
 
 /// The options of `kv recover`.
 #[derive(Args, Debug)]
@@ -50,13 +49,14 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     // This creates no folder if the path is wrong.
     check_owner(&args.dir, &FileDisk::open_to_read(&args.dir).map_err(unusable)?)?;
     let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
-    let (survivor, outdated) = match set_aside(&args.dir, &disk) {
-        Some((survivor, files)) => (survivor, Some(files)),
-        None => (read(&disk).map_err(failed)?, None),
-    };
+    outdated_restart::finish(&args.dir, &mut disk)?;
+    let survivor =
+        Survivor::read(StoreOptions::SERVER, &Release::default(), &disk).map_err(failed)?;
     let (name, mut keep) =
         (survivor.layout.name_of(survivor.me.node), members_named(&survivor.layout, &args.keep)?);
     keep.insert(survivor.me.node);
+    let waiting = waiting(&survivor.layout);
+    keep.extend(&waiting);
     let lost: Vec<String> = names(&survivor.layout, |node| !keep.contains(&node));
     if !survivor.is_outdated() && lost.is_empty() && survivor.membership.is_sole_voter(survivor.me)
     {
@@ -65,9 +65,15 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
         );
         return confirm(&json!({ "node": name, "removed": lost, "copy": null }), &message);
     }
-    check_others(&survivor, &keep)?;
+    check_others(&survivor, &(&keep - &waiting))?;
     let entropy = u64::from_le_bytes(random()?);
     survivor.plan(&keep, entropy).map_err(failed)?;
+    if !waiting.is_empty() {
+        tell(&format!(
+            "these members wait to be admitted again, and will bring what their folders still hold: {}",
+            names(&survivor.layout, |node| waiting.contains(&node)).join(", ")
+        ));
+    }
     losses(&survivor, &keep, &lost).iter().for_each(|line| tell(line));
     ask("Accept the loss?", args.yes)?;
     let no_copy = |error| {
@@ -75,17 +81,8 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
             "{folder} cannot be copied: {error}; nothing was lost. Free some space, and try again"
         ))
     };
-    let copy = if let Some(files) = outdated {
-        copy::put_back(&files.path, &args.dir, &mut disk).map_err(no_copy)?;
-        drop(disk);
-        let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
-        survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
-        copy::name(&files.path, &args.dir).map_err(no_copy)?
-    } else {
-        let copy = copy::save(&args.dir, &disk).map_err(no_copy)?;
-        survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
-        copy
-    };
+    let copy = save_copy(&args.dir, &disk, "before-recovery").map_err(no_copy)?;
+    survivor.recover(&keep, entropy, &mut disk).map_err(failed)?;
     let message = format!(
         "recovered {name}; start it, and the members that you have kept. Its earlier state is in {}, which you can delete once the cluster works",
         copy.display()
@@ -93,18 +90,18 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
 }
 
-fn read(disk: &dyn Disk) -> Result<Survivor, RecoveryError> {
-    Survivor::read(StoreOptions::SERVER, &Release::default(), disk)
-}
-
-/// What the node has set aside, unless it has joined its cluster again since.
-fn set_aside(folder: &Path, disk: &dyn Disk) -> Option<(Survivor, OutdatedFiles)> {
-    let files = OutdatedFiles::latest(folder)?;
-    let mut survivor = read(&FileDisk::open_to_read(&files.path).ok()?).ok()?;
-    survivor.mark_outdated();
-    // An interrupted recovery may have put the same files back.
-    let has_joined = read(disk).is_ok_and(|current| current.me != survivor.me);
-    (!has_joined).then_some((survivor, files))
+/// The members whose machines run on renewed or empty folders.
+fn waiting(layout: &Layout) -> BTreeSet<NodeId> {
+    thread::scope(|scope| {
+        let waits = |address| probe::is_without_cluster(address) && !probe::was_removed(address);
+        let probes = Vec::from_iter(
+            layout
+                .members
+                .iter()
+                .map(|(node, it)| scope.spawn(move || waits(&it.address).then_some(*node))),
+        );
+        probes.into_iter().filter_map(|probe| probe.join().ok().flatten()).collect()
+    })
 }
 
 /// Refuses to create files that the node could not read.
@@ -160,7 +157,7 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
     let foreign = layouts().find(|(_, (cluster, _))| *cluster != layout.cluster.to_string());
     let latest = layouts()
         .max_by_key(|(_, (_, epoch))| epoch)
-        .filter(|(_, (_, epoch))| layout.epoch.0 < *epoch);
+        .filter(|(_, (_, epoch))| layout.epoch.0 < *epoch && !survivor.has_diverged());
     let problem = if let Some((name, _)) = foreign {
         format!(
             "{name} belongs to another cluster, which does not have the keys in this folder; nothing was changed. Nodes with empty folders may have founded it. Stop its nodes, and try again"
@@ -216,7 +213,10 @@ fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<
         ));
     }
     if survivor.is_outdated() && survivor.damage.is_none() {
-        lines.push("its files are outdated: they lack writes that it has acknowledged. Prefer a member whose folder is intact".into());
+        lines.push("its files are outdated: they lack writes that it has acknowledged".into());
+    }
+    if survivor.has_diverged() {
+        lines.push("it has run on them since. Its history of strong and of the users will replace that of the others; save theirs first with kv backup --from".into());
     }
     if !lost.is_empty() {
         lines.push(format!(
@@ -245,6 +245,8 @@ fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<
             format!("{count} of {all} {what} have no replica left; ALL THEIR KEYS will be lost")
         }));
     }
-    lines.push("if the other machines can be started again, do that instead. Otherwise, keep them switched off".into());
+    if !lost.is_empty() {
+        lines.push("if the other machines can be started again, do that instead. Otherwise, keep them switched off".into());
+    }
     lines
 }

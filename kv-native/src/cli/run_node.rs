@@ -185,11 +185,10 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     closing.send_replace(true);
     servers.wait().await;
     handle.control(Control::Stop);
-    match ending {
-        Some(Ok(Ending::Outdated(reason))) => Err(outdated_restart::renew(&setup.data, &reason)),
-        Some(ending) => finish(ending, &setup.data),
-        None => finish(ended.await, &setup.data),
+    if let Some(Ok(Ending::Outdated { reason, has_diverged })) = ending {
+        return Err(outdated_restart::renew(&setup.data, &reason, has_diverged));
     }
+    finish(if let Some(ending) = ending { ending } else { ended.await }, &setup.data)
 }
 
 /// Reads the file of `--admin-password-file`.
@@ -313,7 +312,9 @@ fn finish(
     data: &Path,
 ) -> Result<(), Exit> {
     match ending {
-        Ok(Ending::Outdated(reason)) => outdated_restart::announce(data, &reason),
+        Ok(Ending::Outdated { reason, has_diverged }) => {
+            outdated_restart::announce(data, &reason, has_diverged)
+        }
         Ok(Ending::Stopped) => {
             info!("stopped; every acknowledged write is on disk");
             Ok(())

@@ -1,5 +1,6 @@
 //! Asks particular nodes about themselves, without a token and without failover.
 
+use std::net::ToSocketAddrs;
 use std::thread;
 use std::time::Duration;
 
@@ -62,7 +63,13 @@ pub fn status(address: &str) -> Result<NodeStatus, String> {
 }
 
 fn get(address: &str, path: &str) -> Result<Response<String>, String> {
-    let answer = super::direct(WAIT).get(format!("http://{address}{path}")).call();
+    // A slow lookup must not make a node count as down.
+    let found = address.to_socket_addrs().map_err(|error| error.to_string())?;
+    let mut answer = Err(ureq::Error::HostNotFound);
+    for address in found {
+        answer =
+            answer.or_else(|_| super::direct(WAIT).get(format!("http://{address}{path}")).call());
+    }
     let (head, mut body) = answer.map_err(|error| error.to_string())?.into_parts();
     let body = body.read_to_string().map_err(|error| error.to_string())?;
     if head.status.is_success() { Ok(Response::from_parts(head, body)) } else { Err(body) }

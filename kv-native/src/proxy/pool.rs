@@ -109,7 +109,8 @@ impl Pool {
 }
 
 async fn connect(address: &str) -> Result<SendRequest<Body>, String> {
-    let stream = timeout(CONNECT_WAIT, TcpStream::connect(address)).await;
+    let found = crate::server::names::look_up(address).await?;
+    let stream = timeout(CONNECT_WAIT, TcpStream::connect(&found[..])).await;
     let stream = stream.map_err(|_| "timed out")?.map_err(|error| cause(&error))?;
     stream.set_nodelay(true).map_err(|error| cause(&error))?;
     let handshake =

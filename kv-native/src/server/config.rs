@@ -96,23 +96,17 @@ pub struct NodeArgs {
     /// Data folder [default: kv-data/NAME]
     #[arg(long, env = "KV_DATA", value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Addresses of nodes in the cluster to join; one is enough
+    /// Addresses of nodes in the cluster to join; one is enough. With --cluster, this node founds no cluster
     #[arg(long, env = "KV_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub join: Vec<String>,
     /// Initial members of a new cluster, including this node; they may start in any order
-    #[arg(
-        long,
-        env = "KV_CLUSTER",
-        value_name = "NAME@HOST:PORT,…",
-        value_delimiter = ',',
-        conflicts_with = "join"
-    )]
+    #[arg(long, env = "KV_CLUSTER", value_name = "NAME@HOST:PORT,…", value_delimiter = ',')]
     pub cluster: Vec<String>,
     /// Found a new cluster from this backup: a folder, a file, or - for standard input. The data folder must be empty,
     /// or restored from the same backup. With --cluster, give it
     /// to all nodes: the first of the list loads the backup once a majority has started. To import keys into a
     /// running cluster instead, use kv restore
-    #[arg(long, env = "KV_RESTORE", value_name = "BACKUP", value_parser = backup_path(), conflicts_with = "join")]
+    #[arg(long, env = "KV_RESTORE", value_name = "BACKUP", value_parser = backup_path())]
     pub restore: Option<PathBuf>,
     /// Number of partitions of the eventual keyspace, if this node founds a cluster; fixed from then on. Choose
     /// at least four for each member that you expect [default: 64]
@@ -178,6 +172,8 @@ pub struct NodeConfig {
     pub data: Option<PathBuf>,
     /// How the node finds its cluster when its data folder is new.
     pub founding: Founding,
+    /// Whether it founds no cluster even if it is listed, unless it restores a backup.
+    pub(crate) only_joins: bool,
     /// The number of partitions that the user chose for a new cluster.
     pub partitions: Option<u16>,
     /// The number of shards of the `strong` keyspace that the user chose for a new cluster.
@@ -230,8 +226,12 @@ impl NodeConfig {
             check_name(name)?;
         }
         let joins = args.join.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        if args.restore.is_some() && listed.is_empty() && !joins.is_empty() {
+            return Err(Misuse("--restore founds a cluster, so it cannot be used with --join; leave one of them out".into()));
+        }
+        let unlisted = joins.iter().filter(|it| listed.iter().all(|(_, listed)| listed != *it));
         let others = listed.iter().filter(|(other, _)| Some(other) != name.as_ref());
-        let seeds = others.map(|(_, address)| address).chain(&joins).map(Address::to_string);
+        let seeds = others.map(|(_, address)| address).chain(unlisted).map(Address::to_string);
         let seeds = seeds.collect();
         let founding = if !listed.is_empty() {
             Founding::Listed { nodes: listed.iter().map(|(name, _)| name.clone()).collect() }
@@ -259,6 +259,7 @@ impl NodeConfig {
             advertise,
             data,
             founding,
+            only_joins: !joins.is_empty(),
             partitions: args.partitions,
             shards,
             causal: args.causal.resolved(&listed, &variable)?,

@@ -7,11 +7,12 @@
 //!
 //! Left out: a read cache (the store has one, and so does the operating system), and direct I/O.
 
+mod copy;
 mod deleted_files;
 mod file;
 mod folder;
 mod next_segment;
-mod set_aside;
+mod outdated;
 mod slow_reads;
 
 use std::io;
@@ -22,11 +23,12 @@ use std::time::{Duration, Instant};
 use kv_core::model::id::{FileId, LogPosition};
 use kv_core::storage::disk::{Disk, DiskError, JobDisk};
 
+pub(crate) use self::copy::save_copy;
 use deleted_files::FileCheck;
 use folder::Folder;
 pub use folder::FolderError;
 pub(crate) use folder::{make_folder, sync_folder};
-pub(crate) use set_aside::OutdatedFiles;
+pub(crate) use outdated::OutdatedFiles;
 use slow_reads::SlowReads;
 
 /// The files of one node.

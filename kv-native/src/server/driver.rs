@@ -87,7 +87,7 @@ pub(crate) enum Ending {
     /// The node must not serve, for this reason.
     Refused(&'static str),
     /// The data folder is outdated, for this reason.
-    Outdated(String),
+    Outdated { reason: String, has_diverged: bool },
     /// The node cannot join, because another machine has this name.
     NameTaken(String),
 }
@@ -524,7 +524,12 @@ impl Driver {
         if let Some((cause, reason)) = self.node.halt_cause().zip(self.node.halted()) {
             return Some(match cause {
                 Halt::Disk => Ending::Halted(reason.to_owned()),
-                Halt::Outdated => Ending::Outdated(reason.to_owned()),
+                Halt::Outdated { has_diverged } => {
+                    Ending::Outdated { reason: reason.to_owned(), has_diverged }
+                }
+                Halt::Stray => Ending::Refused(
+                    "this data folder is a copy that has run apart from the other members; no keys were changed. Start the node on its original folder. If there is none, see \"Stray copy\" in the runbook",
+                ),
                 Halt::TooOld => Ending::Refused(
                     "the cluster was upgraded, and this release is too old for it; nothing was changed. Start the node with the release that the other members run",
                 ),

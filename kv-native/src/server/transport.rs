@@ -328,9 +328,12 @@ impl Transport {
                 let control = match reason {
                     CloseReason::NameTaken => Some(Control::NameTaken),
                     CloseReason::Unreached => Some(Control::Unreached),
-                    CloseReason::Outdated => Some(Control::Refuse(Ending::Outdated(format!(
-                        "its data folder is outdated: {who} has seen a later start of it"
-                    )))),
+                    CloseReason::Outdated => Some(Control::Refuse(Ending::Outdated {
+                        has_diverged: true,
+                        reason: format!(
+                            "its data folder is outdated: {who} has seen a later start of it"
+                        ),
+                    })),
                     _ => reason.reason_to_stop().map(Ending::Refused).map(Control::Refuse),
                 };
                 if let Some(control) = control.filter(|_| *trust != Trust::None) {

@@ -7,6 +7,7 @@
 
 mod access;
 mod admission;
+mod advice;
 mod agreement;
 mod backup;
 mod bad_member;
@@ -17,12 +18,14 @@ mod copies;
 mod folder_backup;
 mod healthy;
 mod keyspace;
+mod ledger;
 mod long_range;
 mod namesake;
 mod open_watch;
 mod progress;
 mod ready;
 mod recovery;
+mod repair;
 mod rights;
 mod rollback;
 mod safe_to_stop;
@@ -90,6 +93,8 @@ pub const DRILLS: &[Drill] = &[
     drill("one bad member", "all alike", bad_member::all_alike),
     drill("one bad member", "idle hung disk", bad_member::idle_hung_disk),
     drill("one bad member", "one slow link", bad_member::one_slow_link),
+    drill("one bad member", "one lossy link", bad_member::one_lossy_link),
+    drill("one bad member", "distant member", bad_member::distant_member),
     drill("admission", "flood of strong", |it| admission::flood(it, Keyspace::Strong)),
     drill("admission", "flood of eventual", |it| admission::flood(it, Keyspace::Eventual)),
     drill("admission", "flood of causal", |it| admission::flood(it, Keyspace::Causal)),
@@ -105,6 +110,11 @@ pub const DRILLS: &[Drill] = &[
     drill("copies", "bulk load", copies::bulk_load),
     drill("copies", "rollback among witnesses", rollback::among_witnesses),
     drill("copies", "rollback without a witness", rollback::without_witness),
+    drill("repair", "any folders lost", repair::any_folders),
+    drill("repair", "lagging witness", repair::lagging_witness),
+    drill("repair", "stray copy", repair::stray_copy),
+    drill("repair", "two histories", repair::two_histories),
+    drill("repair", "second cluster", repair::second_cluster),
     drill("agreement", "wrong replica", agreement::wrong_replica),
     drill("agreement", "wrong layout", agreement::wrong_layout),
     drill("agreement", "no majority agrees", agreement::no_majority),

@@ -11,8 +11,8 @@ use kv_core::model::id::{FileId, NodeId};
 use kv_core::model::limit::Scale;
 use kv_core::model::ring::Placement;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::node::Node;
 use kv_core::node::offline_recovery::{RecoveryError, Survivor};
+use kv_core::node::{Halt, Node};
 use kv_core::rng::Rng;
 use kv_core::storage::{Job, StoreOptions};
 
@@ -228,22 +228,13 @@ impl Testbed {
         self.lose_data(node, listener, |machine| machine.disk.lose_end(file, offset, zeros));
     }
 
-    /// Sets the files of a node aside, and starts it as a new incarnation.
+    /// Keeps a copy of a node's folder, renews the folder, and starts the node as a new incarnation.
     pub(super) fn renew(&mut self, node: u16, listener: &mut dyn Listener) {
+        let cause = self.node(node).and_then(Node::halt_cause);
         self.lose_data(node, listener, |machine| {
-            let files = machine.disk.clone();
-            machine.wipe();
-            machine.outdated = Some(files);
+            machine.renew(cause == Some(Halt::Outdated { has_diverged: true }))
         });
         self.start(node, listener);
-    }
-
-    /// Returns the files that a stopped node has set aside to their place, as `kv recover` does.
-    pub(crate) fn put_back(&mut self, node: u16) {
-        let machine = &mut self.machines[usize::from(node)];
-        if let Some(files) = machine.outdated.take() {
-            machine.disk = files;
-        }
     }
 
     pub(crate) fn lose_data(

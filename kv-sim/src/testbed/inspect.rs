@@ -180,7 +180,7 @@ impl Testbed {
         Some(machine.node()?.view(machine.clocks.at(self.now()).mono))
     }
 
-    /// The files that a node has set aside, because its data folder was outdated.
+    /// The copy that a node has made of its data folder, because that was outdated.
     #[must_use]
     pub fn outdated_files(&self, node: u16) -> Option<&MemoryDisk> {
         self.machines.get(usize::from(node))?.outdated.as_ref()
@@ -220,7 +220,11 @@ impl Testbed {
         let is_reached =
             |node: &u16| (0..self.nodes()).any(|via| talk(observer, via) && talk(via, *node));
         let report = |node| {
-            let mut report = self.node(node)?.report(self.clocks(node)?.at(self.now()).mono)?;
+            let member = self.node(node)?;
+            if member.hello().cluster != self.node(observer)?.hello().cluster {
+                return None;
+            }
+            let mut report = member.report(self.clocks(node)?.at(self.now()).mono)?;
             // A simulated cut only loses messages. A server closes such a link when its pings stay unanswered.
             let cut_off = (0..self.nodes())
                 .filter(|other| self.is_cut(node, *other) || self.is_cut(*other, node));

@@ -52,7 +52,7 @@ pub(crate) struct Machine {
     pub(crate) disk: MemoryDisk,
     /// What the disk may return to.
     pub(super) image: Option<MemoryDisk>,
-    /// The files that were set aside, because the node had found them outdated.
+    /// The copy of the folder that the node has last found outdated.
     pub(super) outdated: Option<MemoryDisk>,
     /// How long each sync, job and prefetch takes.
     pub(crate) disk_delay: Micros,
@@ -143,7 +143,7 @@ impl Machine {
             partitions: config.partitions,
             shards: config.shards,
             founding: if self.outdated.is_some() {
-                Founding::Join
+                Founding::Rejoin
             } else {
                 Founding::Listed { nodes }
             },
@@ -180,9 +180,11 @@ impl Machine {
         if let Some(recorder) = &mut recorder {
             recorder.input(now, &input);
         }
+        // Such a node serves nothing yet, and finishes opening its folder when it is admitted.
+        let is_opening = self.outdated.is_some() && node.layout().is_none();
         let before = self.disk.reads();
         node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
-        if self.disk.has_slow_reads() {
+        if self.disk.has_slow_reads() && !is_opening {
             let step = Step { reads: self.disk.reads() - before, at: now.mono };
             self.longest_step = self.longest_step.max(step);
         }
@@ -204,6 +206,24 @@ impl Machine {
     /// One journal for each start of the node. Empty if it is not recorded.
     pub(crate) fn journals(&self) -> &[Recorder] {
         self.journals.as_deref().unwrap_or_default()
+    }
+
+    /// A server exits if its disk fails meanwhile. Here, an operator ends the faults first, or else replaces the disk.
+    pub(crate) fn renew(&mut self, has_diverged: bool) {
+        (self.image, self.outdated) = (None, Some(self.disk.clone()));
+        self.disk.clear_faults();
+        self.disk.limit(None);
+        if kv_core::node::renew(self.storage, has_diverged, self.entropy.any(), &mut self.disk)
+            .is_err()
+        {
+            self.disk.wipe();
+        }
+        self.disk.crash(&mut self.crashes);
+    }
+
+    /// Makes its next starts differ from those of a clone.
+    pub(crate) fn reseed(&mut self) {
+        self.entropy = Rng::new(self.entropy.any());
     }
 
     /// Replaces the disk with an empty one. The node stays down.

@@ -53,16 +53,17 @@ pub(crate) fn trouble(sight: &Sight<'_>, after: Mono) -> Option<News> {
     Some(News::new(Topic::Background, label, sentence.into()).because(answer(sight, record)))
 }
 
-/// Tells of the latest action. A node begins anew if it has set its files aside.
+/// Tells of the latest action. A node begins anew if it has renewed its folder.
 pub(crate) fn of_action(sight: &Sight<'_>, action: &Action, begins_anew: bool) -> Option<News> {
     let (label, clause) = match *action {
         Action::Crash { node } => return Some(of_node(sight, node, "off", "lost power")),
         Action::Pause { node } => return Some(of_node(sight, node, "frozen", "froze")),
         Action::Resume { node } => return Some(of_node(sight, node, "awake", "woke up")),
         Action::Wipe { node } => return Some(of_node(sight, node, "wiped", "lost all data")),
-        Action::Restart { node } if begins_anew => {
-            ("begins anew", format!("{} found its files damaged, and set them aside", name(node)))
-        }
+        Action::Restart { node } if begins_anew => (
+            "begins anew",
+            format!("{} found its files damaged, and rejoins with what is left", name(node)),
+        ),
         Action::Restart { node } => {
             ("cannot start", format!("{} cannot start: {}", name(node), sight.world.failure(node)?))
         }
@@ -229,7 +230,8 @@ fn news_of_machine(cluster: &Cluster, me: &str, kind: &EventKind) -> Option<(Wor
         }
         EventKind::DiskFreed => (Tone::Plain, "has room", "accepts writes again".into()),
         EventKind::Outdated { .. } => {
-            let predicate = "learned that its disk has gone back in time, and set its files aside";
+            let predicate =
+                "learned that its disk has gone back in time, and rejoins with what is left";
             (Tone::Failed, "begins anew", predicate.into())
         }
         EventKind::Halted { .. } => {

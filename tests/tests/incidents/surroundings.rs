@@ -9,6 +9,7 @@ use kv_tests::{Cluster, Execute, NodeProcess, eventually};
 #[ignore = "slow"]
 fn a_node_acknowledges_nothing_while_one_of_its_files_is_missing() {
     let node = NodeProcess::single(&[]);
+    node.configure(&serde_json::json!({ "request_timeout_ms": 2_000 }));
     let (root, moved) = (node.data.join("0.root"), node.data.join("moved"));
     let write = || node.put("/v1/strong/keys/k", b"v");
     eventually("a write succeeds", || write().is(200));
@@ -54,4 +55,27 @@ fn an_emptied_machine_joins_the_cluster_that_it_is_told_to() {
     node.wait_for_log(&format!("{} did not answer", new.address));
     new.resume();
     assert_eq!(node.fetch("/v1/strong/keys/k").text(), "new");
+}
+
+#[test]
+#[ignore = "needs namespaces"]
+fn a_node_joins_while_its_name_server_is_silent() {
+    // In a network of their own, questions to this name server get no answer, and the file of hosts comes second.
+    let script = r#"PATH=$PATH:/usr/sbin:/sbin
+    ip link set lo up && ip link add out up type veth peer name nowhere && ip link set nowhere up
+    ip address add 10.53.0.2/24 dev out && ip neighbour add 10.53.0.1 lladdr 02:00:00:00:00:01 dev out
+    printf 'nameserver 10.53.0.1\noptions timeout:4 attempts:1\n' >resolv.conf
+    echo 'hosts: dns files' >nsswitch.conf
+    echo '127.0.0.1 first.test' >hosts
+    for file in *; do mount --bind $file /etc/$file; done
+    "$0" node --name a --listen 127.0.0.1:7101 --insecure --allow-host first.test &
+    "$0" node --name b --listen 127.0.0.1:7102 --insecure --join first.test:7101 &
+    "$0" ready --addr 127.0.0.1:7102 --wait 60"#;
+    let (folder, mut shell) = (tempfile::tempdir().unwrap(), Command::new("unshare"));
+    shell.args(["--map-root-user", "--net", "--mount", "--pid", "--fork", "sh", "-ec", script]);
+    shell
+        .arg(kv_tests::kv_path())
+        .current_dir(&folder)
+        .run()
+        .says(0, "the lookup of first.test:7101 took");
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 
-use kv_tests::{Cluster, Events, Execute, NodeProcess, Ran, eventually, wait_for_text};
+use kv_tests::{Cluster, Events, Execute, NodeProcess, Ran, eventually};
 use serde_json::json;
 
 use super::{Section, fill, has_keys, start_empty};
@@ -44,6 +44,12 @@ fn scheduled_backups_are_verified_and_rotated() {
     // This would keep none.
     section.shell(&script.replace(" 2", " 0"), node).exits(2);
     node.command(&["backup", "--verify"]).arg(folder.join(&names[2])).run().ok();
+    // A wrong clock has dated some backups ahead. They stay, and so does the new one.
+    fs::remove_file(folder.join(&names[2])).unwrap();
+    let ahead = ["kv-2998", "kv-2999"].map(|year| folder.join(first.replace("kv-2001", year)));
+    ahead.iter().for_each(|it| fs::create_dir(it).unwrap());
+    section.shell(&script, node).ok();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), names.len() + ahead.len() + 1);
     section.end(&mut cluster.nodes, &[]);
 }
 
@@ -254,25 +260,4 @@ fn a_stream_restores_a_cluster_only_if_it_is_whole() {
     shell.shell("kv backup - > $BACKUP", node).ok();
     node.kill();
     node.fails_to_start().says(2, "already contains the data");
-}
-
-#[test]
-#[ignore = "slow"]
-fn both_sides_of_two_clusters_say_which_has_the_older_data() {
-    let mut cluster = Cluster::start(3);
-    fill(&cluster);
-    cluster.kill_all();
-    for node in &mut cluster.nodes[1..] {
-        fs::remove_dir_all(&node.data).unwrap();
-        node.start();
-    }
-    eventually("the empty nodes found a cluster", || cluster.nodes[1].get("/ready").is(200));
-    cluster.nodes[0].start();
-    let [old, new] = [0, 1].map(|node| &cluster.nodes[node]);
-    wait_for_text("This cluster has the older data", || old.command(&["status"]).run().out);
-    wait_for_text("a second cluster", || old.get("/ready").text());
-    wait_for_text(&format!("The cluster of {} has the older data", old.name), || {
-        new.command(&["status"]).run().out
-    });
-    new.wait_for_log("\"Two clusters\" in the runbook");
 }

@@ -92,10 +92,10 @@ fn one_of_three_damaged_logs_is_saved() {
     section.try_run(&cluster.nodes[1]).exits(11);
     let node = &mut cluster.nodes[1];
     wait_until_renewed(node.start());
-    assert!(node.log().contains("\"Outdated folder\" in the runbook"), "{}", node.log_tail());
+    kv_tests::wait_for_text("stop n2, run kv recover", || node.get("/ready").text());
     node.stop();
-    assert_contains(&section.run(node), "The log will be cut there");
-    section.shell("kv storage verify \"$DATA/before-recovery-1\"", node).exits(11);
+    assert_contains(&section.run(node), "its files are outdated");
+    section.shell("kv storage verify \"$DATA/outdated-1\"", node).exits(11);
     has_keys(node.start());
     node.get("/v1/strong/keys/later").expect(404);
     let second = cluster.nodes[0].data.display().to_string();
@@ -112,6 +112,7 @@ fn one_of_three_damaged_logs_is_saved() {
         &[
             "has lost data that it had acknowledged",
             "--cluster has no effect",
+            "outdated_folder",
             "without its majority",
             "its data folder was outdated",
         ],

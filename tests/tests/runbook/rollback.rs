@@ -11,10 +11,9 @@ use kv_tests::{Cluster, NodeProcess, eventually, wait_for_text, wait_until};
 use super::{Section, fill, has_keys};
 use crate::founding::copy;
 
-const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
+pub(super) const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 
 #[test]
-#[ignore = "slow"]
 fn a_machine_that_returns_to_a_snapshot_erases_nothing() {
     let (mut cluster, mut section) = (Cluster::start(3), Section::of("Outdated folder"));
     write(&cluster.nodes[2], &KEYSPACES, 0..20);
@@ -167,7 +166,7 @@ fn a_founder_that_returns_to_its_time_alone_acknowledges_nothing() {
 }
 
 /// Copies the folder of a running node as it is at one moment.
-fn take_snapshot(node: &NodeProcess) -> PathBuf {
+pub(super) fn take_snapshot(node: &NodeProcess) -> PathBuf {
     let snapshot = node.data.with_extension("snapshot");
     node.pause();
     copy(&node.data, &snapshot);
@@ -175,16 +174,16 @@ fn take_snapshot(node: &NodeProcess) -> PathBuf {
     snapshot
 }
 
-fn restore<'a>(node: &'a mut NodeProcess, snapshot: &Path) -> &'a mut NodeProcess {
+pub(super) fn restore<'a>(node: &'a mut NodeProcess, snapshot: &Path) -> &'a mut NodeProcess {
     node.kill();
     fs::remove_dir_all(&node.data).unwrap();
     fs::rename(snapshot, &node.data).unwrap();
     node
 }
 
-/// Waits until a node has set its files aside, and has said so.
+/// Waits until a node has renewed its folder, and has said so.
 pub(crate) fn wait_until_renewed(node: &NodeProcess) {
-    node.wait_for_log("Its old files are in");
+    node.wait_for_log("It keeps the rest");
     assert!(node.data.join("outdated-1/reason.txt").exists());
 }
 
@@ -194,13 +193,13 @@ fn paths(keyspaces: &[&str], numbers: Range<usize>) -> Vec<String> {
     numbers.flat_map(of).collect()
 }
 
-fn write(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
+pub(super) fn write(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
     for path in paths(keyspaces, numbers) {
         node.store(&path, path.as_bytes());
     }
 }
 
-fn read(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
+pub(super) fn read(node: &NodeProcess, keyspaces: &[&str], numbers: Range<usize>) {
     for path in paths(keyspaces, numbers) {
         eventually(&format!("{} has {path}", node.name), || node.get(&path).is(200));
     }

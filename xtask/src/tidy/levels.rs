@@ -87,7 +87,7 @@ const NATIVE: [(&str, &[Level]); 4] = [
         "crate::server",
         &[
             Independent(&["truncate", "mutex", "clock"]),
-            Independent(&["auth", "disk", "limits", "log", "meter"]),
+            Independent(&["auth", "disk", "limits", "log", "meter", "names"]),
             Ordered(&["recorder"]),
             Ordered(&["link", "workers", "secure", "connections", "config", "driver", "transport"]),
         ],

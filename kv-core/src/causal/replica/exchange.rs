@@ -2,20 +2,26 @@
 //! decide what comes next, and the steps here read and store it.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::task::Poll;
 
+use bytes::Bytes;
+
 use super::Replica;
+use crate::causal::partition_transfer::is_before;
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
-use crate::model::causality::{Seen, Vector};
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::{Seen, Vector, partition_of};
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
 use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
+use crate::model::time::Stamp;
 use crate::storage::{Batch, Waits};
 
 impl Replica {
@@ -72,7 +78,8 @@ impl Replica {
     pub(crate) fn copy_from(&mut self, env: &mut Env<'_>, source: NodeId) {
         if self.claims.actor().is_some() && !self.copies.sources().any(|it| *it == source) {
             let correlation = self.new_correlation();
-            self.copies.begin_page(source, correlation, Cursor::at(self.claims.span().start), None);
+            let start = Cursor::at(self.claims.span().start);
+            self.copies.begin(source, correlation, start, self.claims.state().serving);
             self.copies.ask_for_pages(env, self.claims.state());
         }
     }
@@ -90,7 +97,12 @@ impl Replica {
         if self.sent_pages.is_under_way(env.now.mono, (from, correlation), is_link_full) {
             return;
         }
-        let lacks = |update: &Update| !theirs.covers(&update.key, update.version.dot);
+        // The others may have raised their floors without the writes in an outdated folder.
+        let was_outdated = env.layout.causal.settled <= self.claims.state().damaged;
+        let lacks = |Update { key, version }: &Update| match was_outdated {
+            true => !theirs.may_have_deleted(key, version),
+            false => !theirs.covers(key, version.dot),
+        };
         let page = self.claims.attempt(env, waits, |source| {
             stored::page(source, start, actor.span.end, false, &lacks)
         });
@@ -109,19 +121,24 @@ impl Replica {
         &mut self,
         env: &mut Env<'_>,
         (from, correlation): (NodeId, CorrelationId),
-        updates: &[Arc<Update>],
-        next: Cursor,
-        seen: Seen,
+        (mut updates, next): (Vec<Arc<Update>>, Cursor),
+        seen: &Seen,
+        waits: &mut Waits,
     ) -> bool {
-        let Some(theirs) = self.copies.on_page(env.now.mono, from, correlation, seen) else {
+        let Some(theirs) = self.copies.on_page(env.now.mono, from, correlation, seen.clone())
+        else {
             return false;
         };
+        let Some(next) = self.remove_deleted(env, from, (&updates, next), seen, waits) else {
+            return false;
+        };
+        updates.retain(|update| !self.copies.have_passed(update));
         let is_last = !self.claims.span().contains(next.partition);
         let mut state = self.claims.state().clone();
         if is_last {
             state.seen.merge(&theirs, self.claims.span());
         }
-        if self.merge(env, updates, state).is_err() {
+        if self.merge(env, &updates, state).is_err() {
             return false; // The page is asked for again.
         }
         if is_last {
@@ -131,10 +148,50 @@ impl Replica {
             self.apply_held(env);
         } else {
             let correlation = self.new_correlation();
-            self.copies.begin_page(from, correlation, next, Some(theirs));
+            self.copies.next_page(from, correlation, next, theirs);
             self.copies.ask_for_pages(env, self.claims.state());
         }
         is_last
+    }
+
+    /// Removes the writes that a page leaves out because its source has deleted them. Returns where the copy continues,
+    /// which may be inside the page, or `None` if the disk prevents this for now.
+    fn remove_deleted(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        (updates, end): (&[Arc<Update>], Cursor),
+        theirs: &Seen,
+        waits: &mut Waits,
+    ) -> Option<Cursor> {
+        let ((start, served), span) = (self.copies.page_of(from)?, self.claims.span());
+        let has_deletes =
+            theirs.forgotten != Stamp::default() && !Seen::default().includes(theirs, span);
+        if served == span || !has_deletes || is_injected(Bug::OutdatedValuesReturn) {
+            return Some(end);
+        }
+        let listed: BTreeSet<&Bytes> = updates.iter().map(|update| &update.key).collect();
+        let step = self.claims.attempt(env, waits, |source| {
+            let (mut batch, mut examined) = (Batch::default(), 0);
+            let next = stored::walk(source, start, span.end, false, &mut |update| {
+                let Update { key, version } = &update;
+                let is_on_page = is_before(key, &end);
+                if is_on_page
+                    && !listed.contains(key)
+                    && !served.contains(partition_of(key))
+                    && theirs.may_have_deleted(key, version)
+                {
+                    batch.remove(stored::version_key(key));
+                }
+                examined += update.bytes();
+                is_on_page && examined < source.limit(stored::EXAMINED_BYTES) as u64
+            })?;
+            Ok((batch, next))
+        });
+        self.stop_after_damage(env.now.mono);
+        let Poll::Ready(Ok((batch, next))) = step else { return None };
+        self.claims.commit_with_reserve(env, batch, self.claims.state().clone(), true).ok()?;
+        Some(if (next.partition, &next.key) < (end.partition, &end.key) { next } else { end })
     }
 
     /// Repeats unanswered requests, and draws the conclusions from the copies that have ended.
@@ -147,7 +204,15 @@ impl Replica {
         }
         // A lower floor means that none of the sources was a replica of some partition.
         let has_all_partitions = env.layout.causal.settled <= state.seen.floor(actor.span);
-        if has_all_partitions && !self.copies.sources().any(|source| env.reachable.contains(source))
+        // After a loss, the sources that have answered may all be outdated.
+        let own = env.layout.causal.settled_span(self.claims.me()).intersection(actor.span);
+        let follows_loss = || {
+            own != own.intersection(state.serving)
+                || env.layout.members.keys().any(|node| env.layout.is_refilling(*node))
+        };
+        if state.serving != actor.span
+            && has_all_partitions
+            && !self.copies.sources().any(|it| env.reachable.contains(it) || follows_loss())
         {
             state.serving = actor.span;
         }

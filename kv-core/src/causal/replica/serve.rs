@@ -17,7 +17,7 @@ use crate::causal::{Env, MESSAGE_BYTES, stored};
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
 use crate::model::error::RequestError;
-use crate::model::id::LogPosition;
+use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::Update;
 use crate::model::request::causal::{
     Access, CausalPage, CausalReply, CausalRequest, CausalScan, KeyReply,
@@ -44,12 +44,29 @@ impl Replica {
             CausalRequest::Key { key, access, context } => {
                 self.access(env, partition, key, access, context)
             }
+            CausalRequest::Scan(scan)
+                if scan.coverage == Coverage::Usual && self.may_lack_keys(env, partition) =>
+            {
+                Ok(None)
+            }
             CausalRequest::Scan(scan) => self.scan(env, scan, waits),
             CausalRequest::Pin { coverage, .. } => Ok(self.pin(env, partition, *coverage)),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => Ok(None),
         };
         self.stop_after_damage(env.now.mono);
         served
+    }
+
+    /// Whether most replicas have come back as new incarnations, and this one has not copied what they still have.
+    fn may_lack_keys(&self, env: &Env<'_>, partition: u16) -> bool {
+        let (layout, is_copying) = (env.layout, !self.claims.has_copied());
+        let has_lost_data = |node: &NodeId| {
+            let both = env.linked.get(node).zip(layout.members.get(node));
+            both.is_some_and(|(peer, member)| peer.incarnation != member.incarnation)
+                || is_copying && layout.is_refilling(*node)
+        };
+        let replicas = || layout.causal.replicas(partition);
+        replicas().count() < 2 * replicas().filter(has_lost_data).count()
     }
 
     fn access(
@@ -76,6 +93,9 @@ impl Replica {
             context.stamp = context.stamp.max(self.claims.state().seen.forgotten);
         }
         let existed = found.as_ref().is_some_and(|found| found.value.is_some());
+        if !existed && *access == Access::Get && self.may_lack_keys(env, partition) {
+            return Ok(None);
+        }
         let (version, after) = if *access == Access::Get {
             (found, found_at)
         } else {

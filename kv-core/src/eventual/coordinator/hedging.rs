@@ -117,6 +117,10 @@ impl Hedging {
         self.search_at.take_if(|at| *at <= now).is_some()
     }
 
+    pub(super) fn search_by(&mut self, at: Option<Mono>) {
+        self.search_at = earliest(self.search_at, at);
+    }
+
     pub(super) fn plan_search(&mut self, next_late: Option<Mono>, now: Mono) {
         self.search_at = next_late.map(|at| at.max(now + SEARCH_PAUSE));
     }

@@ -189,6 +189,10 @@ impl Entry {
         self.call.readers.spare_until().filter(|_| self.is_reading())
     }
 
+    pub(super) fn cut_short_at(&self) -> Option<Mono> {
+        self.call.readers.cut_short_at(&self.call.plan).filter(|_| self.is_reading())
+    }
+
     /// Asks the spare readers, if the read still waits.
     pub(super) fn hedge(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
         if let (Some(_), Operation::Read(read)) = (self.hedges_at(), &mut self.operation) {
@@ -210,7 +214,9 @@ impl Entry {
     pub(super) fn timeout_error(&self) -> Option<RequestError> {
         Some(match &self.operation {
             Operation::Read(read) => match &read.phase {
-                Phase::Asking => self.call.readers.timeout_error().into(),
+                Phase::Asking => {
+                    self.call.plan.read_error(self.call.readers.timeout_error()).into()
+                }
                 Phase::Repairing(repair) => {
                     let (held, need) = repair.lacking().unwrap_or_default();
                     Unavailable::RepairTimeout { held: held as u32, needed: need as u32 }.into()

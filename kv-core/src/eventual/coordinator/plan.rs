@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::stand_ins::StandIns;
 use crate::eventual::Env;
 use crate::eventual::replica::changes::ObjectLimits;
-use crate::model::error::{Invalid, QuorumOption, RequestError};
+use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::QuorumOptions;
@@ -26,6 +26,8 @@ pub(super) struct Plan {
     pub(super) deadline: Mono,
     /// How large the values that it reads may be. `None` if it reads only to learn what a write replaces.
     pub(super) reply_limit: Option<ReplyLimit>,
+    /// If it reads for a put: until when it waits for more than W answers.
+    pub(super) put_reads_until: Option<Mono>,
     pub(super) quorums: QuorumSizes,
     pub(super) repair: ReadRepair,
     pub(super) limits: ObjectLimits,
@@ -47,6 +49,7 @@ impl Plan {
             partition: env.layout.ring.partition_of(key),
             deadline: env.now.mono + timeout(env, options.timeout),
             reply_limit,
+            put_reads_until: None,
             quorums: QuorumSizes::new(options, settings, env.layout.replicas)?,
             // Without values, nothing can be repaired. The write that follows brings the replicas up to date.
             repair: if reply_limit.is_some() { ReadRepair::of(settings) } else { ReadRepair::Off },
@@ -77,6 +80,30 @@ impl Plan {
     /// Whether the operation reads only to find out what a write replaces.
     pub(super) fn prepares_write(&self) -> bool {
         self.reply_limit.is_none()
+    }
+
+    /// Whether the operation is a put that goes on with W answers if it does not get R.
+    pub(super) fn may_cut_read_short(&self) -> bool {
+        self.put_reads_until.is_some() && self.quorums.write < self.quorums.read
+    }
+
+    /// Explains a read that had too few answers to a client that has asked for a write.
+    pub(super) fn read_error(&self, error: Unavailable) -> Unavailable {
+        let (Unavailable::ReadQuorum { reachable: answered, needed, .. }
+        | Unavailable::ReadTimeout { answered, needed }) = error
+        else {
+            return error;
+        };
+        match error {
+            _ if self.prepares_write() && self.put_reads_until.is_none() => {
+                Unavailable::DeleteQuorum { answered, needed }
+            }
+            _ if !self.may_cut_read_short() || self.quorums.owner_reads > 0 => error,
+            Unavailable::ReadQuorum { reachable, replicas, needed } => {
+                Unavailable::WriteQuorum { reachable, replicas, needed }
+            }
+            _ => Unavailable::TooFewAnswers,
+        }
     }
 
     pub(super) fn stand_ins(&self, env: &Env<'_>) -> StandIns {

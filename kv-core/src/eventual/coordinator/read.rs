@@ -54,8 +54,10 @@ impl Steps<'_, '_> {
             false => Readers::choose(env, me, plan),
         };
         if let Err(error) = readers.check_reachable(env.reachable, plan.quorums.owner_reads) {
+            let error = plan.read_error(error);
             return self.finish(correlation, Err(error.into()));
         }
+        self.hedging.search_by(readers.cut_short_at(plan));
         let quorum = readers.plain_quorum().filter(|_| !is_restore);
         let spare = self.hedging.spare(env, correlation, me, plan, quorum, open);
         readers.begin(spare.unwrap_or_default(), &mut read.receipt);
@@ -94,7 +96,7 @@ impl Steps<'_, '_> {
         self.forget(correlation);
     }
 
-    /// Lets the reads that are late ask their spare readers.
+    /// Lets the reads that are late ask their spare readers, and the puts go on without them.
     pub(super) fn hedge_late_reads(&mut self) {
         let now = self.env.now.mono;
         if !self.hedging.take_search(now) {
@@ -108,7 +110,17 @@ impl Steps<'_, '_> {
             }
             entry.hedge(self.env, correlation);
         }
-        let next = self.open.iter().filter_map(|(_, entry)| entry.hedges_at()).min();
+        for correlation in self.open.select(|it| it.cut_short_at().is_some_and(|at| at <= now)) {
+            let Some((call, _)) = find(self.open, correlation) else { continue };
+            call.readers.cut_short(&call.plan);
+            self.check_read(correlation);
+        }
+        let next = self
+            .open
+            .iter()
+            .flat_map(|(_, it)| [it.hedges_at(), it.cut_short_at()])
+            .flatten()
+            .min();
         self.hedging.plan_search(next, now);
     }
 
@@ -182,9 +194,15 @@ impl Steps<'_, '_> {
         }
         read.receipt.acknowledged = call.readers.answers().keys().collect();
         let merged = merge_all(call.readers.answers().values());
+        let may_miss_key = call.plan.put_reads_until.is_none()
+            && self.env.layout.is_incomplete(call.plan.partition)
+            && values_of(&merged, self.env.time.earliest).is_empty();
         match &mut read.purpose {
-            Purpose::Answer => {}
             Purpose::Restore => return self.end_restore(correlation, &merged),
+            _ if may_miss_key => {
+                return self.finish(correlation, Err(Unavailable::Refilling.into()));
+            }
+            Purpose::Answer => {}
             Purpose::Write(writes) => {
                 let seen = Context::of(&call.plan.key, call.readers.seen_in(&merged));
                 let (writes, receipt) = (mem::take(writes), mem::take(&mut read.receipt));

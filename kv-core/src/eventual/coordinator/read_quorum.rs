@@ -58,6 +58,10 @@ impl Readers {
             need = need.min(nodes.iter().filter(is_up).count() as u64).max(1);
         }
         let stand_ins = plan.stand_ins(env);
+        if plan.may_cut_read_short() {
+            let reachable = nodes.iter().filter(|node| env.reachable.contains(node)).count();
+            need = need.min(quorums.write.max(reachable as u64));
+        }
         let others = env.layout.other_readers(partition).map(|nodes| {
             let nodes = quorums.counted(nodes);
             let need = quorums.read.min(nodes.len() as u64);
@@ -72,6 +76,17 @@ impl Readers {
         nodes.retain(|node| *node != me);
         let quorum = Quorum { need: nodes.len() as u64, nodes, stand_ins: StandIns::default() };
         Self { me, quorum, asked_at: now, ..Self::default() }
+    }
+
+    /// When the read of a put stops waiting for more than W answers, if it still does.
+    pub(super) fn cut_short_at(&self, plan: &Plan) -> Option<Mono> {
+        plan.put_reads_until
+            .filter(|_| plan.may_cut_read_short() && plan.quorums.write < self.quorum.need)
+    }
+
+    /// Lets W answers be enough. The versions that these lack become siblings of the put.
+    pub(super) fn cut_short(&mut self, plan: &Plan) {
+        self.quorum.need = plan.quorums.write;
     }
 
     /// Refuses a read that cannot reach its quorums.

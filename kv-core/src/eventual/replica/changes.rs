@@ -16,6 +16,7 @@ use crate::model::error::{Conflict, Invalid, RequestError, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::message::eventual::Refusal;
+use crate::model::request::SIBLINGS_BYTES_MAX;
 use crate::model::request::eventual::{Basis, KeyWrite};
 use crate::model::time::Wall;
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
@@ -23,11 +24,6 @@ use crate::storage::{Batch, StoreError};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
-
-/// The maximum size of all values in the objects of a write, in bytes, because they travel in one message. It
-/// applies only if there are siblings. Each owner may accept this much during a partition, and the smallest memory
-/// budget must suffice to merge and read all of it.
-const SIBLINGS_BYTES_MAX: usize = 8 << 20;
 
 /// About what the versions of an object take in the log, in bytes.
 const VERSIONS_BYTES: usize = 128;
@@ -128,6 +124,8 @@ impl Replica {
             };
             let before = Summary::of(&key, found.as_ref());
             let mut object = found.unwrap_or_default();
+            // A key that is beyond the limit still takes writes that add no sibling.
+            let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
             dot = dot_for(&object, dot);
             let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
             add_value(env, &mut object, write, &context, dot)?;
@@ -141,7 +139,7 @@ impl Replica {
                 true => context.after_write(&key, dot),
             });
             objects.push((key, object));
-            check_siblings(&objects, limits.siblings_max)?;
+            check_siblings(&objects, siblings_max)?;
         }
         let at = self.apply(env, &changes).map_err(|error| match error {
             StoreError::Full => RequestError::Full,
@@ -341,7 +339,7 @@ fn add_value(
     Ok(())
 }
 
-/// Returns an error if the siblings are too many or too large.
+/// Returns an error if the last object has too many siblings, or all are too large.
 fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestError> {
     let siblings = objects
         .iter()
@@ -349,7 +347,8 @@ fn check_siblings(objects: &[(Bytes, Object)], max: u64) -> Result<(), RequestEr
         .max()
         .unwrap_or_default();
     let bytes: usize = objects.iter().map(|(_, object)| object.value_bytes()).sum();
-    if siblings > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
+    let last = objects.last().map_or(0, |(_, object)| object.siblings().count() as u64);
+    if last > max || (siblings > 1 && bytes > SIBLINGS_BYTES_MAX) {
         return Err(Conflict::TooManySiblings { siblings }.into());
     }
     Ok(())

@@ -188,16 +188,19 @@ fn damage(MemberReport { name, damaged_ranges, .. }: &MemberReport) -> Option<Fi
     })
 }
 
-fn outdated(MemberReport { name, outdated, .. }: &MemberReport) -> Option<Finding> {
+fn outdated(MemberReport { name, outdated, refilling, .. }: &MemberReport) -> Option<Finding> {
     let OutdatedFolder { path, reason } = outdated.as_ref()?;
+    let next = if *refilling {
+        "Keep all members running, and keep"
+    } else {
+        "If no keys are missing, delete"
+    };
     Some(finding(
         Problem::OutdatedFolder,
-        format!("{name} has lost data that it had acknowledged, and has begun anew."),
-        "It gets its data from the other replicas. Writes that only it had are lost. If it served requests before the loss was found, others may be lost too.",
-        &format!(
-            "Find out why its disk lost data, and see \"Outdated folder\" in the runbook. Then delete {path}."
-        ),
-        [format!("{name} has set its files aside in {path}, because {reason}.")],
+        format!("{name} has lost data that it had acknowledged."),
+        "It keeps the rest, and gets from the other replicas what they have. Writes that no folder holds are lost. If strong has gone on with another history, only the saved copy has the former one.",
+        &format!("Find out why, and see \"Outdated folder\" in the runbook. {next} {path}."),
+        [format!("{name} has saved a copy of its files in {path}, because {reason}.")],
     ))
 }
 
@@ -220,13 +223,20 @@ fn lag(
         let by_leader = seen.group(group.shard).and_then(|it| it.follower_lags.get(name));
         Some(behind(&what, group.lag?.max(by_leader.copied().unwrap_or(0))))
     });
-    let evidence: Vec<String> = groups.chain(causal_lag.map(|lag| behind("causal", lag))).collect();
+    let evidence: Vec<String> = groups
+        .chain(causal_lag.map(|lag| behind("causal", lag)))
+        .chain(report.refilling.then(|| "It is refilling after a loss of data.".into()))
+        .collect();
     (!evidence.is_empty() && !disk_hangs).then(|| {
         finding(
             Problem::Lagging,
             format!("{name} lags behind the other replicas."),
             "If another replica stops, requests may have to wait for it.",
-            "Let it catch up. If it does not, check its disk and its links.",
+            if report.refilling {
+                "Keep all members running, and deal with any lost quorum first."
+            } else {
+                "Let it catch up. If it does not, check its disk and its links."
+            },
             evidence,
         )
     })

@@ -35,3 +35,33 @@ pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
         cause: None,
     })
 }
+
+/// Both ends must agree, because only the sender knows when a link is merely full.
+pub(super) fn lossy(seen: &Observations<'_>) -> Option<Finding> {
+    let named = |by: u16| {
+        seen.report(by).into_iter().flat_map(|it| &it.lossy_links).map(|it| seen.place(it))
+    };
+    let links = seen.members().flat_map(|one| named(one).map(move |other| [one, other]));
+    let links = Vec::from_iter(
+        links.filter(|&[one, other]| one < other && named(other).any(|it| it == one)),
+    );
+    let members = Vec::from_iter(links.iter().flatten().copied().collect::<BTreeSet<_>>());
+    let names = seen.names(&members);
+    Some(Finding {
+        problem: Problem::SlowLink,
+        summary: match links.len() {
+            0 => return None,
+            1 => format!("The link between {names} loses packets."),
+            all => format!("{all} links between {names} lose packets."),
+        },
+        consequence: "A request at one end is slow if it needs the other end.".into(),
+        advice: "Check the network between these machines.".into(),
+        evidence: [
+            "Both ends often get heartbeats late or not at all, but not on their other links."
+                .into(),
+        ]
+        .into(),
+        members,
+        cause: None,
+    })
+}

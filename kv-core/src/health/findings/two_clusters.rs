@@ -1,6 +1,4 @@
-//! The finding that nodes which have lost their data have founded a second cluster beside the first.
-//!
-//! The first cluster still has these nodes as members. The second has never had the others, so each side can tell which it is.
+//! The findings about nodes that should be in this cluster, but have another one, or another history of it.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -8,36 +6,63 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::health::observations::Observations;
+use crate::health::report::MemberReport;
 use crate::health::words::listed;
 use crate::health::{Finding, Problem};
 
 pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
-    let witnesses = || seen.reports().filter(|(_, report)| !report.in_other_clusters.is_empty());
-    let others: BTreeSet<&String> = witnesses().flat_map(|(_, it)| &it.in_other_clusters).collect();
-    let members: Vec<u16> =
-        seen.members().filter(|it| others.iter().any(|name| *name == seen.name(*it))).collect();
-    let others = listed(&Vec::from_iter(others.into_iter().cloned()));
-    let older = match members.is_empty() {
-        true => format!(
-            "The cluster of {others} has the older data, if the nodes of this one have lost theirs"
+    let older = seen.reports().find_map(|(_, report)| report.older_cluster.as_ref());
+    // One member alone may have no keys only because it lags.
+    let agreeing = seen.reports().filter(|(_, report)| report.older_cluster.is_some()).count();
+    let older = older.filter(|_| seen.members().len() < 2 * agreeing);
+    let (others, members) = named(seen, |it| it.in_other_clusters.iter().chain(&it.older_cluster))?;
+    let (members, consequence, advice) = match older {
+        Some(older) => (
+            seen.members().collect(),
+            format!("The cluster of {older} has the older data, so this one serves no keys."),
+            format!(
+                "Keep {older} running. Stop {}, move their data folders away, and start them one by one.",
+                seen.names(&Vec::from_iter(seen.reports().map(|(member, _)| member)))
+            ),
         ),
-        false => "This cluster has the older data".into(),
+        None => (
+            members,
+            "They share no keys.".into(),
+            format!(
+                "Keep all data folders, and run kv status at {others} too. If that does not say which cluster is older, compare their keys."
+            ),
+        ),
     };
-    witnesses().next().map(|_| Finding {
+    Some(Finding {
         problem: Problem::TwoClusters,
         summary: format!("There are two clusters: this one, and that of {others}."),
-        consequence: format!("They share no keys. {older}."),
-        advice: "Keep all data folders, and see \"Two clusters\" in the runbook.".into(),
-        evidence: witnesses()
-            .map(|(_, it)| {
-                format!(
-                    "{} has a link to {}, with another cluster id.",
-                    it.name,
-                    listed(&it.in_other_clusters)
-                )
-            })
-            .collect(),
+        consequence,
+        advice: format!("{advice} See \"Two clusters\" in the runbook."),
+        evidence: [format!("The links to {others} show another cluster id.")].into(),
         members,
         cause: None,
     })
+}
+
+pub(super) fn strays(seen: &Observations<'_>) -> Option<Finding> {
+    let (others, members) = named(seen, |report| report.strays.iter())?;
+    Some(Finding {
+        problem: Problem::TwoClusters,
+        summary: format!("The data of {others} has another history than that of this cluster."),
+        consequence: "One side runs on copies of the data folders, or has gone back in time. They exchange no keys.".into(),
+        advice: "Keep all data folders, and start all members. See \"Stray copy\" in the runbook.".into(),
+        evidence: [format!("The checks of folders fail on the links to {others}.")].into(),
+        members,
+        cause: None,
+    })
+}
+
+/// The nodes that any report names, as in a sentence, and the members among them. `None` if there are none.
+fn named<'a, I: Iterator<Item = &'a String>>(
+    seen: &Observations<'a>,
+    names: impl Fn(&'a MemberReport) -> I,
+) -> Option<(String, Vec<u16>)> {
+    let all: BTreeSet<String> = seen.reports().flat_map(|(_, it)| names(it)).cloned().collect();
+    let members = seen.members().filter(|it| all.contains(seen.name(*it))).collect();
+    (!all.is_empty()).then(|| (listed(&Vec::from_iter(all)), members))
 }

@@ -152,6 +152,23 @@ pub enum Unavailable {
          nothing was changed. Use another node"
     )]
     OutOfTouch,
+    // Nor does this.
+    #[error(
+        "this node has founded a second cluster, and {member} has the older one; nothing was \
+         changed. kv status says what to do"
+    )]
+    SecondCluster { member: Box<str> },
+    #[error(
+        "most owners have lost data and are refilling, so a key that they lack may still exist; \
+         nothing was changed. Keep all members running, and try again later"
+    )]
+    Refilling,
+    #[error(
+        "a delete without a context must first read {needed} replicas, but only {answered} \
+         answered; nothing was changed. Send the context of a read, try again later, or lower \
+         read_quorum"
+    )]
+    DeleteQuorum { answered: u32, needed: u32 },
 }
 
 impl Unavailable {
@@ -166,13 +183,15 @@ impl Unavailable {
             | Self::ScanTimeout
             | Self::NoOwner
             | Self::OutOfTouch
+            | Self::SecondCluster { .. }
+            | Self::DeleteQuorum { .. }
             | Self::NoMajority { .. }
             | Self::Disputed { .. }
             | Self::ReplicaMissing { .. }
             | Self::ShardDown => Code::NoQuorum,
             Self::DependenciesMissing => Code::DependenciesMissing,
             Self::ReplyTooLarge { .. } => Code::Busy,
-            Self::JustRestarted { .. } | Self::UsersOutdated => Code::CatchingUp,
+            Self::JustRestarted { .. } | Self::UsersOutdated | Self::Refilling => Code::CatchingUp,
             Self::NoShards | Self::NoMetadataLeader | Self::UsersUnconfirmed => Code::NoLeader,
             Self::NotOwner | Self::MoveFinishing => Code::Moving,
             Self::MemberUnreachable

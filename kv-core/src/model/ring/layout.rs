@@ -56,6 +56,11 @@ pub struct Member {
     pub release: Release,
 }
 
+impl Member {
+    /// What a node writes into its own copy of the layout when it gives up its incarnation.
+    pub const GIVEN_UP: Incarnation = Incarnation(0);
+}
+
 /// The stages of a move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
@@ -250,6 +255,36 @@ impl Layout {
         } else {
             read_quorum
         }
+    }
+
+    /// Whether a member has come back as a new incarnation, and its partitions are still being filled.
+    #[must_use]
+    pub fn is_refilling(&self, node: NodeId) -> bool {
+        self.filled_ring().is_some_and(|(ring, replicas, epoch)| {
+            let mut partitions = (0..ring.partitions()).map(PartitionId);
+            self.members.get(&node).is_some_and(|member| epoch < member.since)
+                && partitions.any(|it| ring.preference_list(it, replicas).contains(&node))
+        })
+    }
+
+    /// Whether most owners of a partition are gone or refilling. Its readers may then lack a key that an outdated folder
+    /// has yet to hand over.
+    #[must_use]
+    pub fn is_incomplete(&self, partition: PartitionId) -> bool {
+        self.filled_ring().is_some_and(|(ring, replicas, epoch)| {
+            let mut lost = ring.preference_list(partition, replicas);
+            let owners = lost.len();
+            lost.retain(|node| !self.holds_since(*node, epoch));
+            owners < 2 * lost.len() && lost.iter().any(|node| self.members.contains_key(node))
+        })
+    }
+
+    /// During a move: the ring that reads count, its number of replicas, and the epoch in which it began to fill.
+    fn filled_ring(&self) -> Option<(&Ring, u64, Epoch)> {
+        self.moving.as_ref().map(|moving| match moving.stage {
+            Stage::Copy => (&moving.ring, moving.replicas, moving.ring_epoch),
+            Stage::Switch => (&self.ring, self.replicas, self.ring_epoch),
+        })
     }
 
     /// Whether a member was admitted by this epoch, so that it holds its part of the ring of that time.

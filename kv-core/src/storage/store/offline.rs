@@ -64,6 +64,11 @@ impl Store {
         ))
     }
 
+    /// Makes a store from [`Self::open_remains`] show only its tables.
+    pub(crate) fn ignore_log(&mut self) {
+        self.active = Arc::default();
+    }
+
     /// Applies a batch to a store from [`Self::open_remains`], but not to its disk.
     pub(crate) fn apply_in_memory(&mut self, batch: &Batch) {
         log_recovery::apply(

@@ -17,7 +17,7 @@ use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
 use crate::model::id::{Index, ShardId};
 use crate::model::message::cluster::ReplicaReport;
-use crate::model::message::raft::{Membership, RaftMessage};
+use crate::model::message::raft::{Membership, RaftBody, RaftMessage};
 use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
@@ -45,8 +45,12 @@ impl Placement {
             let Some(shard) = ShardId::of_group(message.group) else { return true };
             let era = env.layout.era_of(shard);
             let is_member = env.layout.is_member(env.me.node, env.me.incarnation);
+            // The copy of the outdated folder keeps the history that gives way to the leader's.
+            let gives_way = message.to == env.me.incarnation
+                && matches!(message.body, RaftBody::Append { .. } | RaftBody::Heartbeat { .. })
+                && env.groups.get(message.group).is_some_and(Group::has_inherited_conflict);
             if message.era == era
-                && is_outdated(env, shard)
+                && (gives_way || is_outdated(env, shard))
                 && is_member
                 && !is_survivor(env, shard)
             {
@@ -66,7 +70,11 @@ impl Placement {
     ) {
         let Some(placement) = env.layout.shards.get(shard.0 as usize) else { return };
         let (era, group) = (placement.era, env.groups.get(shard.group()));
-        if placement.survivor.is_none() && is_outdated(env, shard) && placement.settled {
+        if placement.survivor.is_none()
+            && is_outdated(env, shard)
+            && placement.settled
+            && !env.layout.is_refilling(env.me.node)
+        {
             return self.discard(env, shards, operations, shard);
         }
         let has_left = self.promises.get(&shard).is_some_and(|promises| era <= promises.era);

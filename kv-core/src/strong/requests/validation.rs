@@ -5,13 +5,12 @@ use alloc::vec::Vec;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::{LeaseId, ShardId};
-use crate::model::request::KEY_BYTES;
 use crate::model::request::strong::{
     Action, LEASE_TTL_MAX, LeaseAction, Lifetime, OPERATIONS_MAX, PAGE_MAX, SessionSeq, Step,
     StrongRequest, TTL_MAX, Transaction, WriteOperation,
 };
 use crate::model::ring::tag;
-use crate::model::settings::Setting;
+use crate::model::settings::{STRONG_KEY_BYTES_MAX, Setting};
 use crate::model::time::Micros;
 use crate::strong::Env;
 
@@ -115,7 +114,7 @@ fn check_transaction(env: &Env<'_>, transaction: &Transaction) -> Result<(), Req
     for step in &transaction.0 {
         if let Step::Put { key, value, lifetime, .. } = step {
             let ttl = if let Lifetime::Ttl(ttl) = lifetime { Some(*ttl) } else { None };
-            check_key(env, key, true)?;
+            check_key(env, key, value.is_some())?;
             check_value(env, value.as_deref().unwrap_or_default(), ttl)?;
         }
     }
@@ -162,9 +161,9 @@ fn check_operations(env: &Env<'_>, operations: &[WriteOperation]) -> Result<(), 
 /// How many bytes a batch may have beyond one value of the maximum size, mainly for its keys.
 const BATCH_EXTRA: u64 = 64 << 10;
 
-/// A setting below the default refuses only writes, so that the existing keys can still be read and deleted.
+/// The setting refuses only new values, so that existing keys can still be read, touched and deleted.
 fn check_key(env: &Env<'_>, key: &[u8], is_put: bool) -> Result<(), RequestError> {
-    let least = if is_put { 0 } else { *KEY_BYTES.end() as u64 };
+    let least = if is_put { 0 } else { STRONG_KEY_BYTES_MAX };
     let (bytes, max) = (key.len() as u64, env.settings.get(Setting::KeyBytesMax).max(least));
     if (1..=max).contains(&bytes) { Ok(()) } else { Err(Invalid::KeySize { bytes, max }.into()) }
 }

@@ -24,6 +24,11 @@ impl Effort {
         Self::new(settings.get(Setting::TransactionKeysMax) as u32)
     }
 
+    /// For puts and deletes without conditions, which a low setting must not refuse.
+    pub(in crate::strong) fn at_least_usual(self) -> Self {
+        Self::new(self.keys_max.max(Self::USUAL.keys_max))
+    }
+
     pub(in crate::strong) fn keys_max(self) -> u32 {
         self.keys_max
     }

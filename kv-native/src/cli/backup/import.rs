@@ -16,8 +16,8 @@ use bytes::Bytes;
 use indicatif::{HumanCount, ProgressBar};
 use kv_core::backup::Item;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
-use kv_core::model::request::KEY_BYTES;
 use kv_core::model::request::strong::TTL_MAX;
+use kv_core::model::request::{KEY_BYTES, SIBLINGS_BYTES_MAX};
 use kv_core::model::time::{LogTime, Micros};
 use kv_core::model::version::Context;
 use serde_json::{Value, json};
@@ -59,6 +59,8 @@ pub(super) struct Summary {
     largest: (u64, String),
     /// The size of the longest key in `strong`.
     longest_key: u64,
+    /// The most siblings that a key has, and the most bytes that the siblings of a key have.
+    siblings: (u64, usize),
     clocks: BTreeMap<ShardId, LogTime>,
     leases: BTreeMap<LeaseId, LogTime>,
 }
@@ -116,6 +118,11 @@ impl Summary {
     pub(super) fn note(&mut self, write: &Write) {
         let bytes =
             write.values.iter().map(|(value, _)| value.len() as u64).max().unwrap_or_default();
+        if write.values.len() > 1 {
+            let (count, all) =
+                (write.values.len() as u64, write.values.iter().map(|it| it.0.len()).sum());
+            self.siblings = (self.siblings.0.max(count), self.siblings.1.max(all));
+        }
         if self.largest.0 < bytes {
             self.largest = (bytes, write.name());
         }
@@ -144,7 +151,7 @@ impl Summary {
 
 fn check_limit(
     client: &Client,
-    Summary { largest: (bytes, key), longest_key, .. }: &Summary,
+    Summary { largest: (bytes, key), longest_key, siblings, .. }: &Summary,
 ) -> Result<(), Exit> {
     let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
     // Earlier releases lack this setting.
@@ -153,6 +160,19 @@ fn check_limit(
         return Err(Exit::misuse(format!(
             "a key has {longest_key} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings key_bytes_max {longest_key}"
         )));
+    }
+    // The first sibling replaces all present ones, so the others must not be refused. New revisions need transactions.
+    for (name, least) in [("siblings_max", siblings.0), ("transaction_keys_max", 1)] {
+        if settings[name].as_u64().is_some_and(|max| max < least) {
+            return Err(Exit::misuse(format!(
+                "the setting {name} is too low for this backup; nothing was restored. First run kv settings {name} {least}"
+            )));
+        }
+    }
+    if SIBLINGS_BYTES_MAX < siblings.1 {
+        return Err(Exit::misuse(
+            "the siblings of a key are too large to be written again; nothing was restored. Start a new cluster with kv node --restore instead",
+        ));
     }
     match settings["value_bytes_max"].as_u64().filter(|max| max < bytes) {
         None => Ok(()),

@@ -78,11 +78,12 @@ fn is_running(member: &MemberStatus) -> bool {
 }
 
 fn describe(LostShard { shard, survivor, empty, missing }: &LostShard) -> String {
+    let without = if missing.is_empty() { "" } else { " without " };
     let missing = missing.join(", ");
     match empty {
         true => format!("shard {shard} of strong has no replica left; ALL ITS KEYS will be lost"),
         false => format!(
-            "shard {shard} of strong has no majority without {missing}; it will go on with the copy on {survivor}, and lose the acknowledged writes that this lacks"
+            "shard {shard} of strong has no majority{without}{missing}; it will go on with the copy on {survivor}, and lose the acknowledged writes that this lacks"
         ),
     }
 }

@@ -19,7 +19,6 @@ use kv_core::storage::disk::DiskError;
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
 
-use super::OutdatedFiles;
 use super::file::{OpenFile, wait_for_device};
 use super::next_segment::NextSegment;
 use crate::server::mutex::lock;
@@ -60,7 +59,7 @@ impl Folder {
             .map_err(failed)?;
         check_lock(path, lock.try_lock())?;
         NextSegment::discard(path);
-        OutdatedFiles::finish(path).map_err(failed)?;
+
         let files = open_files(path, OpenOptions::new().read(true).write(true)).map_err(failed)?;
         Self::of(path, files, Some(lock)).map_err(failed)
     }

@@ -1,7 +1,7 @@
 //! The dialling side of links: opens connections to the addresses that the [`Dialler`] names.
 
 use std::future::ready;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -32,6 +32,7 @@ use crate::server::clock::{SystemClock, duration};
 use crate::server::driver::Control;
 use crate::server::link::{FRAME_BYTES_MAX, LINK, ReadMarker, tune};
 use crate::server::mutex::lock;
+use crate::server::names::look_up;
 use crate::server::secure::{Key, tls_error};
 
 const DIAL_WAIT: Duration = Duration::from_micros(links::DIAL_WAIT.0);
@@ -39,6 +40,8 @@ const DIAL_WAIT: Duration = Duration::from_micros(links::DIAL_WAIT.0);
 /// Why a dial did not lead to a link. Nothing was changed.
 #[derive(Debug)]
 pub(crate) enum DialError {
+    /// The lookup of the host name has failed.
+    NoSuchName(String),
     /// No answer.
     Unreachable(String),
     /// There is an answer, but not from a node that this one can link to.
@@ -79,13 +82,14 @@ impl Transport {
     ) -> Result<Hello, DialError> {
         let late =
             |_| DialError::Unreachable(format!("{address} did not answer within {DIAL_WAIT:?}"));
+        let found = look_up(address).await.map_err(DialError::NoSuchName)?;
         let has_read = Arc::<AtomicBool>::default();
         let status = self.handle.status();
         let tcp_wait = match expected.is_some_and(|it| status.waking.contains(&it)) {
             true => duration(links::connect_wait(&status.settings)),
             false => DIAL_WAIT,
         };
-        let connecting = self.connect(address, tcp_wait, Arc::clone(&has_read));
+        let connecting = self.connect((address, &found), tcp_wait, Arc::clone(&has_read));
         let (socket, key) = timeout(DIAL_WAIT, connecting).await.map_err(late)??;
         let turn = self.greeter.turn(expected.unwrap_or(status.hello.node)).await;
         let status = self.handle.status();
@@ -124,8 +128,10 @@ impl Transport {
 
     /// The node that answers at an address, if any. This makes no link, so it disturbs none.
     pub(super) async fn who_is_at(&self, address: &str) -> Option<Replica> {
+        let found = look_up(address).await.ok()?;
         let asking = async {
-            let (mut socket, _) = self.connect(address, DIAL_WAIT, Arc::default()).await.ok()?;
+            let (mut socket, _) =
+                self.connect((address, &found), DIAL_WAIT, Arc::default()).await.ok()?;
             socket.send(Message::Binary(Bytes::from_static(WHO))).await.ok()?;
             let mut stream =
                 socket.map(|message| message.map(frame).map_err(|error| super::error_of(&error)));
@@ -138,7 +144,7 @@ impl Transport {
     /// peer has authenticated with.
     async fn connect(
         &self,
-        address: &str,
+        (address, found): (&str, &[SocketAddr]),
         tcp_wait: Duration,
         has_read: Arc<AtomicBool>,
     ) -> Result<(WebSocketStream<Box<dyn Wire>>, Option<Key>), DialError> {
@@ -151,7 +157,7 @@ impl Transport {
             |error| DialError::Unreachable(format!("{address} cannot be reached: {error}"));
         let stream = match self.relay {
             None => {
-                let connected = timeout(tcp_wait, TcpStream::connect(address)).await;
+                let connected = timeout(tcp_wait, TcpStream::connect(found)).await;
                 connected
                     .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
                     .map_err(unreachable)?
@@ -258,19 +264,22 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
             () = sleep_until(clock.instant(dialler.next_deadline(now)).into()) => continue,
             Some(ended) = dials.next() => ended,
         };
-        // Resolving a name takes a thread, which the system may refuse.
+
         let result = ended.unwrap_or_else(|error| {
             Err(DialError::Unreachable(format!("dialling failed: {error}")))
         });
         let (outcome, refusal) = match &result {
             Ok(hello) => (DialOutcome::Answered(hello.node), None),
+            Err(DialError::NoSuchName(reason)) => (DialOutcome::Unreachable, Some(reason.as_str())),
             Err(DialError::Unreachable(_)) => (DialOutcome::Unreachable, None),
             Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
             Err(DialError::Myself) => (DialOutcome::Myself, None),
         };
         lock(&transport.refusals).on_dialled(Instant::now(), &address, refusal);
         match (result, dialler.on_ended(clock.mono(), &address, outcome)) {
-            (Err(DialError::Unreachable(reason)), true) => info!("{reason}; still trying"),
+            (Err(DialError::Unreachable(reason) | DialError::NoSuchName(reason)), true) => {
+                info!("{reason}; still trying")
+            }
             (Err(DialError::Refused(reason)), true) => warn!("{reason}; still trying"),
             (Err(error), _) => debug!("{error}"),
             (Ok(_), _) => {}
@@ -320,7 +329,9 @@ fn frame(message: Message) -> Frame {
 impl fmt::Display for DialError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreachable(reason) | Self::Refused(reason) => f.write_str(reason),
+            Self::NoSuchName(reason) | Self::Unreachable(reason) | Self::Refused(reason) => {
+                f.write_str(reason)
+            }
             Self::Myself => f.write_str("this is the address of the node itself"),
         }
     }

@@ -59,7 +59,7 @@ impl Collector for NodeMetrics {
         out.gauge("kv_disk_free_bytes", "Free space for the data folder.", self.space.0)?;
         let help = "Size of the file system with the data folder.";
         out.gauge("kv_disk_size_bytes", help, self.space.1)?;
-        let help = "1 while the data folder has outdated files that the node has set aside.";
+        let help = "1 while the data folder contains the copy of an outdated one.";
         out.gauge("kv_storage_outdated", help, u64::from(self.has_outdated_files))?;
         let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
         let help = "When the certificate for clients expires.";

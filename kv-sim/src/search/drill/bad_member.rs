@@ -171,6 +171,34 @@ pub(super) fn one_slow_link(cluster: &mut Cluster) -> Verdict {
     Ok(())
 }
 
+/// A finding names the one link that loses messages, until it stops doing so.
+pub(super) fn one_lossy_link(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three(), ClusterVersion::NEWEST)?;
+    let lossy = LinkConfig { loss: Ratio::per_mille(200), ..cluster.world.config().network.link() };
+    for own in [Some(lossy), None] {
+        cluster.act(Action::Link { from: 0, to: 1, own })?;
+        cluster.act(Action::Link { from: 1, to: 0, own })?;
+        cluster.wait(Micros::from_millis(30_000), "the finding follows the loss", |it| {
+            let findings = it.world.diagnosis(2).unwrap_or_default().findings;
+            findings.iter().any(|it| it.summary == "The link between n1 and n2 loses packets.")
+                == own.is_some()
+        })?;
+    }
+    Ok(())
+}
+
+/// A member that has been far away since its start leads nothing, and is no reason for a finding.
+pub(super) fn distant_member(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    spoil_links(cluster, 2, Micros::from_millis(70), Ratio::ZERO);
+    cluster.restart(2)?;
+    cluster.run_for(Micros::from_millis(40_000));
+    let diagnosis = cluster.world.diagnosis(0).ok_or("there is no diagnosis")?;
+    require!(diagnosis.is_healthy(), "{}", diagnosis.headline);
+    require!(!leaders(cluster)?.contains(&2), "the distant member leads");
+    Ok(())
+}
+
 fn spread_leaders(cluster: &mut Cluster) {
     cluster.run_for(cluster.span(15_000, 40));
 }

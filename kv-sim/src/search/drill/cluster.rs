@@ -138,7 +138,7 @@ impl Cluster {
         })
     }
 
-    fn is_settled(&self, view: &NodeView) -> bool {
+    pub(super) fn is_settled(&self, view: &NodeView) -> bool {
         let (nodes, settings) = (self.running().len(), &self.world.config().settings);
         let is_final =
             |it: &Layout| it.members.len() == nodes && it.is_settled() && it.causal.is_settled();

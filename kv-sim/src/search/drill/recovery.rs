@@ -102,7 +102,7 @@ pub(super) fn damaged_logs(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node })?;
     let is_cut = is_damaged && cluster.world.outdated_files(node).is_some();
     cluster.act(Action::Crash { node })?;
-    cluster.world.testbed_mut().put_back(node);
+
     recover(cluster, node, &BTreeSet::new())?;
     let is_renewed = cluster.world.view(node).map(|view| view.incarnation) != incarnation;
     require!(is_renewed || !is_cut, "a node with a cut log keeps its incarnation");
@@ -215,13 +215,11 @@ fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict
 /// Stops a node and recovers the metadata group on it. The other running nodes are kept.
 fn recover_metadata(cluster: &mut Cluster) -> Verdict {
     let node = cluster.any_node();
-    let keep = cluster.running().into_iter().map(|node| cluster.world.node_id(node)).collect();
-    cluster.act(Action::Crash { node })?;
-    recover(cluster, node, &keep)
+    super::advice::recover_at(cluster, node)
 }
 
 /// Recovers a stopped node despite power failures, and starts it. It crashes once more while it recovers the shards.
-fn recover(cluster: &mut Cluster, node: u16, keep: &BTreeSet<NodeId>) -> Verdict {
+pub(super) fn recover(cluster: &mut Cluster, node: u16, keep: &BTreeSet<NodeId>) -> Verdict {
     let release = cluster.world.machines()[usize::from(node)].release.clone();
     cluster.with_power_failures(node, |disk, entropy| {
         Survivor::read(StoreOptions::SIMULATED, &release, &*disk)?.recover(keep, entropy, disk)

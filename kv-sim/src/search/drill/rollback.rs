@@ -100,7 +100,7 @@ fn shared_causal_keys(cluster: &Cluster, nodes: [u16; 2]) -> Vec<u64> {
 }
 
 /// Writes the keys with these numbers through one node. Each key is its own value.
-fn write(
+pub(super) fn write(
     cluster: &mut Cluster,
     node: u16,
     keyspaces: &[Keyspace],
@@ -117,13 +117,13 @@ fn write(
 }
 
 fn require_renewal(cluster: &mut Cluster, node: u16) -> Verdict {
-    cluster.wait(cluster.span(1_000, 6), "the node has set its files aside", |cluster| {
+    cluster.wait(cluster.span(1_000, 6), "the node has renewed its folder", |cluster| {
         cluster.world.outdated_files(node).is_some()
     })?;
     cluster.settle()
 }
 
-fn require_values(cluster: &mut Cluster, written: &[(Keyspace, Bytes)]) -> Verdict {
+pub(super) fn require_values(cluster: &mut Cluster, written: &[(Keyspace, Bytes)]) -> Verdict {
     // Deletes that anti-entropy causes, and causal writes, need time to spread.
     cluster.run_for(cluster.span(10_000, 40));
     written.iter().try_for_each(|(keyspace, key)| cluster.require_value(*keyspace, key, Some(key)))

@@ -26,7 +26,7 @@ use crate::world::World;
 const PROMPTLY: Micros = Micros::from_millis(60);
 
 /// How long nothing more happens, so that a node which has gone back in time hears of that.
-const CALM: Micros = Micros::from_millis(300);
+const CALM: Micros = Micros::from_millis(500);
 
 pub(super) const ROLLBACK: Fault = Fault {
     kind: "rollback",

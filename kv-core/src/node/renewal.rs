@@ -1,0 +1,157 @@
+//! Renews an outdated data folder: its node gives up its incarnation, and keeps its data.
+//!
+//! Nobody counts on the votes or the counters of an incarnation that is gone. The keys may be the last copy, though.
+//! Once the cluster has admitted the node again, each keyspace treats them like those of a replica that was long away:
+//!
+//! - `eventual` hands them to their owners, whose partition clocks say which are deleted.
+//! - In `causal`, all replicas copy from all members, and remove what a source has deleted.
+//! - A replica of `strong` catches up as a learner. If its shard has no majority, a recovery can choose it.
+//!
+//! Until then, the folder's layout lists the node as [`Member::GIVEN_UP`].
+
+use alloc::vec::Vec;
+
+use super::opening::read;
+use super::{METADATA, OpenError};
+use crate::checks::Checks;
+use crate::eventual::Counters;
+use crate::format::causal::State;
+use crate::format::check::{StopReason, StoppedReplica};
+use crate::format::keys::{
+    CAUSAL, CLOCKS, IDENTITY, LAYOUT, PAST, PROMISE, PROMISES, RESERVATIONS, RESTORE, SETTINGS,
+};
+use crate::format::node::Identity;
+use crate::injected_bugs::{Bug, is_injected};
+use crate::model::causality::Seen;
+use crate::model::id::{BootCount, Epoch, Incarnation, NodeId, Replica, ShardId};
+use crate::model::ring::layout::{Layout, Member};
+use crate::model::settings::SettingsDocument;
+use crate::model::time::Mono;
+use crate::outdated_detection::is_log_outdated;
+use crate::raft::groups::Groups;
+use crate::raft::{Group, Opened};
+use crate::storage::disk::{Disk, DiskError, JobDisk};
+use crate::storage::{self, Batch, Store, StoreOptions};
+
+/// Renews the folder of a stopped node. After an error or a crash, call it again. `has_diverged` is from
+/// [`Halt::Outdated`](super::Halt::Outdated), and `entropy` must be random.
+///
+/// The shell must have made a copy of the folder: this cuts a damaged log, and empties a folder on which no node could
+/// start.
+pub fn renew(
+    options: StoreOptions,
+    has_diverged: bool,
+    entropy: u64,
+    disk: &mut dyn JobDisk,
+) -> Result<(), OpenError> {
+    let failed = |error: DiskError| OpenError::Storage(storage::OpenError::Disk(error));
+    let plan = || renewed(options, has_diverged, Incarnation(entropy), &*disk);
+    // A single read may have returned wrong bytes.
+    match unless_lost(plan().or_else(|_| plan()))? {
+        Some(store) => store.replace_log(&Batch::default(), disk).map_err(failed),
+        None => disk
+            .list()
+            .and_then(|all| all.into_iter().try_for_each(|it| disk.remove(it)))
+            .map_err(failed),
+    }
+}
+
+/// The store as it will be, in memory. `None` if its node was removed, and so has nothing that the cluster needs.
+fn renewed(
+    options: StoreOptions,
+    has_diverged: bool,
+    incarnation: Incarnation,
+    disk: &dyn Disk,
+) -> Result<Option<Store>, OpenError> {
+    let (mut store, _) = Store::open_remains(options, disk).map_err(OpenError::Storage)?;
+    if has_outdated_log(&mut store, disk) {
+        store.ignore_log();
+    }
+    let identity: Option<Identity> = unless_lost(read(&mut store, disk, IDENTITY, "the identity"))?;
+    let mut layout: Option<Layout> = unless_lost(read(&mut store, disk, LAYOUT, "the layout"))?;
+    let mut batch = Batch::default();
+    [IDENTITY, LAYOUT, PROMISE, RESTORE].into_iter().for_each(|key| batch.remove(key));
+    batch.remove(StoppedReplica::key(METADATA));
+    if unless_lost(read::<SettingsDocument>(&mut store, disk, SETTINGS, "the settings"))?.is_none()
+    {
+        batch.remove(SETTINGS);
+    }
+    let node = identity.as_ref().map(|it| NodeId::of_name(&it.name)).unwrap_or_default();
+    if let Some(identity) = identity {
+        batch.put_record(IDENTITY, &Identity { incarnation, boot: BootCount(0), ..identity });
+        if let Some(layout) = &mut layout {
+            let Some(member) = layout.members.get_mut(&node) else { return Ok(None) };
+            member.incarnation = Member::GIVEN_UP;
+            batch.put_record(LAYOUT, &*layout);
+        }
+    }
+    // The only member waits for nobody's check, so it may have claimed writes that it has lost.
+    let keeps_claims = layout.is_some_and(|layout| layout.members.len() > 1);
+    end_incarnation(&mut store, disk, keeps_claims, &mut batch)?;
+    for (shard, opened) in shards(Replica { node, incarnation }, &store, disk)? {
+        match opened {
+            None => Group::remove(shard.group(), &mut batch),
+            Some(opened) if has_diverged => {
+                let reason = StopReason::Conflicts { at: opened.log().last().index };
+                batch.put_record(
+                    StoppedReplica::key(shard.group()),
+                    &StoppedReplica { era: opened.era(), reason },
+                );
+            }
+            Some(_) => {}
+        }
+    }
+    store.apply_in_memory(&batch);
+    // With damage in these, the node would be renewed again at each start.
+    Counters::read(&store, disk, BootCount(0))
+        .map_err(|it| OpenError::Damaged("the counters", it))?;
+    Checks::new(0).open(Mono(0), &mut Groups::default(), &store, disk)?;
+    Ok(Some(store).filter(|_| !is_injected(Bug::OutdatedDataDropped)))
+}
+
+/// Whether the log is a copy from before a crash, and so does not continue the tables.
+pub(super) fn has_outdated_log(store: &mut Store, disk: &dyn Disk) -> bool {
+    let identity: Option<Identity> = read(store, disk, IDENTITY, "the identity").ok().flatten();
+    let starts = read(store, disk, PAST, "the record of earlier starts").ok().flatten();
+    identity.zip(starts).is_some_and(|(it, starts)| is_log_outdated(&starts, it.boot, store, disk))
+}
+
+/// Adds to a batch what any folder needs to go on under a new incarnation.
+pub(super) fn end_incarnation(
+    store: &mut Store,
+    disk: &dyn Disk,
+    keeps_claims: bool,
+    batch: &mut Batch,
+) -> Result<(), OpenError> {
+    batch.remove(PAST);
+    batch.remove_range(PROMISES.0, PROMISES.1);
+    batch.remove_range(RESERVATIONS, [RESERVATIONS[0] + 1]);
+    if !keeps_claims {
+        batch.remove_range(CLOCKS, [CLOCKS[0] + 1]);
+    }
+    if let Some(state) = unless_lost(read::<State>(store, disk, CAUSAL, "the state of causal"))? {
+        let admission = state.admission.map(|(cluster, _)| (cluster, Epoch(0)));
+        let seen = if keeps_claims { state.seen } else { Seen::default() };
+        batch.put_record(CAUSAL, &State { admission, seen, ..state });
+    }
+    Ok(())
+}
+
+/// The shards in a store, each with its Raft log unless that is damaged.
+pub(super) fn shards(
+    me: Replica,
+    store: &Store,
+    disk: &dyn Disk,
+) -> Result<Vec<(ShardId, Option<Opened>)>, OpenError> {
+    let open = |shard: ShardId| {
+        crate::strong::stream_of(shard, store, disk)?;
+        Opened::read(shard.group(), me, store, disk)
+    };
+    let shards = Opened::list(store, disk)?.into_iter().filter_map(ShardId::of_group);
+    shards.map(|shard| Ok((shard, unless_lost(open(shard).map_err(OpenError::from))?))).collect()
+}
+
+/// Takes what is damaged for missing. A disk that cannot be read at the moment stays an error.
+fn unless_lost<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
+    read.or_else(|error| error.loss().map(|_| None).ok_or(error))
+}

@@ -1,0 +1,54 @@
+//! The copy of a data folder that is made inside it before a renewal or a recovery. A node can start on it.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use kv_core::model::id::FileKind;
+use kv_core::storage::disk::Disk;
+
+use super::{make_folder, sync_folder};
+
+/// Copies the files of a data folder durably into a new folder `NAME-N` inside it, and returns that folder.
+pub(crate) fn save_copy(data: &Path, disk: &dyn Disk, name: &str) -> io::Result<PathBuf> {
+    let unfinished = data.join(format!("{name}.unfinished"));
+    make_folder(&unfinished)?;
+    copy_files(disk, data, &unfinished)?;
+    give_number(&unfinished, data, name)
+}
+
+/// Gives a complete copy its final name, and returns that.
+pub(super) fn give_number(copy: &Path, data: &Path, name: &str) -> io::Result<PathBuf> {
+    let number = last_number(data, name).unwrap_or(0).saturating_add(1);
+    let finished = data.join(format!("{name}-{number}"));
+    fs::rename(copy, &finished)?;
+    sync_folder(data).map(|()| finished)
+}
+
+pub(super) fn last_number(data: &Path, name: &str) -> Option<u64> {
+    let entries = fs::read_dir(data).into_iter().flatten().flatten();
+    entries
+        .filter_map(|it| {
+            it.file_name().to_str()?.strip_prefix(name)?.strip_prefix('-')?.parse().ok()
+        })
+        .max()
+}
+
+/// Replaces what an interrupted attempt has left in `target`.
+pub(super) fn copy_files(disk: &dyn Disk, source: &Path, target: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(target)?.collect::<io::Result<Vec<_>>>()? {
+        if super::folder::id_of(&entry.file_name().to_string_lossy()).is_some() {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    for file in disk.list().map_err(io::Error::other)? {
+        let (from, to) = (source.join(file.name()), target.join(file.name()));
+        match file.kind() {
+            Some(FileKind::Reserve) => {}
+            // Tables never change, so a link is as good as a copy, and needs no space for now.
+            Some(FileKind::Table) if fs::hard_link(&from, &to).is_ok() => {}
+            _ => fs::copy(&from, &to).and_then(|_| File::open(&to)?.sync_all())?,
+        }
+    }
+    sync_folder(target)
+}

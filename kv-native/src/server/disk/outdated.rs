@@ -1,0 +1,103 @@
+//! Renews an outdated data folder, and keeps a copy of it in `outdated-N`, with a note that gives the reason.
+//!
+//! The name of that copy says how far this has come, so the next start goes on after a crash at any moment.
+
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use kv_core::model::id::FileId;
+use kv_core::storage::StoreOptions;
+use kv_core::storage::disk::Disk;
+
+use super::copy::{copy_files, give_number, last_number};
+use super::{FileDisk, make_folder, sync_folder};
+
+const NAME: &str = "outdated";
+/// The files must be copied.
+const ANNOUNCED: &str = "outdated.unfinished";
+/// The data folder must be renewed.
+const COPIED: &str = "outdated.copied";
+const NOTE: &str = "reason.txt";
+/// An empty file, if the node has run on the outdated folder.
+const DIVERGED: &str = "diverged";
+
+/// The copy of an outdated folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct OutdatedFiles {
+    pub(crate) path: PathBuf,
+}
+
+impl OutdatedFiles {
+    /// Durably notes that a data folder must be renewed before a node uses it again.
+    pub(crate) fn announce(data: &Path, reason: &str, has_diverged: bool) -> io::Result<()> {
+        let announced = data.join(ANNOUNCED);
+        make_folder(&announced)?;
+        if has_diverged {
+            File::create(announced.join(DIVERGED))?;
+        }
+        // On a full disk, the folder alone must do.
+        drop(File::create(announced.join(NOTE)).and_then(|mut note| {
+            writeln!(note, "{reason}")?;
+            note.sync_all()
+        }));
+        sync_folder(&announced)
+    }
+
+    /// Copies and renews the folder that `disk` has opened, if that was announced.
+    pub(crate) fn finish(data: &Path, disk: &mut FileDisk) -> io::Result<()> {
+        let (announced, copied) = (data.join(ANNOUNCED), data.join(COPIED));
+        if announced.is_dir() {
+            // This makes room on a full disk. The file may not exist.
+            drop(disk.remove(FileId::RESERVE));
+            copy_files(&*disk, data, &announced)?;
+            fs::rename(&announced, &copied)?;
+            sync_folder(data)?;
+        }
+        if copied.is_dir() {
+            let entropy = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
+            kv_core::node::renew(
+                StoreOptions::SERVER,
+                copied.join(DIVERGED).exists(),
+                entropy,
+                disk,
+            )
+            .map_err(io::Error::other)?;
+            give_number(&copied, data, NAME)?;
+        }
+        Ok(())
+    }
+
+    /// The latest copy in a data folder, until the operator deletes it.
+    pub(crate) fn latest(data: &Path) -> Option<Self> {
+        last_number(data, NAME).map(|number| Self { path: data.join(format!("{NAME}-{number}")) })
+    }
+
+    /// How the folder was found to be outdated.
+    pub(crate) fn reason(&self) -> String {
+        let note = fs::read_to_string(self.path.join(NOTE)).unwrap_or_default();
+        note.lines().next().unwrap_or("its data folder was outdated").chars().take(500).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_copy_is_made_again_and_harms_no_linked_table() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, table) = (folder.path(), FileId::table(1).name());
+        fs::write(data.join(&table), "keys").unwrap();
+        OutdatedFiles::announce(data, "a test", false).unwrap();
+        fs::hard_link(data.join(&table), data.join(ANNOUNCED).join(&table)).unwrap();
+
+        OutdatedFiles::finish(data, &mut FileDisk::open(data).unwrap()).unwrap();
+        let outdated = OutdatedFiles::latest(data).unwrap();
+        assert_eq!(
+            (outdated.reason().as_str(), &outdated.path),
+            ("a test", &data.join("outdated-1"))
+        );
+        assert_eq!(fs::read(outdated.path.join(table)).unwrap(), b"keys");
+    }
+}

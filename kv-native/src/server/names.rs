@@ -1,0 +1,106 @@
+//! Looks up host names, outside of any time limit for connecting.
+//!
+//! While the first name server is down, every lookup takes seconds. So a lookup always runs to its end, and the last
+//! answer serves while the next one is slow.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Shared};
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::mutex::lock;
+
+/// How long a lookup is awaited if there is an earlier answer.
+const PATIENCE: Duration = Duration::from_millis(100);
+/// A lookup that takes longer than this is logged, unless the one before was slow too.
+const SLOW: Duration = Duration::from_secs(2);
+/// The most names that are remembered. Clients can name any number.
+const NAMES_MAX: usize = 1_024;
+
+static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
+
+type Answer = Result<Vec<SocketAddr>, String>;
+
+#[derive(Default)]
+struct Name {
+    last: Option<Vec<SocketAddr>>,
+    was_slow: bool,
+    running: Option<Shared<BoxFuture<'static, Answer>>>,
+}
+
+/// The socket addresses of `HOST:PORT`. The error names the lookup.
+pub(crate) async fn look_up(address: &str) -> Answer {
+    if let Ok(numeric) = address.parse() {
+        return Ok(vec![numeric]);
+    }
+    let name = address.to_owned();
+    with_last_answer(address, async move {
+        let found = tokio::net::lookup_host(&name).await.map(Vec::from_iter);
+        found.map_err(|error| format!("the lookup of {name} has failed ({error}); check the name, its machine and the name servers"))
+    })
+    .await
+}
+
+async fn with_last_answer(
+    address: &str,
+    lookup: impl Future<Output = Answer> + Send + 'static,
+) -> Answer {
+    let (last, running) = {
+        let mut names = lock(&NAMES);
+        if NAMES_MAX < names.len() {
+            names.clear();
+        }
+        let name = names.entry(address.into()).or_default();
+        let begin = || {
+            let running = remember(address.into(), lookup).boxed().shared();
+            tokio::spawn(running.clone());
+            running
+        };
+        (name.last.clone(), name.running.get_or_insert_with(begin).clone())
+    };
+    match last {
+        Some(last) => timeout(PATIENCE, running).await.unwrap_or(Ok(last)),
+        None => running.await,
+    }
+}
+
+async fn remember(
+    address: String,
+    lookup: impl Future<Output = Answer> + Send + 'static,
+) -> Answer {
+    let began = Instant::now();
+    // A lookup takes a thread, and panics if the system refuses that.
+    let answer = tokio::spawn(lookup)
+        .await
+        .unwrap_or_else(|error| Err(format!("the lookup of {address} has failed: {error}")));
+    let (took, last) = (began.elapsed(), answer.clone().ok());
+    let before =
+        lock(&NAMES).insert(address.clone(), Name { last, was_slow: SLOW < took, running: None });
+    if SLOW < took && !before.is_some_and(|it| it.was_slow) {
+        warn!("the lookup of {address} took {} s; check the name servers", took.as_secs());
+    }
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_lookup_outlasts_its_caller_and_serves_while_the_next_one_hangs() {
+        let (found, (answer, slow)) =
+            (Ok(vec![([10, 0, 0, 1], 1).into()]), tokio::sync::oneshot::channel());
+        assert_eq!(with_last_answer("slow:1", slow.map(Result::unwrap)).now_or_never(), None);
+        answer.send(found.clone()).unwrap();
+        for _ in 0..2 {
+            assert_eq!(with_last_answer("slow:1", pending()).await, found);
+        }
+    }
+}
