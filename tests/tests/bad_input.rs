@@ -89,7 +89,7 @@ fn invalid_options_and_folders_stop_the_start_with_advice() {
 
     fails(&mut at("n2", &["--cluster", "n1@127.0.0.1:1"]), 2, &["add n2@HOST:PORT"]);
     fails(&mut at("n2", &["--listen", "7101"]), 2, &["write HOST:PORT"]);
-    fails(&mut at("n2", &["--join", "a:1", "--cluster", "n2@a:1"]), 2, &["cannot be used with"]);
+    fails(&mut at("n2", &["--join", "a:1", "--restore", "b"]), 2, &["cannot be used with"]);
     fails(&mut at("n2", &["--log", "=="]), 2, &["error, warn, info, debug or trace"]);
     fails(&mut at("-n2", &[]), 2, &[]);
 }

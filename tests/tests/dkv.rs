@@ -196,8 +196,10 @@ fn errors_have_the_same_code_over_grpc_and_rest() {
         check_error(&node.rest("GET", "/v0/kv/key/"), 400, 3);
         assert_eq!(code(node.grpc.put(b"", b"v")), Code::InvalidArgument);
         check_error(&node.post(r#"{"value":"dg=="}"#), 400, 3);
-        assert_eq!(code(node.grpc.get(&[b'k'; 1_025])), Code::InvalidArgument);
-        check_error(&node.rest("GET", &format!("/v0/kv/key/{}", "a2tr".repeat(342))), 400, 3);
+        assert_eq!(code(node.grpc.put(&[b'k'; 1_025], b"v")), Code::InvalidArgument);
+        // A shorter key may be from a time when the limit was higher.
+        assert_eq!(code(node.grpc.get(&[b'k'; 8_193])), Code::InvalidArgument);
+        check_error(&node.rest("GET", &format!("/v0/kv/key/{}", "a2tr".repeat(2_731))), 400, 3);
         // A little too large, and much too large.
         for size in [1_001, 100_000] {
             assert_eq!(code(node.grpc.put(b"k", &vec![0; size])), Code::OutOfRange);

@@ -29,8 +29,14 @@ fn the_deleted_folder_of_a_running_node_is_saved() {
     node.kill();
     fs::rename(node.data.with_extension("saved"), &node.data).unwrap();
     has_keys(node.start());
-    section
-        .end(&mut [node], &["was deleted, moved or replaced", "recorder.jsonl cannot be written"]);
+    section.end(
+        &mut [node],
+        &[
+            "was deleted, moved or replaced",
+            "recorder.jsonl cannot be written",
+            "not ready: the disk",
+        ],
+    );
 }
 
 /// Mounts a small disk for one process.

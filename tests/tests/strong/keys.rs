@@ -139,10 +139,15 @@ fn unsupported_headers_are_refused() {
 fn invalid_keys_and_too_large_values_are_refused() {
     let node = &cluster(1, &[]).nodes[0];
     let long = "k".repeat(1_025);
-    for method in ["GET", "PUT", "DELETE"] {
-        let body = (method == "PUT").then_some(&b"v"[..]);
-        refused(node.call(method, &at(&long), &[], body.unwrap_or_default()), 400, "1024");
-        refused(node.call(method, &at(""), &[], body.unwrap_or_default()), 400, "1 to 1024 bytes");
+    // Reads and deletes accept any key that a higher limit would have let in.
+    for (method, body, max) in [("GET", "", 8_192), ("PUT", "v", 1_024), ("DELETE", "", 8_192)] {
+        for key in ["k".repeat(max + 1), String::new()] {
+            refused(
+                node.call(method, &at(&key), &[], body.as_bytes()),
+                400,
+                &format!("1 to {max} bytes"),
+            );
+        }
     }
     put(node, &long[1..], "v");
     assert_eq!(node.get(&at(&long[1..])).expect(200).text(), "v");
