@@ -141,7 +141,7 @@ fn invalid_keys_and_too_large_values_are_refused() {
     let long = "k".repeat(1_025);
     // Reads and deletes accept any key that a higher limit would have let in.
     for (method, body, max) in [("GET", "", 8_192), ("PUT", "v", 1_024), ("DELETE", "", 8_192)] {
-        for key in ["k".repeat(max + 1), String::new()] {
+        for (key, max) in [("k".repeat(max + 1), max), (String::new(), 1_024)] {
             refused(
                 node.call(method, &at(&key), &[], body.as_bytes()),
                 400,

@@ -9,6 +9,7 @@ use axum::extract::Request;
 use axum::http::Uri;
 use axum::response::Response;
 use axum::routing::post;
+use kv_core::model::settings::STRONG_KEY_BYTES_MAX;
 use prost::Message;
 use tonic::codegen::Service;
 use tonic::server::NamedService;
@@ -55,8 +56,8 @@ fn path(service: &str) -> String {
 
 async fn dispatch(app: App, request: Request) -> Result<Response, Failure> {
     check_content_type(request.headers())?;
-    // The limit is the largest value allowed at the moment, with room for a key.
-    let limit = app.service.value_bytes_max().saturating_add(body::WRAPPING);
+    // The limit is the largest value allowed at the moment, with room for any stored key.
+    let limit = app.service.value_bytes_max().saturating_add(STRONG_KEY_BYTES_MAX + body::WRAPPING);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
     Ok(match request.uri().path() {
         "/dkv.v0.KVStore/Put" => unary(request, limit, |it| service::put(&app, it)).await,
