@@ -628,8 +628,8 @@ impl Node {
             true => self.known_users.begin(now.mono, layout.epoch, others),
             false => self.known_users.adopt(now.mono, layout.epoch, others),
         }
-        let checks_rights = self.cluster.membership().is_some_and(|it| it.auth.enabled);
-        self.known_users.set_checks_rights(now, checks_rights);
+        let has_users = self.cluster.membership().is_some_and(|it| !it.auth.users.is_empty());
+        self.known_users.set_has_users(now, has_users);
         self.access.set_users(&layout.auth);
         self.update_access(now);
     }

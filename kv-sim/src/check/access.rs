@@ -6,7 +6,7 @@
 //! | to a write, even with an unknown outcome | at some time since the call | one delay before the call |
 //! | to a change of the cluster | at some time since the call | at the call |
 //!
-//! A refusal needs a reason, too. As promised, the delay is unlimited for a node that has not heard that authentication is on.
+//! A refusal needs a reason, too. As promised, the delay is unlimited for a node that has never heard of any user.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -67,7 +67,7 @@ impl AccessChecker {
             since(first).any(|(&(_, epoch), (_, auth))| {
                 let mut later = self.versions.range((cluster, epoch)..=(cluster, Epoch(u64::MAX)));
                 let is_old = later.any(|(_, (from, new))| *from + delay < at && new != auth);
-                let is_exempt = !auth.enabled && attempt.needs != Right::Administer;
+                let is_exempt = auth.users.is_empty() && attempt.needs != Right::Administer;
                 allows(auth, attempt) && (is_exempt || !is_old)
             })
         };

@@ -258,14 +258,3 @@ fn a_node_that_is_no_member_tells_other_machines_only_why() {
     eventually("the node listens", || node.get("/v1/status").is(200));
     refuses(node, "", "not a member of a cluster yet");
 }
-
-#[test]
-#[ignore = "slow"]
-fn users_that_are_switched_off_need_no_confirmation() {
-    let mut secured = SecuredCluster::new(3);
-    secured.auth(&["disable"], "").ok();
-    secured.cluster.wait_settled(3);
-    secured.cluster.nodes[2].store("/v1/causal/keys/k", b"v");
-    secured.cluster.kill_all();
-    secured.cluster.nodes[2].start().fetch("/v1/causal/keys/k");
-}

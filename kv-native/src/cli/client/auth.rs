@@ -92,7 +92,7 @@ fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
         AuthCommand::Reset { name, secret_file } => reset(client, name, secret_file),
         AuthCommand::Enable => enable(
             true,
-            "the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE. A member that is cut off stays open until it is back, so check kv status",
+            "the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE",
         ),
         AuthCommand::Disable => enable(
             false,
