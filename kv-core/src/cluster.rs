@@ -188,6 +188,9 @@ impl Cluster {
         if !self.retry_timer.take_due(now.mono) {
             return None;
         }
+        if let Some(layout) = &self.layout {
+            self.pending.ask_open_members(now.mono, layout, &self.linked, self.layout_at, out);
+        }
         self.pending.expire(now.mono, self.layout.as_ref(), self.layout_at, out);
         let adoption = match self.membership() {
             None => self.seek_membership(now, entropy, replicas, out),
@@ -218,6 +221,16 @@ impl Cluster {
                 self.update_retry_timer(now.mono);
             }
             Err(error) => out.refuse(id, error),
+        }
+    }
+
+    /// Takes in the epoch that a node of this cluster has announced.
+    pub fn on_epoch(&mut self, sender: Replica, epoch: Epoch, out: &mut Outbox) {
+        if !self.pending.is_empty()
+            && self.has_member(sender)
+            && self.pending.on_epoch(sender.node, epoch)
+        {
+            self.answer_fulfilled(out);
         }
     }
 

@@ -295,7 +295,7 @@ impl Eventual {
     /// Repeats to a peer what may have been lost with its previous link.
     pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: NodeId) {
         self.coordinator.with(env, &mut self.replica).on_link_up(peer);
-        self.scans.on_link_up(env, peer);
+        self.scans.ask_again(env, peer);
         self.repairs.on_link_up(env, &mut self.replica, peer);
     }
 

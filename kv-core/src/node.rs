@@ -198,7 +198,7 @@ impl Node {
             self.gossip.next_deadline(),
             self.cluster.next_deadline(),
             self.eventual.next_deadline(),
-            self.strong.next_deadline(),
+            self.cluster.layout().and_then(|_| self.strong.next_deadline()),
             self.causal.next_deadline(),
             self.groups.next_deadline(),
             self.known_users.next_deadline(self.access.is_waiting()),
@@ -628,8 +628,8 @@ impl Node {
             true => self.known_users.begin(now.mono, layout.epoch, others),
             false => self.known_users.adopt(now.mono, layout.epoch, others),
         }
-        let has_users = self.cluster.membership().is_some_and(|it| !it.auth.users.is_empty());
-        self.known_users.set_has_users(now, has_users);
+        let checks_rights = self.cluster.membership().is_some_and(|it| it.auth.enabled);
+        self.known_users.set_checks_rights(now, checks_rights);
         self.access.set_users(&layout.auth);
         self.update_access(now);
     }

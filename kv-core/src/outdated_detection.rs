@@ -66,6 +66,8 @@ pub struct Witness {
     phase: Phase,
     start_wait: Micros,
     links: BTreeMap<NodeId, (Hello, LinkState)>,
+    /// The members that have shown another history, until they return with this one. Such a node usually stops at once.
+    forked: BTreeMap<NodeId, Hello>,
     /// The links that the protocols may use, but do not know yet.
     admitted: Vec<NodeId>,
     /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
@@ -137,6 +139,7 @@ impl Witness {
             phase,
             start_wait: START_WAIT,
             links: BTreeMap::new(),
+            forked: BTreeMap::new(),
             admitted: Vec::new(),
             unheard,
             start_timer,
@@ -215,7 +218,11 @@ impl Witness {
 
     /// Saves the marks at once: the peer may have lost power, and this node may be next.
     pub fn on_link_down(&mut self, env: &mut Env<'_>, node: NodeId, disk: &mut dyn Disk) {
-        self.links.remove(&node);
+        if let Some((peer, LinkState::Forked)) = self.links.remove(&node)
+            && env.layout.is_some_and(|it| it.members.contains_key(&node))
+        {
+            self.forked.insert(node, peer);
+        }
         self.save(env, disk);
     }
 
@@ -311,12 +318,14 @@ impl Witness {
         (members < 2 * forked).then_some(Verdict::Stray)
     }
 
-    /// The linked nodes whose folders have another history than this node's.
-    pub fn strays(&self) -> impl Iterator<Item = &Hello> {
+    /// The nodes whose folders have another history than this node's.
+    pub fn strays<'a>(&'a self, layout: &'a Layout) -> impl Iterator<Item = &'a Hello> {
+        let gone = self.forked.values().filter(|it| layout.is_member(it.node, it.incarnation));
         let links = self.links.values();
         links
             .filter(|(_, state)| matches!(state, LinkState::Forked | LinkState::Dismissed))
             .map(|(peer, _)| peer)
+            .chain(gone)
     }
 
     /// Takes the next link that the protocols may use from now on.
@@ -417,6 +426,7 @@ impl Witness {
     fn open(&mut self, node: NodeId) {
         self.set_state(node, LinkState::Open);
         self.admitted.push(node);
+        self.forked.remove(&node);
         self.unheard.remove(&node);
     }
 

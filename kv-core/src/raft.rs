@@ -65,7 +65,7 @@ use bytes::Bytes;
 use self::candidate::{Candidate, Stage};
 use self::core::{After, Core, Outgoing, Unwritten};
 use self::follower::Follower;
-pub use self::forced_recovery::is_quorum;
+pub use self::forced_recovery::{Received, is_quorum};
 use self::leader::{Leader, Leadership};
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};

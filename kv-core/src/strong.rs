@@ -71,7 +71,7 @@ use crate::model::time::{Micros, Mono, Now};
 use crate::outbox::Outbox;
 use crate::pins::Pins;
 use crate::raft::groups::Groups;
-use crate::raft::{OpenError, RaftEvent};
+use crate::raft::{Group, OpenError, Opened, RaftEvent};
 use crate::requests::Origin;
 use crate::rng::Rng;
 use crate::storage::disk::Disk;
@@ -227,9 +227,15 @@ impl Strong {
         self.shards.forget_ended(|id| self.operations.is_open(id));
     }
 
-    /// Opens the shards that are in the store.
-    pub fn open(&mut self, env: &mut Env<'_>) -> Result<(), OpenError> {
-        self.placement.open(env, &mut self.shards)
+    /// Opens the shards that are in the store. Returns their Raft groups, as `start` has made them.
+    pub fn open(
+        &mut self,
+        me: Replica,
+        store: &mut Store,
+        disk: &dyn Disk,
+        start: impl FnMut(Opened) -> Group,
+    ) -> Result<Vec<Group>, OpenError> {
+        self.placement.open(&mut self.shards, me, store, disk, start)
     }
 
     /// Adds new shards whose first records are in the log, which ended at `at` then.

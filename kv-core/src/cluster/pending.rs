@@ -1,13 +1,14 @@
 //! The changes of the cluster that clients wait for. Each is proposed again until a layout fulfils it.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::CHANGE_TIMEOUT;
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
 use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
-use crate::model::message::cluster::ClusterCommand;
+use crate::model::message::Hello;
+use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
 use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
@@ -15,6 +16,9 @@ use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::time::Mono;
 use crate::outbox::Outbox;
+
+/// A node that has missed this change serves everybody, even alone. So it is complete only when all members have it.
+const ENABLE: PendingChange = PendingChange::Auth(AuthChange::Enabled(true));
 
 /// The change that a client waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,16 +117,21 @@ pub(super) struct PendingChanges {
     me: NodeId,
     /// Each with its deadline.
     waiting: BTreeMap<RequestId, (PendingChange, Mono)>,
-    /// Those of them that a layout has contained.
-    begun: BTreeSet<RequestId>,
+    /// Those of them that a layout has contained, with its epoch.
+    begun: BTreeMap<RequestId, Epoch>,
+    /// The epochs that members have announced while a client waited for [`ENABLE`].
+    announced: BTreeMap<NodeId, Epoch>,
 }
 
 impl PendingChanges {
     pub(super) fn new(me: NodeId) -> Self {
-        Self { me, waiting: BTreeMap::new(), begun: BTreeSet::new() }
+        Self { me, waiting: BTreeMap::new(), begun: BTreeMap::new(), announced: BTreeMap::new() }
     }
 
     pub(super) fn insert(&mut self, now: Mono, id: RequestId, change: PendingChange) {
+        if self.waiting.is_empty() {
+            self.announced.clear();
+        }
         self.waiting.insert(id, (change, now + CHANGE_TIMEOUT));
     }
 
@@ -152,6 +161,46 @@ impl PendingChanges {
         open.filter_map(PendingChange::command).collect()
     }
 
+    /// Notes the epoch that a member has on disk. Returns whether a change may have waited for that.
+    pub(super) fn on_epoch(&mut self, member: NodeId, epoch: Epoch) -> bool {
+        self.contains(&ENABLE) && self.announced.insert(member, epoch) != Some(epoch)
+    }
+
+    /// Sends the layout to the members that have yet to confirm [`ENABLE`]. If one cannot, its clients learn which.
+    pub(super) fn ask_open_members(
+        &mut self,
+        now: Mono,
+        layout: &Layout,
+        linked: &BTreeMap<NodeId, Hello>,
+        at: LogPosition,
+        out: &mut Outbox,
+    ) {
+        for (id, since) in &self.begun {
+            let Some((_, deadline)) = self.waiting.get(id).filter(|(it, _)| *it == ENABLE) else {
+                continue;
+            };
+            let is_late = |node: &NodeId| *deadline <= now || !linked.contains_key(node);
+            let open = self.members_before(*since, layout);
+            if let Some(late) = open.iter().copied().find(is_late) {
+                out.reply(
+                    *id,
+                    at,
+                    Err(Unknown::StillOpen { member: layout.name_of(late).into() }.into()),
+                );
+                self.waiting.remove(id);
+                continue;
+            }
+            for node in open {
+                out.send(node, None, at, ClusterMessage::Adopt(layout.clone().into()));
+            }
+        }
+    }
+
+    fn members_before(&self, epoch: Epoch, layout: &Layout) -> Vec<NodeId> {
+        let lags = |node: &NodeId| *node != self.me && self.announced.get(node) < Some(&epoch);
+        layout.members.keys().copied().filter(lags).collect()
+    }
+
     /// Answers the changes that have taken too long.
     pub(super) fn expire(
         &mut self,
@@ -176,15 +225,17 @@ impl PendingChanges {
         at: LogPosition,
         out: &mut Outbox,
     ) {
-        let (mut begun, mut answers) = (BTreeSet::new(), Vec::new());
+        let (mut begun, mut answers) = (BTreeMap::new(), Vec::new());
         for (&id, (change, _)) in &self.waiting {
+            let since = self.begun.get(&id).copied().unwrap_or(layout.epoch);
+            let is_known = *change != ENABLE || self.members_before(since, layout).is_empty();
             match change.is_in_force(layout, self.me) {
-                true if change.is_done(layout, self.me, electorate) => {
+                true if change.is_done(layout, self.me, electorate) && is_known => {
                     answers.push((id, Ok(change.reply())))
                 }
-                true => drop(begun.insert(id)),
+                true => drop(begun.insert(id, since)),
                 // If it were proposed again, two changes would take turns in undoing each other.
-                false if self.begun.contains(&id) => {
+                false if self.begun.contains_key(&id) => {
                     answers.push((id, Err(Unknown::Superseded.into())))
                 }
                 false => {}

@@ -24,6 +24,7 @@ use super::merge_copies::{Copy, merge_all, values_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver, deliver_by};
+use crate::hash;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
@@ -57,6 +58,8 @@ const REPAIR_WAIT: Micros = Micros::from_millis(100);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scans {
     open: Requests<Scan>,
+    /// A hash of the parts of the layout that say who holds what.
+    placement: u64,
 }
 
 /// A page that this node is collecting for a client.
@@ -395,7 +398,7 @@ impl Scans {
                 self.open.remove(&correlation);
                 return;
             }
-            // If the epoch was refused, the layout that follows starts the round again.
+            // If the epoch was refused, the layout that follows repeats the request.
             Err(_) => return,
         }
         self.continue_scan(env, replica, correlation);
@@ -477,16 +480,29 @@ impl Scans {
         }
     }
 
-    /// Starts the current round of each scan again, because the layout has changed.
+    /// Starts the current round of each scan again if keys may have moved. Otherwise the answers stay valid.
     pub(super) fn follow_layout(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
+        let Layout { cluster, members, ring_epoch, replicas, moving, .. } = env.layout;
+        let placement = hash::of_value(&(
+            cluster,
+            members,
+            ring_epoch,
+            replicas,
+            moving.as_ref().map(|it| it.since),
+        ));
+        if core::mem::replace(&mut self.placement, placement) == placement {
+            // The others may have refused the earlier epoch.
+            let others = members.keys().filter(|node| **node != replica.id());
+            return others.for_each(|node| self.ask_again(env, *node));
+        }
         for mut scan in self.open.take_all() {
             scan.unowned = None;
             self.begin_round(env, replica, scan);
         }
     }
 
-    /// Repeats to a node the requests that may have been lost with its previous link.
-    pub(super) fn on_link_up(&mut self, env: &mut Env<'_>, node: NodeId) {
+    /// Repeats to a node the requests that it has not answered.
+    pub(super) fn ask_again(&mut self, env: &mut Env<'_>, node: NodeId) {
         for (correlation, scan) in self.open.iter() {
             if scan.next_round.is_none() && !scan.request.local && !scan.answers.contains_key(&node)
             {

@@ -216,7 +216,7 @@ fn links(seen: &Observations<'_>) -> Option<Finding> {
         consequence:
             "A request at one end that needs the other takes a detour, or fails if there is none."
                 .into(),
-        advice: "Check the network and the firewalls between these machines.".into(),
+        advice: "Check the network, the firewalls and the name servers of these machines.".into(),
         evidence: pairs
             .iter()
             .map(|pair| format!("{pair} both run, and both report the link as down."))

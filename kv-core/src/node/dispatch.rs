@@ -65,7 +65,9 @@ impl Node {
                 }
             }
             Message::Raft(mut messages) if is_own_cluster && cluster.is_some() => {
-                self.with_strong(now, disk, |it, env| it.filter_raft_messages(env, &mut messages));
+                self.with_strong(now, disk, |it, env| {
+                    it.filter_raft_messages(env, sender, &mut messages)
+                });
                 // Each group checks the senders itself, because a new member and the others may not know each other yet.
                 for _ in 0..self.groups.step(now.mono, sender, messages) {
                     self.out.event(misdirected(sender));
@@ -213,6 +215,18 @@ impl Node {
         if !lacks_users {
             self.known_users.on_layout(sender.node, epoch);
         }
+        // The sender may wait for all members to require tokens.
+        if self.cluster.has_member(sender)
+            && self.cluster.layout().is_some_and(|it| it.auth.enabled && epoch <= it.epoch)
+        {
+            self.gossip.send_heartbeats(
+                now,
+                sender.node,
+                self.epoch(),
+                &self.settings,
+                &mut self.out,
+            );
+        }
     }
 
     /// Takes in the epoch in the heartbeats of any node of this cluster.
@@ -232,6 +246,7 @@ impl Node {
             self.known_users.on_return(now.mono, from);
         }
         self.known_users.on_epoch(now.mono, from, epoch);
+        self.cluster.on_epoch(sender, epoch, &mut self.out);
     }
 
     fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut dyn Disk) {

@@ -68,7 +68,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
         in_other_clusters: elsewhere.map(|it| it.name.clone()).collect(),
         older_cluster: cluster.older_cluster(),
-        strays: node.witness.strays().map(|peer| crate::text::line(&peer.name)).collect(),
+        strays: node.witness.strays(layout).map(|peer| crate::text::line(&peer.name)).collect(),
         refilling: node.is_refilling,
         lossy_links: gossip.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),
         ..MemberReport::default()

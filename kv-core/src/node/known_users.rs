@@ -3,7 +3,7 @@
 //! | they are | if | needed for |
 //! | --- | --- | --- |
 //! | current | no member that this node can reach has a later layout | every request |
-//! | recent | they were also confirmed within the rights delay, or there are none | keys |
+//! | recent | they were also confirmed within the rights delay, or authentication is off | keys |
 //! | confirmed | the metadata group had committed nothing later when the check began | tokens, and changes of the cluster |
 //!
 //! A node in touch with its cluster gets each layout at once, so its users stay current at no cost. It doubts them
@@ -12,7 +12,7 @@
 //! as soon as it has started. A member that cannot be reached is not awaited.
 //!
 //! A linearizable read of the metadata group confirms the users, and ends any doubt. A node makes these
-//! [`confirmations`] while a request waits, and regularly if it has any user.
+//! [`confirmations`] while a request waits, and regularly while authentication is on.
 
 mod confirmations;
 
@@ -85,11 +85,11 @@ impl KnownUsers {
         Standing { is_current: self.is_current(), is_recent, last_read }
     }
 
-    /// Records whether this node is a member of a cluster with users. Even a sole member must confirm them: after a
+    /// Records whether this node is a member of a cluster that checks rights. Even a sole member must confirm them: after a
     /// crash, its log may hold a change that its layout has lost.
-    pub(super) fn set_has_users(&mut self, now: Now, has_users: bool) {
+    pub(super) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
         self.reads.set_time(now);
-        self.reads.set_needed(has_users);
+        self.reads.set_needed(checks_rights);
     }
 
     /// Until when the users are current, unless an input changes that. `None` if they are in doubt.

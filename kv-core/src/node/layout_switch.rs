@@ -3,7 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Halt, METADATA, Node, SettingsInForce, halt, metadata, opening};
+use super::{METADATA, Node, SettingsInForce, halt, metadata};
 use crate::causal::Causal;
 use crate::cluster::{Adoption, Cluster};
 use crate::eventual::Eventual;
@@ -27,7 +27,7 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     }
     let mut batch = batch(node.cluster.layout(), &adoption);
     node.cluster.keep_promise(&adoption, &mut batch);
-    let is_readmitted = node.cluster.waits_for_readmission();
+
     let is_new_era = node.cluster.layout().is_some_and(|known| known.eras != adoption.layout.eras);
     let group = (adoption.switched || is_new_era).then(|| {
         let (layout, entropy) = (&adoption.layout, node.rng.any());
@@ -57,10 +57,6 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     }
     report(node.cluster.layout(), &adoption, node.replica().node, &mut node.out);
     node.cluster.adopted(now, adoption, at, &mut node.out);
-    if is_readmitted && let Err(error) = opening::open_shards(node, now, disk) {
-        node.halt_with(Halt::Disk, &error);
-        return true;
-    }
     node.is_refilling |= layout.is_refilling(node.replica().node);
     node.note_users(now, switched);
     for newcomer in newcomers {

@@ -44,7 +44,7 @@ use crate::raft::groups::Groups;
 use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{self, Batch, Store};
-use crate::strong::Strong;
+use crate::strong::{self, Strong};
 
 const LOG_OUTDATED: &str = "the log is older than the tables";
 
@@ -334,12 +334,14 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), Ope
         let limits = metadata::limits(&node.settings, Some(layout));
         node.groups.insert(raft::Group::open(opened, limits, node.rng.any(), now.mono));
     }
-    open_shards(node, now, disk)
-}
-
-/// Opens the shards in the store. A node with a renewed folder does that when it is admitted.
-pub(super) fn open_shards(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), OpenError> {
-    node.with_strong(now, disk, |strong, env| strong.open(env)).transpose()?;
+    // The shards of a renewed folder rest until the node is admitted.
+    if node.cluster.layout().is_some() || node.cluster.waits_for_readmission() {
+        let (me, limits) = (node.replica(), strong::limits(&node.settings, node.cluster.layout()));
+        let start = |opened| raft::Group::open(opened, limits, node.rng.any(), now.mono);
+        for group in node.strong.open(me, &mut node.store, disk, start)? {
+            node.groups.insert(group);
+        }
+    }
     node.opened_logs = super::halt::ends_of_logs(&node.groups);
     Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }

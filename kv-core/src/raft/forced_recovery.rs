@@ -1,7 +1,8 @@
 //! The one step that Raft itself does not allow: a replica goes on without its majority.
 //!
 //! Committed entries that it lacks are lost. So it begins a new era, whose messages the other replicas ignore, and
-//! which ignores theirs. They can join it only with an empty log.
+//! which ignores theirs. They can join it only with an empty log. The survivor may fail too, so each keeps what it has
+//! until it has stored a whole snapshot of the new era beside that.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,10 +10,21 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Group;
+use super::core::{After, Unwritten};
 use super::quorum::reached;
+use super::snapshot::{self, Incoming};
 use crate::model::id::{Era, Replica};
-use crate::model::message::raft::{EntryId, Membership, Payload};
+use crate::model::message::raft::{
+    Appended, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
+};
 use crate::model::time::Mono;
+
+/// A snapshot of another history, without its last chunk.
+#[derive(Debug)]
+pub struct Received {
+    incoming: Incoming,
+    unwritten: Unwritten,
+}
 
 impl Group {
     /// Makes this replica the only voter of a new era. All its entries will be committed, followed by `commands`. One
@@ -31,6 +43,65 @@ impl Group {
         for command in commands {
             core.append(Payload::Command(command));
         }
+    }
+
+    /// Handles a message from the leader of another history. This replica answers like one with an empty log, and stores
+    /// the snapshot that it gets, but promises nothing. If the message has the last chunk, it returns the others for
+    /// [`Self::succeed`] instead.
+    pub fn receive_other_history(
+        &mut self,
+        from: Replica,
+        message: &RaftMessage,
+    ) -> Option<Received> {
+        let core = &mut self.core;
+        if core.stuck
+            || core.has_installed_chunks
+            || message.to != core.me.incarnation
+            || from == core.me
+        {
+            return None;
+        }
+        let body = match &message.body {
+            RaftBody::Append { prev, .. } => RaftBody::AppendReply(Appended::Missing {
+                prev: prev.index,
+                hint: EntryId::default(),
+            }),
+            RaftBody::Heartbeat { .. } => RaftBody::HeartbeatReply { read: 0 },
+            RaftBody::Offer(manifest) if snapshot::is_plausible(manifest, message.term) => {
+                snapshot::begin(core, Manifest::clone(manifest));
+                core.incoming.as_ref()?.report()
+            }
+            RaftBody::Chunk { snapshot, number, bytes } => {
+                let incoming = core.incoming.as_ref()?;
+                if incoming.lacks_only((*snapshot, *number)) {
+                    return Some(Received {
+                        incoming: incoming.clone(),
+                        unwritten: core.unwritten.clone(),
+                    });
+                }
+                snapshot::store_chunk(core, from, (*snapshot, *number), bytes.clone())?;
+                core.incoming.as_ref()?.report()
+            }
+            _ => return None,
+        };
+        let reply = RaftMessage { to: from.incarnation, body, ..*message };
+        core.out.messages.push_back((from, After::Log, reply));
+        None
+    }
+
+    /// Lets a new, empty replica complete what its predecessor has received, with the `last` message. Returns whether that
+    /// has worked. Its first write then replaces the predecessor's log.
+    pub fn succeed(
+        &mut self,
+        now: Mono,
+        received: Received,
+        from: Replica,
+        last: RaftMessage,
+    ) -> bool {
+        self.core.incoming = Some(received.incoming);
+        self.core.unwritten = Unwritten { state: true, entries: None, ..received.unwritten };
+        self.step(now, from, last);
+        self.is_installing()
     }
 
     /// The commands that are not known to be committed. The lost majority may have replaced them with others.

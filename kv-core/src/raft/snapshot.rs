@@ -48,6 +48,16 @@ impl Incoming {
         self.manifest.last.index <= index
     }
 
+    /// Whether this chunk of this snapshot is the only one that is missing.
+    pub(super) fn lacks_only(&self, part: (u64, u32)) -> bool {
+        part == (self.id, self.next) && self.manifest.chunks.len() == self.next as usize + 1
+    }
+
+    /// Asks the sender for the next chunk.
+    pub(super) fn report(&self) -> RaftBody {
+        RaftBody::Have { snapshot: self.id, next: self.next }
+    }
+
     fn is_complete(&self) -> bool {
         self.manifest.chunks.len() <= self.next as usize
     }
@@ -55,11 +65,7 @@ impl Incoming {
 
 /// Handles an offer of a snapshot from the leader.
 pub(super) fn on_offer(core: &mut Core, from: Replica, manifest: Manifest) {
-    let is_plausible = manifest.last.term <= core.term
-        && manifest.membership_at <= manifest.last.index
-        && manifest.membership.is_valid()
-        && manifest.chunks.len() <= CHUNKS_MAX;
-    if !is_plausible {
+    if !is_plausible(&manifest, core.term) {
         core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
         return;
     }
@@ -83,16 +89,29 @@ pub(super) fn on_offer(core: &mut Core, from: Replica, manifest: Manifest) {
     if core.has_installed_chunks {
         return; // The last snapshot is not saved yet. The leader will repeat the offer.
     }
+    begin(core, manifest);
+    if let Some(now) = &mut core.incoming {
+        now.offered = core.term;
+    }
+    continue_transfer(core, from);
+}
+
+/// Whether a leader of this term can have made the snapshot.
+pub(super) fn is_plausible(manifest: &Manifest, term: Term) -> bool {
+    manifest.last.term <= term
+        && manifest.membership_at <= manifest.last.index
+        && manifest.membership.is_valid()
+        && manifest.chunks.len() <= CHUNKS_MAX
+}
+
+/// Begins to receive a snapshot, unless some of it has already arrived.
+pub(super) fn begin(core: &mut Core, manifest: Manifest) {
     let offered = Incoming::new(manifest, 0);
     if core.incoming.as_ref().is_none_or(|now| now.id != offered.id) {
         core.unwritten.incoming = Some(offered.manifest.clone());
         core.unwritten.chunks.clear();
         core.incoming = Some(offered);
     }
-    if let Some(now) = &mut core.incoming {
-        now.offered = core.term;
-    }
-    continue_transfer(core, from);
 }
 
 /// Returns the commit index if the log already covers the snapshot.
@@ -105,25 +124,35 @@ fn covered_up_to(core: &mut Core, manifest: &Manifest) -> Option<Index> {
 
 /// Handles a chunk of a snapshot.
 pub(super) fn on_chunk(core: &mut Core, from: Replica, part: (u64, u32), bytes: Bytes) {
-    let (snapshot, number) = part;
-    let Some(now) = core.incoming.as_mut().filter(|now| now.id == snapshot) else { return };
+    if store_chunk(core, from, part, bytes).is_some() {
+        continue_transfer(core, from);
+    }
+}
+
+/// Stores a chunk if it is the next one. `None` if it is no part of the snapshot that is being received.
+pub(super) fn store_chunk(
+    core: &mut Core,
+    from: Replica,
+    (snapshot, number): (u64, u32),
+    bytes: Bytes,
+) -> Option<()> {
+    let now = core.incoming.as_mut().filter(|now| now.id == snapshot)?;
     if number == now.next {
         if now.manifest.chunks.get(number as usize) != Some(&hash::of(&bytes)) {
             core.event(RaftEvent::Dropped { from, reason: DropReason::ProtocolViolation });
-            return;
+            return None;
         }
         core.unwritten.chunks.push((number, bytes));
         now.next += 1;
     }
-    continue_transfer(core, from);
+    Some(())
 }
 
 /// Requests the next chunk, or installs the snapshot if it is complete.
 fn continue_transfer(core: &mut Core, from: Replica) {
     let Some(now) = core.incoming.take_if(|now| now.is_complete()) else {
         if let Some(now) = &core.incoming {
-            let body = RaftBody::Have { snapshot: now.id, next: now.next };
-            core.send(from, After::Log, body);
+            core.send(from, After::Log, now.report());
         }
         return;
     };

@@ -19,7 +19,7 @@ use crate::format;
 use crate::format::keys::PROMISES;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
-use crate::model::id::{Epoch, GroupId, LogPosition, ShardId, Term};
+use crate::model::id::{Epoch, GroupId, LogPosition, Replica, ShardId, Term};
 use crate::model::message::raft::{EntryId, Membership};
 use crate::model::ring::layout::FOUNDED_AT;
 use crate::raft::{Group, OpenError, Opened, Promises, RaftEvent};
@@ -36,6 +36,14 @@ pub struct NewShard {
     stream: u64,
 }
 
+impl NewShard {
+    /// Writes its group together with a batch. Returns false if the disk refuses that.
+    fn write(&mut self, env: &mut Env<'_>, mut batch: Batch) -> bool {
+        self.group.write(&mut batch);
+        env.store.apply_always(&batch, env.disk).map(|at| self.group.written(at)).is_ok()
+    }
+}
+
 /// Adds and removes the [`Shards`] of this node, so that they follow the layout.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placement {
@@ -49,21 +57,29 @@ pub(super) struct Placement {
 
 impl Placement {
     /// Opens the shards that are in the store.
-    pub(super) fn open(&mut self, env: &mut Env<'_>, shards: &mut Shards) -> Result<(), OpenError> {
-        self.promises = read_promises(env.store, env.disk)?;
-        for id in Opened::list(env.store, env.disk)? {
+    pub(super) fn open(
+        &mut self,
+        shards: &mut Shards,
+        me: Replica,
+        store: &mut Store,
+        disk: &dyn Disk,
+        mut start: impl FnMut(Opened) -> Group,
+    ) -> Result<Vec<Group>, OpenError> {
+        let mut groups = Vec::new();
+        self.promises = read_promises(store, disk)?;
+        for id in Opened::list(store, disk)? {
             let Some(shard) = ShardId::of_group(id) else { continue };
-            let opened = Opened::read(id, env.me, env.store, env.disk)?;
-            let stream = state_location::stream_of(shard, env.store, env.disk)?;
+            let opened = Opened::read(id, me, store, disk)?;
+            let stream = state_location::stream_of(shard, store, disk)?;
             let (Some(mut opened), Some(stream)) = (opened, stream) else {
                 return Err(OpenError::Malformed("a shard"));
             };
             if let Some(promises) = self.promises.get(&shard) {
                 opened.keep(*promises);
             }
-            let is_present = state_location::has_state_in_tables(&opened, stream, env.store);
-            let is_only_replica = opened.log().membership().1.is_sole_voter(env.me);
-            let is_complete = match shards.add(shard, stream, env.store, env.disk) {
+            let is_present = state_location::has_state_in_tables(&opened, stream, store);
+            let is_only_replica = opened.log().membership().1.is_sole_voter(me);
+            let is_complete = match shards.add(shard, stream, store, disk) {
                 // No other replica has the data that this node cannot read.
                 Err(ReadFault::Unreadable(fault)) if is_only_replica => return Err(fault.into()),
                 Err(ReadFault::Undecodable(what)) if is_only_replica => {
@@ -72,7 +88,7 @@ impl Placement {
                 added => is_present && added.is_ok(),
             };
             let is_installing = opened.installed().is_some();
-            let mut group = open_group(env, opened);
+            let mut group = start(opened);
             if is_complete {
                 let applied = shards.get(shard).map(|replica| replica.state().applied());
                 group.resume_at(applied.unwrap_or_default());
@@ -80,7 +96,7 @@ impl Placement {
                 if !is_installing && FOUNDED_AT < group.applied() {
                     shards.skip_to(shard, group.applied());
                 }
-                group.resume_commit(commits::noted(shard, env.store, env.disk));
+                group.resume_commit(commits::noted(shard, store, disk));
             } else {
                 shards.add_without_state(shard, stream);
                 if !is_installing {
@@ -88,9 +104,9 @@ impl Placement {
                     shards.damage.mark(shard);
                 }
             }
-            env.groups.insert(group);
+            groups.push(group);
         }
-        Ok(())
+        Ok(groups)
     }
 
     /// Creates the shards that the layout newly assigns to this node.
@@ -128,9 +144,26 @@ impl Placement {
         prepare: impl FnOnce(&mut Group),
     ) -> bool {
         let mut batch = Batch::default();
-        // The store may still contain data of an earlier copy.
-        state_location::remove_state(shard, &mut batch);
         Group::remove(shard.group(), &mut batch);
+        let mut new = self.empty_copy(env, shard, base, &mut batch);
+        prepare(&mut new.group);
+        let is_written = new.write(env, batch);
+        if is_written {
+            shards.add_empty(shard, new.stream);
+            env.groups.insert(new.group);
+        }
+        is_written
+    }
+
+    /// The batch removes the state of any earlier copy, but not its Raft log.
+    fn empty_copy(
+        &self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+        base: EntryId,
+        batch: &mut Batch,
+    ) -> NewShard {
+        state_location::remove_state(shard, batch);
         batch.remove(commits::commit_key(shard));
         let (voters, end) = (Membership::default(), env.store.end());
         let opened = Opened::starting_after(shard.group(), env.me, base, voters, end);
@@ -138,14 +171,7 @@ impl Placement {
         if let Some(promises) = self.promises.get(&shard) {
             opened.keep(*promises);
         }
-        let mut new = create_shard(env, opened, shard, &mut batch);
-        prepare(&mut new.group);
-        new.group.write(&mut batch);
-        let Ok(at) = env.store.apply_always(&batch, env.disk) else { return false };
-        shards.add_empty(shard, new.stream);
-        new.group.written(at);
-        env.groups.insert(new.group);
-        true
+        create_shard(env, opened, shard, batch)
     }
 
     /// Deletes the shards that are no longer assigned to this node and whose groups no longer need it.
@@ -328,12 +354,8 @@ pub(super) fn insert_shards(
 /// Creates a new copy of a shard with its own stream, and adds its records to a batch.
 fn create_shard(env: &mut Env<'_>, opened: Opened, shard: ShardId, batch: &mut Batch) -> NewShard {
     let stream = state_location::new_stream(shard, env.rng, batch);
-    NewShard { group: open_group(env, opened), stream }
-}
-
-fn open_group(env: &mut Env<'_>, opened: Opened) -> Group {
     let limits = limits::limits(env.settings, Some(env.layout));
-    Group::open(opened, limits, env.rng.any(), env.now.mono)
+    NewShard { group: Group::open(opened, limits, env.rng.any(), env.now.mono), stream }
 }
 
 fn read_promises(store: &Store, disk: &dyn Disk) -> Result<BTreeMap<ShardId, Promises>, OpenError> {

@@ -11,6 +11,7 @@ use core::task::Poll;
 use alloc::vec::Vec;
 
 use super::full_disk::{fits_without_state, has_space_for, note_replaced_chunks};
+use super::placement::lost_majority::gives_way;
 use super::prefetch::has_backlog;
 use super::shard::leader_balancing::transfer_leadership;
 use super::shard::replica::ShardReplica;
@@ -19,7 +20,7 @@ use super::state::NotApplied;
 use super::{Env, Strong};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
-use crate::model::id::{FileId, Index, ShardId};
+use crate::model::id::{FileId, Index, Replica, ShardId};
 use crate::model::message::raft::{RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::storage::{Batch, Store};
@@ -172,37 +173,67 @@ impl Strong {
         }
     }
 
-    /// Drops the messages of past eras, and the entries and snapshot chunks for which there is no space. The senders
-    /// repeat the latter.
-    pub fn filter_raft_messages(&mut self, env: &mut Env<'_>, messages: &mut Vec<RaftMessage>) {
-        self.placement.sort_out_eras(env, &mut self.shards, &mut self.operations, messages);
+    /// Leaves the messages that the groups should handle: none of a past era, and none for a replica that gives way.
+    pub fn filter_raft_messages(
+        &mut self,
+        env: &mut Env<'_>,
+        from: Replica,
+        messages: &mut Vec<RaftMessage>,
+    ) {
         self.shards.set_now(env.now.mono);
         let mut bytes = 0;
         messages.retain(|message| {
             note_replaced_chunks(env, message);
-            let payload_bytes = message.payload_bytes();
-            let Some(shard) = ShardId::of_group(message.group).filter(|_| payload_bytes > 0) else {
-                return true;
-            };
-            // The leader sends them again, as if the network had lost them.
-            if matches!(message.body, RaftBody::Append { .. })
-                && self.shards.get(shard).is_some_and(|replica| has_backlog(env, replica))
-            {
-                return false;
+            let Some(shard) = ShardId::of_group(message.group) else { return true };
+            let era = env.layout.era_of(shard);
+            if message.era != era || !gives_way(env, shard) {
+                return era <= message.era && self.has_room(env, shard, message, &mut bytes);
             }
-            let fits = has_space_for(env, message, payload_bytes, &mut bytes);
-            self.set_refuses_entries(env, shard, fits);
-            if !fits && let RaftBody::Chunk { number, bytes, .. } = &message.body {
-                self.make_space_for_snapshot(env, shard, *number, bytes);
+            let is_chunk = matches!(message.body, RaftBody::Chunk { .. });
+            if !is_chunk || has_space_for(env, message, message.payload_bytes(), &mut bytes) {
+                self.placement.replace(
+                    env,
+                    (&mut self.shards, &mut self.operations),
+                    shard,
+                    from,
+                    message,
+                );
             }
-            fits
+            false
         });
+    }
+
+    /// Whether the entries or the chunk in a message fit, after the `bytes` of earlier ones. If not, the leader sends them
+    /// again, as if the network had lost them.
+    fn has_room(
+        &mut self,
+        env: &mut Env<'_>,
+        shard: ShardId,
+        message: &RaftMessage,
+        bytes: &mut u64,
+    ) -> bool {
+        let payload_bytes = message.payload_bytes();
+        if payload_bytes == 0 {
+            return true;
+        }
+        if matches!(message.body, RaftBody::Append { .. })
+            && self.shards.get(shard).is_some_and(|replica| has_backlog(env, replica))
+        {
+            return false;
+        }
+        let fits = has_space_for(env, message, payload_bytes, bytes);
+        self.set_refuses_entries(env, shard, fits);
+        if !fits && let RaftBody::Chunk { number, bytes, .. } = &message.body {
+            self.make_space_for_snapshot(env, shard, *number, bytes);
+        }
+        fits
     }
 
     /// Handles a chunk that does not fit. Deletes the state of the shard and its applied entries, if the snapshot that
     /// replaces them would then fit.
     ///
-    /// This replica lacks committed entries, so a majority has newer data, and it cannot be elected.
+    /// Only a voter does that. It lacks committed entries, so a majority has newer data, and it cannot be elected. A
+    /// learner may have the only copy besides that of a survivor.
     fn make_space_for_snapshot(
         &mut self,
         env: &mut Env<'_>,
@@ -211,6 +242,7 @@ impl Strong {
         chunk: &[u8],
     ) {
         let helps = self.applied(shard).is_some_and(|applied| Index(0) < applied)
+            && env.groups.get(shard.group()).is_some_and(|it| it.membership().is_voter(env.me))
             && fits_without_state(env, shard, number, chunk);
         if !helps || !self.clear_state(env, shard) {
             return;

@@ -6,7 +6,8 @@
 //! | to a write, even with an unknown outcome | at some time since the call | one delay before the call |
 //! | to a change of the cluster | at some time since the call | at the call |
 //!
-//! A refusal needs a reason, too. As promised, the delay is unlimited for a node that has never heard of any user.
+//! A refusal needs a reason, too. As promised, the delay is unlimited for a node that has not heard that authentication is on.
+//! So no member may be such a node once the request to switch it on has succeeded.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,12 +16,12 @@ use alloc::sync::Arc;
 
 use kv_core::model::auth::{Auth, ROOT};
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{ClusterId, Epoch};
+use kv_core::model::id::{ClusterId, Epoch, NodeId};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::Node;
 
 use crate::clients::requests::{Outcome, Purpose};
-use crate::clients::users::{Attempt, NAME, Right, Token};
+use crate::clients::users::{Attempt, ENABLING, NAME, Right, Token};
 use crate::testbed::Testbed;
 use crate::testbed::clock::Clocks;
 
@@ -28,6 +29,8 @@ use crate::testbed::clock::Clocks;
 pub(crate) struct AccessChecker {
     /// The users in each layout, and when the first node had them.
     versions: BTreeMap<(ClusterId, Epoch), (Mono, Arc<Auth>)>,
+    /// The latest epoch that each node has had.
+    reached: BTreeMap<NodeId, Epoch>,
     counts: BTreeMap<&'static str, u64>,
     problem: Option<String>,
 }
@@ -47,6 +50,8 @@ impl AccessChecker {
         if let Some(layout) = testbed.node(node).and_then(Node::layout) {
             let first = || (testbed.now(), Arc::clone(&layout.auth));
             self.versions.entry((layout.cluster, layout.epoch)).or_insert_with(first);
+            let reached = self.reached.entry(testbed.node_id(node)).or_default();
+            *reached = layout.epoch.max(*reached);
         }
     }
 
@@ -67,12 +72,19 @@ impl AccessChecker {
             since(first).any(|(&(_, epoch), (_, auth))| {
                 let mut later = self.versions.range((cluster, epoch)..=(cluster, Epoch(u64::MAX)));
                 let is_old = later.any(|(_, (from, new))| *from + delay < at && new != auth);
-                let is_exempt = auth.users.is_empty() && attempt.needs != Right::Administer;
+                let is_exempt = !auth.enabled && attempt.needs != Right::Administer;
                 allows(auth, attempt) && (is_exempt || !is_old)
             })
         };
         let is_denied = matches!(outcome, Err(RequestError::Denied(_)));
         let is_right = match (outcome, attempt.needs) {
+            (Ok(_), _) if attempt.kind == ENABLING => {
+                let first =
+                    since(epoch).find(|(_, (_, auth))| auth.enabled).map(|((_, epoch), _)| epoch);
+                let mut earlier =
+                    layout.members.iter().filter(|(_, member)| Some(&member.since) < first);
+                earlier.all(|(member, _)| first <= self.reached.get(member))
+            }
             _ if attempt.token == Token::NotNeeded => !is_denied,
             _ if is_denied => since(epoch).any(|(_, (_, auth))| !allows(auth, attempt)),
             (Ok(_), Right::Read(_)) => is_allowed(last, now, delay(testbed, node)),

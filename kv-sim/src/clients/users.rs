@@ -34,6 +34,9 @@ pub(crate) const NAME: &str = "ann";
 /// The key of these clients, and the prefix of all grants.
 pub(crate) const KEY: Bytes = Bytes::from_static(b"{ann}");
 
+/// The kind of the request that switches authentication on.
+pub(crate) const ENABLING: &str = "enabling of authentication";
+
 /// With one of this many seeds, a varied cluster has users. The others keep serving while they are cut off.
 const SEEDS: u64 = 3;
 
@@ -184,8 +187,9 @@ impl Client for Administrator {
             2..5 => user(NAME, one_of(&[NAME, NAME, ROOT], rng), rng.any() as u8),
             _ => any_role(rng),
         };
-        let (kind, token) = ("change of users or roles", Token::NotNeeded);
-        let attempt = Attempt { kind, token, needs: Right::Administer };
+        let kind =
+            if change == AuthChange::Enabled(true) { ENABLING } else { "change of users or roles" };
+        let attempt = Attempt { kind, token: Token::NotNeeded, needs: Right::Administer };
         Question::OfUser(attempt, AdminRequest::ChangeAuth(change).into())
     }
 }

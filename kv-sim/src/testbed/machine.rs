@@ -180,11 +180,9 @@ impl Machine {
         if let Some(recorder) = &mut recorder {
             recorder.input(now, &input);
         }
-        // Such a node serves nothing yet, and finishes opening its folder when it is admitted.
-        let is_opening = self.outdated.is_some() && node.layout().is_none();
         let before = self.disk.reads();
         node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
-        if self.disk.has_slow_reads() && !is_opening {
+        if self.disk.has_slow_reads() {
             let step = Step { reads: self.disk.reads() - before, at: now.mono };
             self.longest_step = self.longest_step.max(step);
         }

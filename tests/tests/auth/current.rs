@@ -89,7 +89,8 @@ fn a_starting_node_serves_nobody_by_the_users_in_its_folder() {
     secured.auth(&["disable"], "").ok();
     eventually("n3 needs no token", || secured.cluster.nodes[2].get("/v1/status").is(200));
     secured.cluster.nodes[2].stop();
-    secured.auth(&["enable"], "").ok();
+    let refusal = secured.ask(0, "ann", "PUT", "/v1/auth/enabled", "true");
+    assert!(refusal.expect(504).text().contains("n3 has not confirmed that it requires tokens"));
     assert_eq!(served_at_start(&mut secured.cluster.nodes[2], ""), [], "no token");
 
     let node = &mut secured.cluster.nodes[2];
@@ -257,4 +258,15 @@ fn a_node_that_is_no_member_tells_other_machines_only_why() {
     node.start();
     eventually("the node listens", || node.get("/v1/status").is(200));
     refuses(node, "", "not a member of a cluster yet");
+}
+
+#[test]
+#[ignore = "slow"]
+fn users_that_are_switched_off_need_no_confirmation() {
+    let mut secured = SecuredCluster::new(3);
+    secured.auth(&["disable"], "").ok();
+    secured.cluster.wait_settled(3);
+    secured.cluster.nodes[2].store("/v1/causal/keys/k", b"v");
+    secured.cluster.kill_all();
+    secured.cluster.nodes[2].start().fetch("/v1/causal/keys/k");
 }

@@ -43,6 +43,10 @@ pub enum Unknown {
     DiskStalled,
     #[error("a later change replaced this one before it was complete")]
     Superseded,
+    #[error(
+        "{member} has not confirmed that it requires tokens, and may serve everybody until it is back in touch"
+    )]
+    StillOpen { member: Box<str> },
 }
 
 impl Unknown {
@@ -53,6 +57,7 @@ impl Unknown {
             | Self::ShardTimeout
             | Self::ReplicaTimeout
             | Self::ChangeTimeout
+            | Self::StillOpen { .. }
             | Self::DiskStalled
             | Self::NoAnswer => Code::Timeout,
             Self::ReplicasRefused

@@ -166,7 +166,7 @@ fn a_confirmation_counts_from_its_beginning_and_by_the_faster_clock() {
     for end in [Now { mono: at(60_100), ..time(0) }, Now { mono: at(59_000), ..time(60_100) }] {
         let mut known = running();
         assert!(known.standing().is_recent, "there are no users");
-        known.set_has_users(time(100), true);
+        known.set_checks_rights(time(100), true);
         assert!(!known.standing().is_recent);
         let read = known.next_read(false).unwrap();
         known.on_input(time(59_000));

@@ -3,8 +3,8 @@
 //! The layout then gives the shard a new *era*, and names a survivor. That replica keeps its whole log, because any
 //! entry may have been acknowledged, and becomes the only voter. It then adds the assigned members like any leader.
 //!
-//! All other replicas are *outdated*. They serve nothing and get no messages, so they can never form a majority again.
-//! Each is deleted only when the new era has proved to exist, because a second recovery may need it until then.
+//! All other replicas are *outdated*. They serve nothing and get no messages of their era, so they can never form a
+//! majority again. A second recovery may need one, so it stays until its node has a whole snapshot of the new era.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -12,12 +12,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{FIRST, Placement};
+use crate::format::check::StoppedReplica;
 use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
-use crate::model::id::{Index, ShardId};
+use crate::model::id::{Index, Replica, ShardId};
 use crate::model::message::cluster::ReplicaReport;
-use crate::model::message::raft::{Membership, RaftBody, RaftMessage};
+use crate::model::message::raft::{EntryId, Membership, RaftMessage};
 use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
@@ -33,31 +34,29 @@ use crate::strong::shard::Shards;
 use crate::strong::state::Effort;
 
 impl Placement {
-    /// Drops the messages of past eras. One of the current era replaces an outdated replica.
-    pub(crate) fn sort_out_eras(
+    /// Lets a replica that [gives way](gives_way) receive the leader's snapshot, and replaces it once that is complete.
+    pub(crate) fn replace(
         &mut self,
         env: &mut Env<'_>,
-        shards: &mut Shards,
-        operations: &mut Operations,
-        messages: &mut Vec<RaftMessage>,
+        (shards, operations): (&mut Shards, &mut Operations),
+        shard: ShardId,
+        from: Replica,
+        message: &RaftMessage,
     ) {
-        messages.retain(|message| {
-            let Some(shard) = ShardId::of_group(message.group) else { return true };
-            let era = env.layout.era_of(shard);
-            let is_member = env.layout.is_member(env.me.node, env.me.incarnation);
-            // The copy of the outdated folder keeps the history that gives way to the leader's.
-            let gives_way = message.to == env.me.incarnation
-                && matches!(message.body, RaftBody::Append { .. } | RaftBody::Heartbeat { .. })
-                && env.groups.get(message.group).is_some_and(Group::has_inherited_conflict);
-            if message.era == era
-                && (gives_way || is_outdated(env, shard))
-                && is_member
-                && !is_survivor(env, shard)
-            {
-                self.discard(env, shards, operations, shard);
-            }
-            era <= message.era
-        });
+        let old = env.groups.touch(shard.group());
+        let Some(received) = old.and_then(|old| old.receive_other_history(from, message)) else {
+            return;
+        };
+        let mut batch = Batch::default();
+        batch.remove(StoppedReplica::key(shard.group()));
+        let mut new = self.empty_copy(env, shard, EntryId::default(), &mut batch);
+        // If this fails, the leader sends the last chunk again.
+        if new.group.succeed(env.now.mono, received, from, message.clone()) && new.write(env, batch)
+        {
+            self.forget_shard(env, shards, operations, shard, &mut Batch::default());
+            shards.add_empty(shard, new.stream);
+            env.groups.insert(new.group);
+        }
     }
 
     /// Begins the era of the layout if this node is the survivor. Deletes an outdated replica once the era has settled.
@@ -176,6 +175,15 @@ pub(crate) fn is_outdated(env: &Env<'_>, shard: ShardId) -> bool {
     era.0 > 0
         && env.groups.get(shard.group()).is_some_and(|group| group.era() < era)
         && !is_injected(Bug::OutdatedReplicaServes)
+}
+
+/// Whether this node's replica of a shard has a history that the leader's must replace.
+pub(crate) fn gives_way(env: &Env<'_>, shard: ShardId) -> bool {
+    // The copy of the outdated folder keeps a history that conflicts.
+    (is_outdated(env, shard)
+        || env.groups.get(shard.group()).is_some_and(Group::has_inherited_conflict))
+        && env.layout.is_member(env.me.node, env.me.incarnation)
+        && !is_survivor(env, shard)
 }
 
 fn is_survivor(env: &Env<'_>, shard: ShardId) -> bool {

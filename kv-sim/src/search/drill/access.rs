@@ -1,12 +1,17 @@
 //! Access: a user who has lost their rights is served nowhere once the delay is over, and nothing of theirs that waits
 //! is carried out. The [monitor](crate::check::access) checks each answer.
 
+use alloc::format;
 use kv_core::model::Keyspace;
 use kv_core::model::auth::{AccessRules, AuthChange, ROOT};
+use kv_core::model::error::Unknown;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::{Access, CausalReply, CausalRequest};
-use kv_core::model::request::{Reply, Request};
+use kv_core::model::request::eventual::{EventualRequest, ScanRequest};
+use kv_core::model::request::{Coverage, Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::node::Node;
+use kv_core::node::metadata::METADATA;
 
 use super::cluster::Cluster;
 use super::keyspace::{get, put, replicas};
@@ -71,6 +76,50 @@ pub(super) fn waiting_requests(cluster: &mut Cluster) -> Verdict {
     cluster.settle()?;
     cluster.require_value(Keyspace::Strong, &KEY, None)?;
     cluster.require_value(Keyspace::Causal, &KEY, Some(&"kept".into()))
+}
+
+/// While authentication is off, a node serves alone. So it is on only once that node has confirmed it.
+pub(super) fn off_and_on(cluster: &mut Cluster) -> Verdict {
+    let (node, other) = prepare(cluster)?;
+    change(cluster, node, AuthChange::Enabled(false))?;
+    cut_off(cluster, node)?;
+    cluster.restart(node)?;
+    cluster.run_for(cluster.span(10_000, 0));
+    let report = cluster.world.diagnosis(node).ok_or("there is no status")?;
+    require!(
+        !report.findings.iter().any(|it| it.summary.contains("refuses all keys")),
+        "n{} refuses keys",
+        node + 1
+    );
+
+    let enable = Request::from(AdminRequest::ChangeAuth(AuthChange::Enabled(true)));
+    let member = format!("n{}", node + 1).into();
+    let outcome = cluster.call(other, enable.clone())?;
+    require!(
+        outcome == Err(Unknown::StillOpen { member }.into()),
+        "a node is open after {outcome:?}"
+    );
+    cluster.act(Action::Heal)?;
+    cluster.call_until_done(other, &enable)?;
+    cluster.restart(node)?;
+    let is_closed = |node: &Node| node.layout().is_some_and(|it| it.auth.enabled);
+    require!(cluster.nodes().all(is_closed), "a node is open after a confirmation");
+    Ok(())
+}
+
+/// Each change of a user makes a new layout. A scan that needs many round trips must get on all the same.
+pub(super) fn scan_while_users_change(cluster: &mut Cluster) -> Verdict {
+    let (node, timeout) = (cluster.leader(METADATA)?, Some(cluster.span(200, 60)));
+    let scan =
+        ScanRequest { limit: 1, coverage: Coverage::Complete, timeout, ..ScanRequest::default() };
+    let number = cluster.send(node, EventualRequest::Scan(scan).into());
+    for key in 0..=u8::MAX {
+        if cluster.is_open(number) {
+            cluster.send(node, AdminRequest::ChangeAuth(users::user(NAME, ROOT, key)).into());
+            cluster.run_for(cluster.span(0, 3));
+        }
+    }
+    cluster.outcome(number)?.map(drop).map_err(|error| format!("the scan fails: {error}"))
 }
 
 /// Gives the user all rights. Returns two replicas of the user's causal key.

@@ -4,9 +4,11 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use kv_core::model::Keyspace;
+use kv_core::model::id::ShardId;
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::node::{Halt, Node};
 
 use super::cluster::Cluster;
@@ -145,7 +147,9 @@ pub(super) fn stray_copy(cluster: &mut Cluster) -> Verdict {
     strays.iter().try_for_each(|&node| test.act(Action::Crash { node }))?;
     let mut swap = |cluster: &mut Cluster| {
         for &node in strays {
-            cluster.act(Action::Crash { node })?;
+            if cluster.world.is_up(node) {
+                cluster.act(Action::Crash { node })?;
+            }
             core::mem::swap(&mut cluster.machine(node).disk, &mut test.machine(node).disk);
         }
         strays.iter().try_for_each(|&node| cluster.act(Action::Restart { node }))
@@ -161,6 +165,10 @@ pub(super) fn stray_copy(cluster: &mut Cluster) -> Verdict {
         );
         require!(cluster.world.outdated_files(node).is_none(), "n{} renews its folder", node + 1);
     }
+    strays.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
+    cluster.run_for(cluster.span(5_000, 20));
+    let advice = advice::at(cluster, nodes[strays.len()]);
+    require!(advice.contains("Stray copy"), "the status forgets a copy that has stopped: {advice}");
     swap(cluster)?;
     cluster.settle()?;
     ledger.require_all(cluster)
@@ -241,6 +249,40 @@ pub(super) fn lagging_witness(cluster: &mut Cluster) -> Verdict {
     cluster.run_for(cluster.span(2_000, 0));
     cluster.act(Action::Wipe { node: 1 })?;
     (1..3).try_for_each(|node| cluster.act(Action::Restart { node }))?;
+    repair(cluster, &ledger, true)?;
+    ledger.require_all(cluster)
+}
+
+/// After a recovery, the survivor loses its folder too, while the others are getting its shards.
+pub(super) fn survivor_lost(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    let mut ledger = Ledger::default();
+    ledger.write_more(cluster)?;
+    // With these, a snapshot has several chunks.
+    for number in 0..cluster.rng.below(2) * 6 {
+        cluster.insist(&put(
+            Keyspace::Strong,
+            format!("{{large}}{number}").into(),
+            vec![7; 150_000].into(),
+        ))?;
+    }
+    cluster.run_for(cluster.span(2_000, 0));
+    (0..2).try_for_each(|node| cluster.act(Action::TakeImage { node }))?;
+    write(cluster, 2, &KEYSPACES, 100..104)?;
+    (0..2).try_for_each(|node| cluster.act(Action::Revert { node, file: None }))?;
+    (0..2).try_for_each(|node| cluster.act(Action::Restart { node }))?;
+    cluster.run_for(cluster.span(2_000, 0));
+    advice::recover_at(cluster, 2)?;
+
+    let is_joining = |node: &Node| node.layout().is_some_and(|it| it.era_of(ShardId(0)).0 > 0);
+    cluster.wait(cluster.span(20_000, 0), "the shards are recovered", |it| {
+        it.nodes().all(is_joining)
+    })?;
+    let moment = Micros(cluster.rng.below(cluster.span(30, 20).0));
+    cluster.run_for(moment);
+    cluster.act(Action::Wipe { node: 2 })?;
+    (0..2).try_for_each(|node| cluster.restart(node))?;
+    cluster.act(Action::Restart { node: 2 })?;
     repair(cluster, &ledger, true)?;
     ledger.require_all(cluster)
 }
