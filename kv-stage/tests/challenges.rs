@@ -60,6 +60,16 @@ fn the_moves_of_a_friend_seldom_solve_a_variant() {
 }
 
 #[test]
+fn a_solution_is_graded_against_the_variant_of_its_student() {
+    let (name, student) = ("stale-read", "student 1");
+    let moves = Game::for_student(&text(name), student, Core::AsWritten).unwrap().solution();
+    let anonymous = Solution { moves, ..solution(name, "") };
+    let own = Solution { student: student.into(), ..anonymous.clone() };
+    assert_has(&graded(name, &own), "[solved]");
+    assert!(!graded(name, &anonymous).contains("[solved]"));
+}
+
+#[test]
 fn the_example_for_teachers_is_sound() {
     let guide = include_str!("../../docs/challenges.md");
     assert_has(&verify(example(guide)).unwrap(), "wins in 3 moves");

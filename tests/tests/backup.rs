@@ -57,7 +57,6 @@ fn fill_pages(node: &NodeProcess) {
 }
 
 #[test]
-#[ignore = "slow"]
 fn every_key_is_restored_in_the_same_and_in_a_new_cluster() {
     let cluster = Cluster::start(3);
     let [first, second, third] = &cluster.nodes[..] else { unreachable!() };

@@ -210,6 +210,12 @@ mod tests {
     }
 
     #[test]
+    fn a_free_zone_counts_more_than_an_even_load() {
+        let layout = grown(12, &["a", "a", "a", "a", "a", "b", "c"].map(|zone| (1, zone)));
+        assert_eq!(replicas(&layout)[5..], [12, 12]);
+    }
+
+    #[test]
     fn members_that_join_zone_by_zone_get_one_replica_in_each_zone() {
         let members = ["a", "a", "a", "b", "b", "b", "c", "c", "c"].map(|zone| (1, zone));
         let layout = grown(6, &members);

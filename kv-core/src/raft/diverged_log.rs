@@ -144,17 +144,30 @@ mod tests {
         assert!(!group.has_conflict());
     }
 
-    #[test]
-    fn a_read_is_not_served_from_other_entries_than_the_leader_has() {
-        let mut group = follower();
-        let heartbeat = RaftBody::Heartbeat { commit: Index(0), leader_commit: Index(4), read: 0 };
-        deliver(&mut group, 3, heartbeat);
+    /// Begins a read, which the leader of term 3 confirms at an index.
+    fn read_at(group: &mut Group, index: Index) {
+        let heartbeat = RaftBody::Heartbeat { commit: Index(0), leader_commit: index, read: 0 };
+        deliver(group, 3, heartbeat);
         group.read(Mono(0), ReadId(1));
         let Some((.., RaftMessage { body: RaftBody::Read { attempt }, .. })) = group.next_message()
         else {
             panic!("the follower asks its leader");
         };
-        deliver(&mut group, 3, RaftBody::ReadReply { attempt, index: Index(4) });
+        deliver(group, 3, RaftBody::ReadReply { attempt, index });
+    }
+
+    #[test]
+    fn a_read_does_not_commit_the_entries_of_an_earlier_leader() {
+        let mut group = follower();
+        deliver(&mut group, 2, append(id(5, 2), &[id(6, 2)], "replaced"));
+        read_at(&mut group, Index(6));
+        assert_eq!(group.uncommitted().count(), 1);
+    }
+
+    #[test]
+    fn a_read_is_not_served_from_other_entries_than_the_leader_has() {
+        let mut group = follower();
+        read_at(&mut group, Index(4));
         assert!(group.has_conflict());
         assert!(group.next_read().is_some_and(|(_, result)| result.is_err()));
     }

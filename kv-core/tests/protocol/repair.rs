@@ -136,6 +136,25 @@ fn other_nodes_stand_in_for_owners_that_are_down() {
 }
 
 #[test]
+fn a_stand_in_keeps_its_copy_until_every_owner_has_it() {
+    let mut net = Net::cluster(5);
+    let (owned, others): (Vec<_>, Vec<_>) = (0..5).partition(|it| net.node(*it).owns(b"k"));
+    let layout = net.layout(0).expect("the node is a member");
+    let first = layout.owners(layout.ring.partition_of(b"k"))[0];
+    let first = (0..5).find(|it| id(*it) == first).unwrap();
+    net.crash(first);
+    net.run(5_000);
+    let coordinator = *owned.iter().find(|it| **it != first).unwrap();
+    net.write(coordinator, with(put("k", &"v".repeat(200_000)), |it| it.sloppy = Some(true)));
+    let disk = net.disk(first);
+    disk.limit(Some(disk.used() + 100_000));
+    net.start_linked(first);
+    net.run(15_000);
+    assert!(!holds(&net, first, "k"), "it has no room");
+    assert!(others.iter().any(|index| holds(&net, *index, "k")));
+}
+
+#[test]
 fn a_node_removes_what_it_no_longer_owns() {
     let mut net = Net::cluster(3);
     let keys = write_keys(&mut net, 0, 60, "v");
