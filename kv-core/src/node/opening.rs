@@ -278,7 +278,7 @@ fn record_start(
     if outdated_detection::may_store(layout) {
         record.add_to(&mut batch);
     }
-    Ok((record, store.apply_always(&batch, disk).map_err(OpenError::Write)?))
+    Ok((record, store.apply_beyond_limit(&batch, disk).map_err(OpenError::Write)?))
 }
 
 /// What `eventual` must know before it writes.

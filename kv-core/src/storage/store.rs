@@ -178,6 +178,16 @@ impl Store {
         if self.has_waiting(MEMTABLES_HARD_LIMIT) {
             return Err(self.overloaded());
         }
+        self.apply_beyond_limit(batch, disk)
+    }
+
+    /// Like [`Self::apply_always`], even if the log has overfilled the memtables. A node must write once before it can
+    /// begin the flush that empties them.
+    pub(crate) fn apply_beyond_limit(
+        &mut self,
+        batch: &Batch,
+        disk: &mut dyn Disk,
+    ) -> Result<LogPosition, StoreError> {
         let mut at = self.append(batch, self.options.segment_bytes, disk);
         if at == Err(StoreError::Full) {
             self.use_reserve(disk);

@@ -205,3 +205,17 @@ fn invalid_requests_are_refused_with_an_explanation() {
     }
     assert!(!net.is_syncing(0));
 }
+
+#[test]
+fn a_node_starts_although_its_log_overfills_its_memtables() {
+    let mut net = Net::cluster(1);
+    let usual = std::mem::replace(&mut net.boot(0).storage.memtable_bytes, 64 << 20);
+    net.restart(0);
+    let value = "v".repeat(900_000);
+    net.write(0, put("k", &value));
+    net.boot(0).storage.memtable_bytes = usual.min(64 << 10);
+    net.restart(0);
+    net.run(1_000);
+    net.write(0, put("later", "v"));
+    assert!(net.object(0, b"k").is_some());
+}

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::storage::disk::DiskError;
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use rustix::io::{Errno, retry_on_intr};
 
 use super::file::{OpenFile, wait_for_device};
@@ -271,6 +271,12 @@ fn open_files(folder: &Path, options: &OpenOptions) -> io::Result<BTreeMap<FileI
 pub(super) fn allocate(file: &File, room: u64) -> io::Result<()> {
     if room == 0 {
         return Ok(());
+    }
+    // A file system may fill all its free blocks before it fails, and a full node tries this for each write.
+    if fstatvfs(file)
+        .is_ok_and(|it| it.f_blocks > 0 && it.f_bfree.saturating_mul(it.f_frsize) < room)
+    {
+        return Err(Errno::NOSPC.into());
     }
     match retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, room)) {
         Ok(()) => file.set_len(room),
