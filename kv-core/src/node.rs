@@ -482,7 +482,12 @@ impl Node {
                 // A refused proposal is repeated.
                 let _ = self.cluster.propose(ClusterCommand::Sharding(change), &mut self.out);
             }
-            if let Some(since) = self.eventual.stage_done() {
+            // The end of this stage ends the refill of all keyspaces.
+            let is_refilled =
+                |layout: &Layout| !layout.awaits_causal_refill(self.cluster.hello().node);
+            if let Some(since) = self.eventual.stage_done()
+                && self.cluster.layout().is_some_and(is_refilled)
+            {
                 self.cluster.on_stage_done(now, since, &mut self.out);
                 concerns_groups = true;
             }

@@ -318,9 +318,17 @@ impl Witness {
         (members < 2 * forked).then_some(Verdict::Stray)
     }
 
+    /// Notes whether a linked node has another history although its folder has passed, as after two recoveries.
+    pub fn set_forked(&mut self, node: NodeId, is_forked: bool) {
+        match self.peer(node).filter(|_| is_forked).cloned() {
+            Some(peer) => self.forked.insert(node, peer),
+            None => self.forked.remove(&node),
+        };
+    }
+
     /// The nodes whose folders have another history than this node's.
     pub fn strays<'a>(&'a self, layout: &'a Layout) -> impl Iterator<Item = &'a Hello> {
-        let gone = self.forked.values().filter(|it| layout.is_member(it.node, it.incarnation));
+        let gone = self.forked.values().filter(|it| layout.members.contains_key(&it.node));
         let links = self.links.values();
         links
             .filter(|(_, state)| matches!(state, LinkState::Forked | LinkState::Dismissed))

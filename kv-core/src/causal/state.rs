@@ -187,7 +187,7 @@ impl Claims {
                 serving: Span::default(),
                 ..self.state.clone()
             };
-            return self.commit(env, Batch::default(), kept).is_ok();
+            return self.commit_with_reserve(env, Batch::default(), kept, true).is_ok();
         }
         // While this node was no member, the others have raised their floors without its writes.
         self.state.admission == admission

@@ -38,6 +38,9 @@ pub(super) fn verdicts(
         if needs.is_empty() && waiting.contains(&member) {
             needs.push("replicas that have lost their quorum".into());
         }
+        if needs.is_empty() && seen.report(member).is_some_and(|it| it.refilling) {
+            needs.push("keys that only its folder may hold".into());
+        }
         // From the small side of a split network, the members that do all the work look silent.
         if seen.presence(member) == Presence::Silent
             && 2 * seen.reports().count() <= seen.members().len()

@@ -47,6 +47,11 @@ fn any_one_member_of_a_healthy_cluster_may_stop() {
 }
 
 #[test]
+fn a_member_that_refills_is_not_safe_to_stop() {
+    assert!(!after(|reports| reports[2].refilling = true)[1].contains('c'));
+}
+
+#[test]
 fn a_member_is_silent_only_if_nobody_reaches_it() {
     let suspected_by = |count| {
         after(|reports| {

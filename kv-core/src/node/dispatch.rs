@@ -86,6 +86,7 @@ impl Node {
             }
             Message::Gossip(message) => {
                 self.cluster.note_same_cluster(sender);
+                self.witness.set_forked(from, false);
                 self.on_gossip(now, from, message, disk);
             }
             Message::Causal(message) if self.causal.proves_loss(&message) => {
@@ -191,6 +192,12 @@ impl Node {
                 && mine.eras != layout.eras
                 && mine.replaces(&layout, sender)
         });
+        let is_rival = self.cluster.layout().is_some_and(|mine| {
+            mine.cluster == layout.cluster
+                && mine.eras != layout.eras
+                && !layout.replaces(mine, self.replica())
+        });
+        self.witness.set_forked(sender.node, is_rival && !is_before_recovery);
         let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
         let (epoch, mut lacks_users) = (layout.epoch, false);
         let has_objects = || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));

@@ -34,8 +34,9 @@ pub(crate) fn check(run: &Evidence<'_>) -> Option<Violation> {
         }
     }
     let has_read_all = run.world.layout()?.members.keys().all(|member| read.contains(member));
-    if !(goes_on && has_read_all && has_strong_caught_up(run)) {
-        let why = "a watch neither catches up nor ends".into();
+    let keyspaces = [("eventual", goes_on && has_read_all), ("strong", has_strong_caught_up(run))];
+    if let Some((keyspace, _)) = keyspaces.iter().find(|(_, has_caught_up)| !has_caught_up) {
+        let why = format!("a watch of {keyspace} neither catches up nor ends");
         return run.violation(Guarantee::AnswersInTime, why);
     }
     let began = requests[first].1.ended;

@@ -58,14 +58,17 @@ impl Replica {
     }
 
     /// Whether most replicas have come back as new incarnations, and this one has not copied what they still have.
+    /// After such a loss, a replica that is down counts too.
     fn may_lack_keys(&self, env: &Env<'_>, partition: u16) -> bool {
         let (layout, is_copying) = (env.layout, !self.claims.has_copied());
+        let replicas = || layout.causal.replicas(partition);
+        let follows_loss = is_copying && replicas().any(|it| layout.is_refilling(it));
         let has_lost_data = |node: &NodeId| {
             let both = env.linked.get(node).zip(layout.members.get(node));
             both.is_some_and(|(peer, member)| peer.incarnation != member.incarnation)
-                || is_copying && layout.is_refilling(*node)
+                || follows_loss && (layout.is_refilling(*node) || !env.reachable.contains(node))
         };
-        let replicas = || layout.causal.replicas(partition);
+
         replicas().count() < 2 * replicas().filter(has_lost_data).count()
     }
 

@@ -49,9 +49,9 @@ pub(super) fn strays(seen: &Observations<'_>) -> Option<Finding> {
     Some(Finding {
         problem: Problem::TwoClusters,
         summary: format!("The data of {others} has another history than that of this cluster."),
-        consequence: "One side runs on copies of the data folders, or has gone back in time. They exchange no keys.".into(),
+        consequence: "One side runs on copies of the data folders, has gone back in time, or was recovered on its own. They exchange no keys.".into(),
         advice: "Keep all data folders, and start all members. See \"Stray copy\" in the runbook.".into(),
-        evidence: [format!("The checks of folders fail on the links to {others}.")].into(),
+        evidence: [format!("The folders or the layouts of {others} contradict those here.")].into(),
         members,
         cause: None,
     })

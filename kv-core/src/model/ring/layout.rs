@@ -267,6 +267,17 @@ impl Layout {
         })
     }
 
+    /// Whether most replicas of a node's shard of `causal` are refilling, and it has yet to copy what they still hold.
+    #[must_use]
+    pub fn awaits_causal_refill(&self, node: NodeId) -> bool {
+        let Sharding { shards, progress, .. } = &self.causal;
+        progress.get(&node) != Some(&Progress::Complete)
+            && shards.iter().any(|shard| {
+                shard.contains(&node)
+                    && shard.len() < 2 * shard.iter().filter(|it| self.is_refilling(**it)).count()
+            })
+    }
+
     /// Whether most owners of a partition are gone or refilling. Its readers may then lack a key that an outdated folder
     /// has yet to hand over.
     #[must_use]

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::id::ShardId;
 use kv_core::model::release::ClusterVersion;
@@ -12,9 +13,9 @@ use kv_core::model::time::Micros;
 use kv_core::node::{Halt, Node};
 
 use super::cluster::Cluster;
-use super::keyspace::{KEYSPACES, key, put};
+use super::keyspace::{KEYSPACES, get, key, put, value_in};
 use super::ledger::Ledger;
-use super::recovery::require_service;
+use super::recovery::{recover, require_service};
 use super::rollback::{require_values, write};
 use super::{Verdict, advice, require};
 use crate::testbed::action::Action;
@@ -100,6 +101,8 @@ fn repair(cluster: &mut Cluster, ledger: &Ledger, waits: bool) -> Verdict<u32> {
     let mut commands = 0;
     for node in cluster.running().into_iter().cycle().skip(cluster.any_node().into()).take(40) {
         ledger.require_none_absent(cluster, node)?;
+        let failure = (0..cluster.world.nodes()).find_map(|it| cluster.world.failure(it));
+        require!(failure.is_none(), "a node does not start: {failure:?}");
         let layout = cluster.layout().ok();
         let is_member = |node: &Node| {
             node.layout().is_some()
@@ -165,10 +168,16 @@ pub(super) fn stray_copy(cluster: &mut Cluster) -> Verdict {
         );
         require!(cluster.world.outdated_files(node).is_none(), "n{} renews its folder", node + 1);
     }
+    // A copy that stops while it starts may not have sent its check.
+    let is_named = |cluster: &Cluster| {
+        let report =
+            cluster.world.node(nodes[strays.len()]).and_then(|it| it.report(cluster.world.now()));
+        report.is_some_and(|it| !it.strays.is_empty())
+    };
+    let was_named = is_named(cluster);
     strays.iter().try_for_each(|&node| cluster.act(Action::Crash { node }))?;
     cluster.run_for(cluster.span(5_000, 20));
-    let advice = advice::at(cluster, nodes[strays.len()]);
-    require!(advice.contains("Stray copy"), "the status forgets a copy that has stopped: {advice}");
+    require!(was_named == is_named(cluster), "the status forgets a copy that has stopped");
     swap(cluster)?;
     cluster.settle()?;
     ledger.require_all(cluster)
@@ -203,6 +212,18 @@ pub(super) fn two_histories(cluster: &mut Cluster) -> Verdict {
     );
     require_values(cluster, &kept)?;
     require_service(cluster)
+}
+
+/// The operator recovers two nodes, and only one keeps the other. They must unite, or the status must name the conflict.
+pub(super) fn two_recoveries(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    (0..3).try_for_each(|node| cluster.act(Action::Crash { node }))?;
+    recover(cluster, 0, &[].into())?;
+    recover(cluster, 1, &[cluster.world.node_id(0)].into())?;
+    cluster.wait(cluster.span(10_000, 0), "the two agree, or the status says why not", |it| {
+        let era = |node| it.world.node(node).and_then(Node::layout).map(|it| it.era());
+        era(0) == era(1) || advice::at(it, 1).contains("Stray copy")
+    })
 }
 
 /// Two or three nodes found a cluster on empty folders. Then the third returns on its own folder.
@@ -251,6 +272,34 @@ pub(super) fn lagging_witness(cluster: &mut Cluster) -> Verdict {
     (1..3).try_for_each(|node| cluster.act(Action::Restart { node }))?;
     repair(cluster, &ledger, true)?;
     ledger.require_all(cluster)
+}
+
+/// The only intact member has missed a write of `causal`, and gets it long after the other keyspaces are repaired.
+pub(super) fn slow_causal_copy(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three().within(5), ClusterVersion::NEWEST)?;
+    cluster.act(Action::Crash { node: 2 })?;
+    let value = Bytes::from(vec![7; 900_000]);
+    cluster.demand(0, put(Keyspace::Causal, key(0), value.clone()))?;
+    cluster.act(Action::TakeImage { node: 0 })?;
+    cluster.insist(&put(Keyspace::Strong, key(0), key(0)))?;
+    cluster.act(Action::Revert { node: 0, file: None })?;
+    cluster.act(Action::Restart { node: 0 })?;
+    cluster.run_for(cluster.span(2_000, 0));
+    cluster.act(Action::Wipe { node: 1 })?;
+    (1..3).try_for_each(|node| cluster.act(Action::Restart { node }))?;
+    cluster.run_for(cluster.span(2_000, 0));
+    advice::recover_at(cluster, 2)?;
+
+    cluster.act(Action::Fill { node: 2, free: 500_000 })?;
+    cluster.run_for(cluster.span(5_000, 0));
+    let read = cluster.call(2, get(Keyspace::Causal, key(0)))?;
+    require!(
+        !read.is_ok_and(|reply| value_in(&reply).is_none()),
+        "n3 says that a key of n1 is absent"
+    );
+    cluster.act(Action::Free { node: 2 })?;
+    cluster.settle()?;
+    cluster.require_value(Keyspace::Causal, &key(0), Some(&value))
 }
 
 /// After a recovery, the survivor loses its folder too, while the others are getting its shards.
