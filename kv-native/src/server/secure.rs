@@ -156,9 +156,12 @@ fn load_and_watch<T: Send + Sync + 'static>(
             last = warning;
         };
         warn_once(warning);
+        let mut has_failed = false;
         while !changed.is_closed() {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            match read() {
+            let result = read();
+            let failed_before = std::mem::replace(&mut has_failed, result.is_err());
+            match result {
                 Ok(now) => {
                     if now.bytes != bytes {
                         info!("{}", now.change);
@@ -167,6 +170,8 @@ fn load_and_watch<T: Send + Sync + 'static>(
                     }
                     warn_once(now.warning);
                 }
+                // A certificate and its key are replaced one after the other.
+                Err(_) if !failed_before => {}
                 Err(error) => {
                     warn_once(Some(format!("{error}; the previous content stays in use")));
                 }
@@ -188,4 +193,34 @@ fn provider() -> Arc<CryptoProvider> {
 /// The TLS error behind a failed handshake, if there is one.
 pub(crate) fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
     error.get_ref()?.downcast_ref()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
+
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "slow"]
+    async fn files_cause_a_warning_only_if_they_stay_unusable() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let _guard = tracing::subscriber::set_default(
+            tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish(),
+        );
+        let reads = AtomicU8::new(0);
+        let read = move || match reads.fetch_add(1, Relaxed) {
+            1 => Err("half replaced".into()),
+            3..6 => Err("broken".into()),
+            read => Ok(Loaded {
+                bytes: vec![read],
+                value: Arc::new(read),
+                change: String::new(),
+                warning: None,
+            }),
+        };
+        load_and_watch(read).unwrap().wait_for(|read| **read >= 6).await.unwrap();
+        let log = std::fs::read_to_string(log).unwrap();
+        assert_eq!(["half replaced", "broken"].map(|it| log.matches(it).count()), [0, 1], "{log}");
+    }
 }
