@@ -88,8 +88,12 @@ impl Client for Watcher {
         let reached = match &self.answer {
             Some(Ok(Reply::Strong(StrongReply::Changes { upto, .. }))) => Some(*upto),
             Some(Ok(Reply::Strong(StrongReply::Outcome(read)))) => Some(read.revision),
-            // A large revision comes in parts.
-            Some(Ok(_)) => return self.watch.as_ref().map(|it| it.0.position()) < self.seen,
+            // A large revision comes in parts. An empty one may mean that the replica lags.
+            Some(Ok(Reply::Strong(StrongReply::ChangesOf { changes, .. })))
+                if !changes.is_empty() =>
+            {
+                return self.watch.as_ref().map(|it| it.0.position()) < self.seen;
+            }
             _ => None,
         };
         self.watch.as_ref().map(|it| it.0.position()) < reached && reached < self.seen
