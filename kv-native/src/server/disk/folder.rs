@@ -426,6 +426,13 @@ impl std::error::Error for FolderError {}
 mod tests {
     use super::*;
 
+    /// ext4 would call this file too large, so the error shows that it was not asked.
+    #[test]
+    fn a_file_that_cannot_fit_is_refused_before_any_block_is_taken() {
+        let refusal = allocate(&tempfile::tempfile().unwrap(), 1 << 62).unwrap_err();
+        assert_eq!(disk_error(refusal), DiskError::Full);
+    }
+
     #[test]
     fn file_names_are_parsed_strictly() {
         let files = [
