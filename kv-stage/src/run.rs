@@ -1,17 +1,17 @@
 //! The state of a run, in parts. Each owns its state, and learns what happens by looking at the [`Cluster`].
 //!
-//! None of them knows the stage, which calls them in turn and tells the [`News`] that they return.
+//! None of them knows the stage, which calls them in turn and tells the claims that they return.
 
 pub(crate) mod answer;
 pub(crate) mod answer_anomalies;
+mod asking;
 pub(crate) mod checkers;
 pub(crate) mod click_actions;
 pub(crate) mod clients;
 mod cluster;
 pub(crate) mod commits;
 mod copies;
-mod excerpt;
-mod explanation;
+pub(crate) mod events;
 pub(crate) mod faults;
 mod first_reads;
 mod founding;
@@ -34,11 +34,11 @@ mod slider_definitions;
 mod sliders;
 mod story;
 
+pub(crate) use self::asking::Asking;
 pub(crate) use self::checkers::Checkers;
 pub(crate) use self::clients::{Client, Clients};
 pub(crate) use self::cluster::{Cluster, SMALL};
 pub(crate) use self::commits::Commits;
-pub(crate) use self::explanation::Explanation;
 pub(crate) use self::faults::{Fault, Faults};
 pub(crate) use self::held_messages::Handling;
 pub(crate) use self::loader::Loader;
@@ -51,4 +51,4 @@ pub(crate) use self::purposes::{Order, Purposes};
 pub(crate) use self::setup::Extra;
 pub(crate) use self::sight::Sight;
 pub(crate) use self::slider_definitions::Knob;
-pub(crate) use self::story::{News, Story, Topic};
+pub(crate) use self::story::Story;

@@ -7,6 +7,8 @@ use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
+use crate::claim::Claim;
+
 /// One frame.
 #[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Scene {
@@ -18,12 +20,14 @@ pub struct Scene {
     pub twin: Option<Comparison>,
     /// A caption such as "Without pre-vote", if any rule of the core is off.
     pub without: Option<String>,
-    /// The most important thing that has happened lately.
-    pub sentence: String,
-    /// The slider that the sentence is about, if any.
-    pub slider: Option<String>,
-    /// What the reader has cause to ask.
-    pub questions: Vec<Question>,
+    /// The latest act, and what has come of it.
+    pub sentence: Vec<Word>,
+    /// The slider that the reader has held last, with its value, such as "N = 3".
+    pub held: Option<String>,
+    /// The value that a client saves next. `None` if the script has other uses for the key.
+    pub value: Option<String>,
+    /// How many marks there have been up to this frame.
+    pub marks: u32,
     /// What the reader could try next, while no script is playing.
     pub offer: Option<Offer>,
     /// The number of frames since the step began.
@@ -61,23 +65,23 @@ pub struct Text {
     pub happened: Option<usize>,
     /// The label of the button.
     pub button: String,
-    /// The node that the button crashes. A click on that node presses the button.
+    /// The node that the button crashes. It invites a click.
     pub target: Option<u16>,
+    /// What the reader could try now; may be empty.
+    pub advice: String,
     /// The paragraphs that explain the outcome. Empty until then, and if the reader has changed the run.
     pub explanation: Vec<String>,
-    /// The conclusion. Empty unless it has held in this run.
+    /// The conclusion. Empty whenever the explanation is withheld.
     pub takeaway: String,
     /// Where to read on. Only the end of the last step has this.
     pub references: Option<References>,
-    /// Which changes of the reader kept the conclusion from holding; empty if it held.
-    pub difference: String,
     /// Whether the reader has changed the run.
     pub changed: bool,
     /// The names of the sliders below the stage.
     pub sliders: Vec<String>,
     /// The diagram that the step shows, and the node that it is about.
     pub view: Option<(View, u16)>,
-    /// Whether a narrow screen gives that view more room than the stage.
+    /// Whether that view gets more room than the stage.
     pub diagram_first: bool,
     /// Whether the storage view shows a Bloom filter unasked.
     pub filters: bool,
@@ -112,7 +116,7 @@ pub enum Phase {
     Playing,
     /// It has ended.
     Done,
-    /// It has no script, or the reader has taken over. Time passes for ever.
+    /// It has no script. Time passes for ever.
     Free,
 }
 
@@ -135,7 +139,7 @@ pub struct Picture {
     pub written: Vec<u16>,
     /// The nodes that answered the latest read, if quorums are drawn.
     pub read: Vec<u16>,
-    /// What must hold for the clients with a purpose, such as "saved 40, found 28".
+    /// What must hold for the clients with a purpose, such as "28 of 40 saved items", and what is measured.
     pub figures: Vec<Word>,
     /// Each pair of zones that are regions, with the milliseconds that a message takes between them.
     pub distances: Vec<(String, String, u64)>,
@@ -240,46 +244,8 @@ pub struct Comparison {
     pub picture: Picture,
     /// The two values of the setting, such as "R = 2".
     pub settings: (String, String),
-    /// What is measured in both, such as "120 messages"; empty if nothing is.
-    pub results: (String, String),
-}
-
-/// Something that the reader may ask.
-#[derive(Debug, PartialEq, Serialize, Tsify)]
-pub struct Question {
-    /// The question, such as "Why so slow?".
-    pub label: String,
-    /// What it is about.
-    pub subject: Subject,
-}
-
-/// What "Why?" can be asked about.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, Tsify)]
-#[serde(rename_all = "snake_case")]
-pub enum Subject {
-    /// The mark with this number.
-    Mark(u32),
-    /// The answer of the client with this index, or its lack of one.
-    Client(usize),
-}
-
-/// The answer to "Why?".
-#[derive(Clone, Debug, Serialize, Tsify)]
-pub struct Reason {
-    /// What happened and why.
-    pub sentence: String,
-    /// What led to it, oldest first, each with its time.
-    pub steps: Vec<(String, String)>,
-    /// The nodes that had a part in it.
-    pub nodes: Vec<u16>,
-    /// The links that had a part in it. The smaller node comes first.
-    pub links: Vec<(u16, u16)>,
-    /// The stage when it happened.
-    pub picture: Picture,
-    /// The times of the first step and of the picture, in microseconds.
-    pub period_us: (u64, u64),
-    /// The number of its mark, if it has one.
-    pub mark: Option<u32>,
+    /// What the twin says.
+    pub sentence: Vec<Word>,
 }
 
 /// A button that carries out a command.
@@ -302,8 +268,8 @@ pub struct Overview {
     pub twin_samples: Vec<Sample>,
     /// All sliders, with their current values.
     pub sliders: Vec<Slider>,
-    /// Which of them the Lab offers first, and its chart.
-    pub controls: Controls,
+    /// The faults of a clock or a disk: the name, the label and the help of each.
+    pub faults: Vec<[&'static str; 3]>,
     /// The keyspace that is shown.
     #[tsify(type = "'eventual' | 'causal' | 'strong'")]
     pub keyspace: &'static str,
@@ -315,31 +281,6 @@ pub struct Overview {
     pub branch: usize,
 }
 
-/// What the Lab offers for the keyspace that is shown.
-#[derive(Debug, PartialEq, Serialize, Tsify)]
-pub struct Controls {
-    /// The names of the sliders below the stage.
-    pub main: Vec<&'static str>,
-    /// The names of those with which the panel of settings begins.
-    pub more: Vec<&'static str>,
-    /// The chart for the slider that was moved last.
-    pub chart: Chart,
-}
-
-/// What a chart shows of each [`Sample`].
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
-#[serde(rename_all = "snake_case")]
-pub enum Chart {
-    /// The share of requests that succeeded.
-    Success,
-    /// How long they took.
-    Latency,
-    /// The stale reads.
-    Stale,
-    /// The messages between nodes.
-    Messages,
-}
-
 /// Something that happened in a step.
 #[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Mark {
@@ -347,12 +288,11 @@ pub struct Mark {
     pub number: u32,
     /// When it happened.
     pub frame: u32,
-    /// What happened, in a word or two.
-    pub label: Word,
-    /// The same in the past tense, so that it stays true.
-    pub sentence: String,
-    /// Whether it happened in the background of a cluster with generated clients. It gives way to other marks.
-    pub is_minor: bool,
+    /// The words of its claim.
+    pub sentence: Word,
+    /// The facts, which the page does not need.
+    #[serde(skip)]
+    pub claim: Claim,
 }
 
 /// What the clients saw in a second or more.
@@ -391,6 +331,8 @@ pub struct Slider {
     pub position: usize,
     /// Why no other value can be chosen now; empty if one can.
     pub obstacle: String,
+    /// For a rule of the core: its file below `kv-core/src`, its check there, and how to make it matter.
+    pub rule: Option<[&'static str; 3]>,
 }
 
 /// A word or two on the stage.

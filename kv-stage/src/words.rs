@@ -5,6 +5,7 @@ use kv_core::model::message::raft::Membership;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::ActionRefused;
 
+use crate::claim::Claim;
 use crate::scene::{Tone, Word};
 
 pub(crate) use kv_sim::action::command::name;
@@ -108,4 +109,17 @@ pub(crate) fn keyspace_name(keyspace: Keyspace) -> &'static str {
         Keyspace::Causal => "causal",
         Keyspace::Strong => "strong",
     }
+}
+
+/// What a sentence calls a client: "the phone", but "Ann".
+pub(crate) fn called(client: &str) -> String {
+    match client.starts_with(|first: char| first.is_ascii_uppercase()) {
+        true => client.into(),
+        false => format!("the {client}"),
+    }
+}
+
+/// The sentences of claims as one text.
+pub(crate) fn prose(claims: &[Claim]) -> String {
+    claims.iter().map(|claim| claim.sentence().text).collect::<Vec<_>>().join(" ")
 }

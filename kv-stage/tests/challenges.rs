@@ -136,7 +136,7 @@ fn an_attack_begins_only_when_the_settings_are_confirmed() {
         while tape.play().unwrap() {}
         tape.story()
     });
-    assert!(story.contains("lost power") && !story.contains("change failed"), "{story}");
+    assert!(story.contains("crashed") && !story.contains("change failed"), "{story}");
 }
 
 #[test]

@@ -2,13 +2,12 @@
 
 use kv_stage::Tape;
 use kv_stage::challenge::{Core, Game};
-use kv_stage::details::{Details, Panel};
 use kv_stage::diagram::raft_log::LogRow;
 use kv_stage::diagram::storage::Lookup;
 use kv_stage::diagram::{Diagram, Focus, View};
 use kv_stage::scene::State;
 
-use crate::{Reader, assert_has, lab, script, step};
+use crate::{Reader, assert_has, lab, said, script, step};
 
 /// The diagram of a kind, about a node.
 macro_rules! diagram {
@@ -50,17 +49,6 @@ fn the_log_of_figure_8_has_only_the_entries_of_the_puzzle() {
 }
 
 #[test]
-fn the_founding_is_one_line_of_the_events() {
-    let Details::Events(events) = lab(5).details(Panel::Events) else {
-        panic!("these are no events")
-    };
-    assert!(
-        events.len() < 10 && events.last().unwrap().1 == "The cluster was founded.",
-        "{events:#?}"
-    );
-}
-
-#[test]
 fn the_space_time_diagram_shows_the_lost_confirmations_of_a_timeout() {
     let mut tape = step("timeout", 1);
     tape.finish();
@@ -74,10 +62,10 @@ fn the_space_time_diagram_shows_the_lost_confirmations_of_a_timeout() {
 #[test]
 fn the_space_time_diagram_shows_the_read_with_which_a_write_begins() {
     let mut tape = lab(5);
-    tape.give("phone: save eggs", 1_000);
+    tape.give("laptop: save eggs", 1_000);
     let diagram = diagram!(tape, SpaceTime, 0);
     let first = &diagram.arrows[0];
-    assert_eq!((first.from.1, first.word.text.as_str()), (diagram.bars[0].request.0, "cart?"));
+    assert_eq!((first.from.1, first.word.text.as_str()), (diagram.bars[0].request.0, "read first"));
     assert!(diagram.arrows.iter().any(|it| it.to.0 == first.from.0 && it.from.1 == first.to.1));
 }
 
@@ -137,7 +125,7 @@ fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
     let ring = diagram!(tape, Ring, 0);
     assert!(!ring.moving && ring.members.len() == 6 && ring.keys > 200, "{ring:?}");
     assert!((ring.keys / 4..ring.keys * 3 / 4).contains(&ring.moved_keys), "{ring:?}");
-    assert_has(&tape.story(), "The change is complete. … keys moved.");
+    assert_has(&tape.story(), "of 201 keys moved.");
     assert_eq!(tape.give("dismiss n2", 20_000).picture.servers[1].state, State::Removed);
     assert!(diagram!(tape, Ring, 0).arcs.iter().all(|arc| !arc.owners.contains(&1)));
     assert!(tape.overview().samples.iter().all(|sample| sample.failed == 0), "{}", tape.story());
@@ -151,7 +139,7 @@ fn resharding_divides_the_causal_ring() {
     tape.give("slide requests 0; show causal cart; phone: save tea; load any 50; reshard 2", 5_000);
     let ring = diagram!(tape, Ring, 0);
     assert_eq!((ring.arcs.len(), ring.keys, ring.moving), (2, 51, false));
-    assert_has(&tape.give("reshard 3", 1_000).sentence, "The change failed");
+    assert_has(&said(&tape.give("reshard 3", 1_000)), "The change failed");
 }
 
 #[test]

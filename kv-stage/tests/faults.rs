@@ -1,34 +1,33 @@
-//! Every fault of a clock or a disk shows at once, and its button provokes what the sentence has promised.
+//! Every fault of a clock or a disk shows at once, and its button provokes its effect.
 
-use kv_stage::details::{Details, Panel};
+use kv_core::model::id::FileKind;
+use kv_core::storage::disk::Disk;
 use kv_stage::scene::State;
 
-use crate::{Reader, assert_has, lab};
+use crate::{Reader, assert_has, lab, said};
 
 #[test]
 #[ignore = "slow"]
 fn each_fault_leaves_a_badge_at_once_and_can_be_provoked() {
     let effects = [
-        ("fast", "The phone got … error"),
-        ("slow", "The phone got … error"),
+        ("fast", "The phone got no confirmation"),
+        ("slow", "The phone got no confirmation"),
         ("ahead", "The phone got “open”"),
         ("behind", "The phone got “open”"),
-        ("slow_disk", "The phone was told “saved”"),
+        ("slow_disk", "The phone saved “eggs”"),
         ("failing_sync", "n3 halted"),
-        ("full", "n3 could not extend its log"),
-        ("no_files", "The phone got an error: the node is busy"),
-        ("misread", "n3 found a wrong checksum"),
-        ("flip", "n3 found a wrong checksum"),
+        ("full", "n3 ran out of room"),
+        ("no_files", "The phone could not save “eggs”: the node is busy"),
+        ("misread", "n3 found damaged data"),
+        ("flip", "n3 found damaged data"),
     ];
-    let Details::Node(machine) = lab(5).details(Panel::Node(2)) else {
-        panic!("this is not a node")
-    };
-    assert_eq!(machine.faults.len(), effects.len());
-    for ((fault, label), (name, effect)) in machine.faults.into_iter().zip(effects) {
+    let faults = lab(5).overview().faults;
+    assert_eq!(faults.len(), effects.len());
+    for ([fault, label, _], (name, effect)) in faults.into_iter().zip(effects) {
         let mut tape = lab(5);
         let scene = tape.give(&format!("fault n3 {fault}"), 0);
         assert_eq!((fault, &scene.picture.servers[2].badges[..]), (name, &[label.to_owned()][..]));
-        assert_has(&scene.sentence, "n3");
+        assert_has(&said(&scene), "n3");
         tape.give(&scene.offer.unwrap().command, 8_000);
         assert_has(&tape.story(), effect);
         let repaired = tape.give("repair", 1_000).picture.servers.swap_remove(2);
@@ -42,44 +41,24 @@ fn damage_is_reported_although_no_client_has_read_it() {
     let mut tape = crate::step("checksum", 1);
     tape.give("power n1; power n1", 0);
     tape.wait(3_000);
-    assert_has(&tape.story(), "n1 found a wrong checksum");
+    assert_has(&tape.story(), "n1 found damaged data");
 }
 
 #[test]
-#[ignore = "slow"]
-fn the_button_of_the_lab_aims_at_a_node_that_matters() {
-    let mut tape = lab(9);
-    let scene = tape.look();
-    let victim = scene.offer.unwrap().label.rsplit(' ').next().unwrap().to_owned();
-    assert!(scene.picture.servers.iter().any(|it| it.name == victim && !it.chips.is_empty()));
-    assert!(scene.picture.servers.iter().all(|it| !it.leads), "an eventual key has no leader");
-
-    let scene = tape.give("show strong cart; phone: save tea", 2_000);
-    let leader = &scene.picture.servers.iter().find(|it| it.leads).unwrap().name;
-    let offer = scene.offer.unwrap();
-    assert_eq!(offer.label, format!("Pull the plug on the leader, {leader}"));
-    let scene = tape.give(&offer.command, 5_000);
-    assert_has(&tape.story(), "won a majority");
-    assert_eq!(scene.offer.unwrap().label, "Repair everything");
-}
-
-#[test]
-fn a_node_with_a_damaged_log_begins_anew_or_says_why_it_does_not_start() {
+fn a_node_with_a_damaged_log_begins_anew_or_says_that_it_does_not_start() {
     let damaged = |nodes| {
         let mut tape = lab(nodes);
-        let Details::Node(machine) = tape.details(Panel::Node(0)) else {
-            panic!("this is not a node")
-        };
-        let (log, _) = machine.files.iter().find(|(_, name)| name.starts_with("log")).unwrap();
+        let files = tape.world().disk(0).unwrap().list().unwrap();
+        let log = files.iter().find(|it| it.kind() == Some(FileKind::Log)).unwrap().0;
         let scene = tape.give(&format!("fault n1 flip {log}; power n1; power n1"), 0);
         (tape, scene)
     };
     let (mut tape, scene) = damaged(3);
-    assert_has(&scene.sentence, "n1 found its files damaged");
+    assert_has(&said(&scene), "n1 started");
     assert_eq!(tape.give("repair", 10_000).picture.servers[0].chips[0].text, "milk");
     let (_, scene) = damaged(1);
     assert_eq!(scene.picture.servers[0].state, State::Halted);
-    assert_has(&scene.sentence, "n1 cannot start");
+    assert_has(&said(&scene), "n1 could not start");
 }
 
 #[test]

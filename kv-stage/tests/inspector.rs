@@ -67,11 +67,14 @@ fn stepping_shows_both_copies_of_a_write_and_its_commit() {
 #[test]
 fn a_forced_timeout_does_not_depose_a_healthy_leader() {
     let (mut tape, leader, follower) = raft();
-    assert!(inspect(&tape, Inspected::Server(leader)).time_out.is_none());
+    assert!(
+        !inspect(&tape, Inspected::Server(leader)).has_timer
+            && inspect(&tape, Inspected::Server(follower)).has_timer
+    );
     assert!(
         tape.act(&format!("time_out n{}", leader + 1)).is_err() && tape.act("time_out n9").is_err()
     );
-    tape.act(&inspect(&tape, Inspected::Server(follower)).time_out.unwrap()).unwrap();
+    tape.act(&format!("time_out n{}", follower + 1)).unwrap();
     let lines = step_through(&mut tape, 4);
     assert_has(&lines, "PreVote n … Rejected. … is the leader.");
     assert_has(&lines, "PreVote n … Rejected. … still follows");
@@ -161,12 +164,12 @@ fn a_granted_vote_is_given_and_inspecting_changes_nothing() {
 #[test]
 fn a_forced_timeout_makes_no_request_fail() {
     let mut tape = lab(3);
-    tape.give("show strong cart", 3_000);
+    tape.give("slide requests 10; show strong cart", 3_000);
     for node in [1, 2, 3, 1, 2, 3] {
         // The leader has no timer.
         drop(tape.act(&format!("time_out n{node}")));
         tape.wait(2_000);
     }
-    assert_has(&tape.story(), "timed out and asked for pre-votes");
+    assert_has(&tape.story(), "asked for pre-votes");
     assert!(tape.overview().samples.iter().all(|it| it.failed == 0), "{}", tape.story());
 }

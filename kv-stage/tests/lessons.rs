@@ -6,9 +6,9 @@ use std::sync::LazyLock;
 
 use kv_stage::Tape;
 use kv_stage::lesson::LessonError;
-use kv_stage::scene::{Phase, Subject};
+use kv_stage::scene::Phase;
 
-use crate::{Reader, assert_has, example, scripts, step, test_or_soak};
+use crate::{Reader, assert_has, example, said, scripts, step, test_or_soak};
 
 const SMALL: &str = "title Test
 cluster
@@ -23,7 +23,7 @@ phone: get n1 cart
 until quiet
 take Done.";
 
-/// What happened in a lesson and why, and how many seconds it took to watch.
+/// What happened in a lesson, and how many seconds it took to watch.
 type Played = Result<(String, usize), LessonError>;
 
 /// The name and the text of each lesson, which is played once for all tests.
@@ -86,40 +86,19 @@ fn lessons_do_not_depend_on_a_lucky_seed() {
 
 #[test]
 #[ignore = "slow"]
-fn old_refused_late_and_missing_answers_are_traced_to_their_causes() {
+fn each_lesson_tells_of_its_mechanism() {
     assert_told(&[
-        (
-            "stale",
-            "Why “milk”? The laptop got milk: n3 was cut off from n1 … without knowing about eggs",
-        ),
-        ("quorum", "Why “error”? The phone was told “error”: … lost power … lost power"),
-        ("ticket", "Why “too late”? Bob was told “too late”: Ann had written first"),
-        ("timeout", "Why “not sure”? … n1 was cut off from n2 and n3"),
-        (
-            "election",
-            "Why no answer? The phone has been waiting … needs its leader, but … lost power",
-        ),
-        ("election", "Why so slow? The phone waited … lost power … became the leader in term"),
-    ]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn marks_are_traced_to_their_causes() {
-    assert_told(&[
-        ("repair", "n1 sent n3 a repair: n3 lost power … before eggs was written … a read"),
-        ("power", "n2 read … from its log: n2 lost power"),
-        ("silence", "n3 froze at … no node reported a change"),
-        ("silence", "suspected n3 after … n3 froze"),
-        ("silence", "heard from n3 again: n3 woke up"),
-        ("election", "asked for votes … lost power … timer ran out"),
-        ("election", "became the leader … lost power … a majority"),
-        ("tie", "asked for votes … the last election had no winner"),
-        ("cut-off", "stopped being the leader: … was cut off"),
-        ("hint", "n1 sent n3 a repair: … a hint said"),
-        ("hint", "n1 gave n3 the writes that it had missed: n3 lost power"),
-        ("merkle", "differed from … n2 was cut off from n1 … before eggs was written"),
-        ("merkle", "sent n2 a repair: … a comparison showed"),
+        ("stale", "got “milk” from n3, and missed “eggs”"),
+        ("quorum", "only 1 of 3 copies could be reached, but the read needed 2"),
+        ("election", "The phone is still waiting"),
+        ("election", "became the leader of term"),
+        ("repair", "n1 sent n3 a repair"),
+        ("power", "n2 read … back from its log"),
+        ("silence", "took n3 for dead"),
+        ("silence", "heard of n3 again"),
+        ("cut-off", "stopped being the leader"),
+        ("hint", "n1 handed 1 missed write to n3"),
+        ("merkle", "differed from"),
     ]);
 }
 
@@ -128,31 +107,27 @@ fn a_step_ends_with_the_answer_to_its_question() {
     for (lesson, number, sentence) in [
         ("timeout", 2, "The laptop got “eggs”"),
         ("cut-off", 2, "n1, n2 and n3 have “tea”."),
-        ("causality", 2, "n3 holds 1 write back, and shows nothing."),
-        ("ticket", 2, "Ann was told “saved” and Bob was told “too late”."),
+        ("causality", 2, "n3 holds 1 write back."),
+        ("ticket", 2, "Ann saved “Ann”. Bob was too late"),
     ] {
-        assert_has(&step(lesson, number).finish().sentence, sentence);
+        assert_has(&said(&step(lesson, number).finish()), sentence);
     }
-    let questions = step("timeout", 2).finish().questions;
-    let labels: Vec<_> = questions.iter().map(|it| &it.label).collect();
-    assert_eq!(labels, ["Why?"], "“not sure” is old news");
     let mut power = step("power", 1);
     power.finish();
-    assert_has(&power.story(), "n1, n2 and n3 lost power.");
+    assert_has(&power.story(), "n1, n2 and n3 crashed.");
 }
 
 #[test]
 fn an_attack_keeps_the_cast_and_ends_with_a_stale_read_after_a_fault() {
-    let mut overlapping = step("attack", 2);
+    let mut overlapping = step("attack", 1);
     overlapping.pin("read_quorum", 1).unwrap();
     overlapping.pin("write_quorum", 3).unwrap();
     let mut usual = step("attack", 1);
     for (scene, tape) in [(overlapping.catch_up(), overlapping), (usual.finish(), usual)] {
-        assert_eq!(scene.text.happened, Some(0));
         assert_eq!((scene.picture.servers.len(), scene.picture.clients.len()), (3, 2));
-        assert_has(&scene.sentence, "although there was a newer value");
-        let reason = tape.why(scene.questions.last().unwrap().subject).unwrap().sentence;
-        assert!(reason.contains("cut off") || reason.contains("lost power"), "{reason}");
+        assert_has(&said(&scene), "and missed");
+        let reason = tape.story();
+        assert!(reason.contains("cut") || reason.contains("crashed"), "{reason}");
     }
 }
 
@@ -202,7 +177,7 @@ fn assert_told(cases: &[(&str, &str)]) {
     }
 }
 
-/// Plays all steps of a lesson. Each mark must have a reason.
+/// Plays all steps of a lesson.
 pub(crate) fn play(text: &str) -> Played {
     let (mut tape, mut lines, mut seconds) = (Tape::new(text, 0)?, Vec::new(), 0);
     for step in 0..tape.look().text.steps {
@@ -214,17 +189,8 @@ pub(crate) fn play(text: &str) -> Played {
         let scene = tape.look();
         seconds += scene.frame as usize / 60;
         lines.push(format!("  step {}, {} s", step + 1, scene.frame / 60));
-        for mark in tape.overview().marks {
-            let reason = tape.why(Subject::Mark(mark.number)).unwrap();
-            assert!(!reason.nodes.is_empty(), "{reason:?}");
-            lines.push(format!("    {}\n      Why? {}", mark.sentence, reason.sentence));
-        }
-        for question in scene.questions.iter().filter(|it| matches!(it.subject, Subject::Client(_)))
-        {
-            let reason = tape.why(question.subject).unwrap();
-            lines.push(format!("    {} {}", question.label, reason.sentence));
-        }
-        lines.push(format!("    => {}", scene.sentence));
+        lines.push(tape.story());
+        lines.push(format!("    => {}", said(&scene)));
     }
     Ok((lines.join("\n"), seconds))
 }

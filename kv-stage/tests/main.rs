@@ -13,7 +13,6 @@ mod recordings;
 mod rules;
 mod sliders;
 mod truth;
-mod why;
 
 use std::fs;
 use std::path::Path;
@@ -70,8 +69,13 @@ impl Reader for Tape {
     }
 
     fn story(&self) -> String {
-        self.overview().marks.iter().map(|mark| format!("{}\n", mark.sentence)).collect()
+        self.overview().marks.iter().map(|mark| format!("{}\n", mark.sentence.text)).collect()
     }
+}
+
+/// The sentence below the stage.
+fn said(scene: &Scene) -> String {
+    scene.sentence.iter().map(|it| &*it.text).collect::<Vec<_>>().join(" ")
 }
 
 fn lab(nodes: u16) -> Tape {

@@ -2,10 +2,9 @@
 
 use kv_core::rng::Rng;
 use kv_stage::Tape;
-use kv_stage::details::{Details, Panel};
 use kv_stage::scene::{Scene, Tone};
 
-use crate::{Reader, assert_has, lab, pick, script, test_or_soak};
+use crate::{Reader, assert_has, lab, pick, said, test_or_soak};
 
 /// Plays commands, separated by semicolons, with Ann at n1 and Bob at n3. Their `check`s must hold.
 #[track_caller]
@@ -33,13 +32,11 @@ fn a_counter_loses_additions_unless_its_writes_are_conditional() {
     for keyspace in ["eventual", "causal", "strong"] {
         let scene =
             play(&format!("show {keyspace} hits; {race} and found under 20 and not intact"));
-        assert_has(&scene.sentence, "saved 20, found 1");
+        assert_has(&said(&scene), "hits instead of 20");
     }
-    let scene = play(&format!(
-        "show strong hits; twin conditional 1; compare lost; {race}; until twin finished"
-    ));
+    let scene = play(&format!("show strong hits; twin conditional 1; {race}; until twin finished"));
     assert_eq!(figure(&scene).1, Tone::Old);
-    assert_eq!(scene.twin.unwrap().picture.figures[0].text, "saved 20, found 20");
+    assert_eq!(scene.twin.unwrap().picture.figures[0].text, "20 hits");
 }
 
 #[test]
@@ -48,7 +45,7 @@ fn a_cart_keeps_all_items_through_a_partition() {
         "show cart; set all read_quorum=1 write_quorum=1; run 1s; Ann: shop 4; Bob: shop 4; until finished; \
          partition n1 n2-n3; Ann: shop 3; Bob: shop 3; until finished; check intact; heal; hurry until agree",
     );
-    assert_eq!(figure(&scene), ("saved 14, found 14", Tone::New));
+    assert_eq!(figure(&scene), ("14 of 14 saved items", Tone::New));
 }
 
 #[test]
@@ -63,7 +60,7 @@ fn the_loss_of_a_leader_is_not_taken_for_lost_writes() {
         let leader = tape.wait(4_000).picture.servers.iter().position(|it| it.leads).unwrap_or(0);
         tape.give(&format!("power n{0}; power n{0}", leader + 1), 500);
     }
-    assert!(!tape.story().contains("went missing") && !tape.story().contains("more than once"));
+    assert!(!tape.story().contains("instead of"));
 }
 
 #[test]
@@ -71,11 +68,11 @@ fn the_loss_of_a_leader_is_not_taken_for_lost_writes() {
 fn transfers_keep_the_total_only_with_conditional_writes() {
     let race = "show strong left right; Ann: transfer 20; Bob: transfer 20; until finished";
     let scene = play(&format!("slide conditional 1; {race}"));
-    assert_eq!(figure(&scene), ("began with 200, found 200", Tone::New));
+    assert_eq!(figure(&scene), ("200 in total", Tone::New));
     play(&race.replace("until finished", "until not intact"));
     let scene =
         play("show strong left right; Ann: transfer 1; until saved is 1; Ann: freeze; run 1s");
-    assert_eq!(figure(&scene), ("began with 200, found 200 (10 in transit)", Tone::New));
+    assert_eq!(figure(&scene), ("190 in total", Tone::New));
 }
 
 #[test]
@@ -85,11 +82,11 @@ fn a_frozen_holder_writes_in_the_lab_unless_it_is_fenced() {
         let mut tape = lab(5);
         tape.give(&format!("slide fencing {fencing}; show strong lock file"), 0);
         tape.give("phone: lock; phone: freeze; laptop: lock", 2_000);
-        assert!((0..100).any(|_| figure(&tape.wait(100)).0 == "two holders"));
+        assert!((0..100).any(|_| figure(&tape.wait(100)).0 == "2 holders"));
         tape.wait(2_000);
         assert!(tape.act("phone: look").is_err());
         assert_has(figure(&tape.give("phone: wake", 3_000)).0, result);
-        assert_has(&tape.story(), "More than one client believed that it held the lock");
+        assert_has(&tape.story(), "2 clients believe that they hold the lock");
     }
 }
 
@@ -100,7 +97,7 @@ fn a_watcher_misses_changes_unless_it_resumes() {
                   until finished; Bob: reconnect; run 8s";
     assert_eq!(
         figure(&play(&format!("slide resuming 1; {outage}"))),
-        ("7 changes, 7 seen", Tone::New)
+        ("7 changes seen, 0 skipped", Tone::New)
     );
     assert_eq!(figure(&play(outage)).1, Tone::Old);
     // Waiting for a change is not a failure.
@@ -123,7 +120,7 @@ fn the_requests_of_all_purposes_pass_the_checkers_and_can_be_written_as_commands
         let mut tape = lab(5);
         tape.give(orders, 0);
         tape.wait(12_000);
-        let Details::Checks(checks) = tape.details(Panel::Checks) else { panic!("no checks") };
+        let checks = tape.details().checks;
         for check in checks.iter().filter(|check| check.guaranteed) {
             // A checker may stay undecided, because a counter writes the same value twice.
             assert_ne!(
@@ -168,21 +165,5 @@ fn no_sequence_of_orders_stops_the_lab() {
             drop(tape.act(pick::<&str>(&mut rng, &commands)));
             tape.wait(200);
         }
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_failures_of_clients_and_regions_end_only_with_their_cures() {
-    for (name, cures, without) in [
-        ("lock", &["fencing"][..], 0),
-        ("regions", &["read_quorum", "write_quorum"], 2),
-        ("retries", &["idempotent"], 0),
-    ] {
-        let text = script("lessons/failures", name);
-        let mut tape = Tape::new(&text, 1).unwrap();
-        cures.iter().for_each(|cure| tape.pin(cure, without).unwrap());
-        let scene = tape.catch_up();
-        assert_eq!((figure(&scene).1, scene.text.takeaway.as_str()), (Tone::Old, ""), "{name}");
     }
 }

@@ -3,12 +3,11 @@
 use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_sim::{Action, SimConfig, World, nemesis};
-use kv_stage::details::{Details, Panel};
 use kv_stage::lesson::draft;
 use kv_stage::scene::{Phase, Scene, Tone, Traffic};
 use kv_stage::{Input, Recording, Tape};
 
-use crate::{Reader, assert_has, lab, step, test_or_soak};
+use crate::{Reader, assert_has, lab, said, step, test_or_soak};
 
 const STALE_READ: &str =
     "slide read_quorum 1; slide write_quorum 1; partition n1; phone: save eggs; laptop: look";
@@ -22,7 +21,14 @@ fn moment(tape: &mut Tape) -> Scene {
 #[ignore = "slow"]
 fn going_back_shows_the_same_frames_including_what_the_reader_did() {
     let (mut tape, mut scenes) = (lab(5), Vec::new());
-    let commands = ["power n2", "phone: save eggs", "add", "fault n1 misread", "laptop: look"];
+    let commands = [
+        "power n2",
+        "slide requests 10",
+        "phone: save eggs",
+        "add",
+        "fault n1 misread",
+        "laptop: look",
+    ];
     for frame in 0..1_500 {
         if let Some(command) = commands.get(frame / 200).filter(|_| frame % 200 == 50) {
             tape.act(command).unwrap();
@@ -50,9 +56,9 @@ fn the_recipient_sees_what_the_sender_saw() {
     changed.give("toggle n1 n2", 100);
     changed.pin("write_quorum", 1).unwrap();
     changed.catch_up();
-    let mut taken_over = step("cut-off", 2);
-    taken_over.give("take over; heal", 100);
-    for mut sender in [causal, changed, taken_over] {
+    let mut clicked = step("cut-off", 2);
+    clicked.give("heal", 100);
+    for mut sender in [causal, changed, clicked] {
         let mut recipient = Tape::load(sender.recording()).unwrap();
         recipient.catch_up();
         assert_eq!(moment(&mut recipient), moment(&mut sender));
@@ -80,16 +86,16 @@ fn a_slider_replays_a_demo_with_the_same_moves() {
 #[test]
 #[ignore = "slow"]
 fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
-    let is_broken = |tape: &mut Tape| matches!(tape.details(Panel::Checks), Details::Checks(it) if it[0].result == "broken");
+    let is_broken = |tape: &mut Tape| tape.details().checks[0].result == "broken";
     let mut tape = lab(3);
     let end = tape.give(STALE_READ, 500);
     assert!(is_broken(&mut tape));
     tape.seek(0);
     tape.catch_up();
     assert!(!is_broken(&mut tape));
-    assert!(tape.story().contains("newer value"), "the timeline keeps what comes later");
+    assert!(tape.story().contains("and missed"), "the timeline keeps what comes later");
     tape.give("slide read_quorum 2; power n3", 20_000);
-    assert_eq!((tape.overview().branch, tape.story().contains("newer value")), (1, false));
+    assert_eq!((tape.overview().branch, tape.story().contains("and missed")), (1, false));
     tape.switch(0);
     assert_eq!(tape.catch_up(), end);
 }
@@ -101,7 +107,8 @@ fn a_twin_gets_the_same_commands_and_leaves_the_original_as_it_was() {
     tape.set_twin(Some(("read_quorum".into(), 1))).unwrap();
     let scene = tape.catch_up();
     assert_eq!((&scene.picture, &scene.hash), (&alone.picture, &alone.hash));
-    assert_eq!(scene.sentence, "R = 2: the phone got “error”. R = 1: the phone got “milk”.");
+    assert_has(&said(&scene), "got an error");
+    assert_has(&scene.twin.unwrap().sentence.last().unwrap().text, "got “milk”");
     assert_eq!(tape.overview().twin_samples.len(), tape.overview().samples.len());
 }
 
@@ -135,7 +142,7 @@ fn hostile_commands_are_refused_or_harmless() {
     let list = |text: &'static str| text.split(',').collect::<Vec<_>>();
     let words = list(
         "power,toggle,slide,load,fault,provoke,inject,repair,dismiss,reshard,show,twin,compare,view,reread,\
-         phone:,until,add,take over,set all,clients,begin,hurry until,name,check",
+         phone:,until,add,set all,clients,begin,hurry until,name,check",
     );
     let arguments = list(
         "n1,n2,n0,n9,n65536,0,3,99999999999999999999,18446744073709551615,latency,replicas,flip,misread,\

@@ -2,14 +2,15 @@
 
 use kv_core::rng::Rng;
 use kv_sim::World;
-use kv_stage::details::{Details, Panel, RuleSwitch};
-use kv_stage::scene::Tone;
+use kv_stage::claim::Claim;
+use kv_stage::scene::{Picture, Slider, Tone};
 use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
-use crate::{Reader, assert_has, lab, pick, script, scripts, test_or_soak};
+use crate::sliders::slider;
+use crate::{Reader, assert_has, lab, pick, said, scripts, test_or_soak};
 
-/// The conclusions of a story say that it fails without its cure, and holds with it.
+/// Its first slider is its cure.
 #[test]
 #[ignore = "slow"]
 fn each_famous_failure_happens_and_is_cured_with_any_seed() {
@@ -19,63 +20,59 @@ fn each_famous_failure_happens_and_is_cured_with_any_seed() {
             assert!(text.contains(part), "{name} lacks `{}`", part.trim());
         }
         for seed in 1..=test_or_soak(2, 20) {
-            match play(&text.replace("\ncluster", &format!("\ncluster seed={seed}"))) {
-                Ok((transcript, seconds)) if seed == 1 => {
-                    println!("{name}, {seconds} s\n{transcript}")
-                }
-                Ok(_) => {}
-                Err(error) => failures.push(format!("{name}, seed {seed}, {error}")),
-            }
+            let mut tape =
+                Tape::new(&text.replace("\ncluster", &format!("\ncluster seed={seed}")), 0)
+                    .unwrap();
+            let is_harmed = |tape: &Tape| tape.claims().iter().any(Claim::is_harm);
+            let (broken, was_harmed) = (tape.finish(), is_harmed(&tape));
+            let cure = slider(&tape, &broken.text.sliders[0]);
+            tape.pin(&cure.name, cure.values[1].0).unwrap();
+            let cured = tape.catch_up();
+            let report = format!("{name}, seed {seed}: {} Cured: {}", said(&broken), said(&cured));
+            println!("{report}");
+            failures.extend(
+                (broken.text.steps > 1
+                    || !was_harmed
+                    || is_harmed(&tape)
+                    || !cured.text.advice.is_empty())
+                .then_some(report),
+            );
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
-fn switches(tape: &mut Tape) -> Vec<RuleSwitch> {
-    let Details::Rules(rules) = tape.details(Panel::Rules) else { panic!("another panel") };
-    rules
+fn switches(tape: &Tape) -> Vec<Slider> {
+    tape.overview().sliders.into_iter().filter(|it| it.rule.is_some()).collect()
 }
 
 #[test]
-fn each_keyspace_offers_its_rules_with_their_lines_of_source() {
-    let mut tape = lab(3);
-    let mut rules = switches(&mut tape);
-    assert!(rules.iter().all(|rule| rule.is_on && rule.name != "pre_vote"));
-    tape.give("switch siblings; show strong cart", 0);
-    let strong = switches(&mut tape);
-    assert!(strong.iter().any(|rule| rule.name == "siblings" && !rule.is_on));
-    rules.extend(strong);
-    for RuleSwitch { name, place, code, .. } in rules {
-        let (path, line) = place.split_once(':').unwrap();
-        let file = std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR")));
-        let lines = file.as_ref().unwrap().lines().skip(line.parse::<usize>().unwrap() - 1);
-        assert!(code.lines().zip(lines).all(|(ours, theirs)| ours.trim() == theirs.trim()));
-        assert_eq!(code.matches('{').count(), code.matches('}').count(), "{name} is cut off");
+fn each_rule_quotes_its_check_from_the_core() {
+    for Slider { name, rule, .. } in switches(&lab(1)) {
+        let [path, check, _] = rule.unwrap();
+        let file = std::fs::read_to_string(format!(
+            "{}/../kv-core/src/{path}",
+            env!("CARGO_MANIFEST_DIR")
+        ));
+        assert!(file.unwrap().contains(check) && !check.contains("is_injected"), "{name}");
         assert!(include_str!("../../docs/page.md").contains(&format!("`{name}`")), "{name}");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn the_runs_part_only_when_the_rule_matters() {
+fn a_rule_that_is_off_stays_off_in_a_link() {
     let mut tape = lab(3);
-    let scene = tape.give("switch siblings; phone: look; phone: save eggs; laptop: look", 2_000);
-    assert_eq!(scene.twin.unwrap().settings, ("Without siblings".into(), "With all rules".into()));
-    assert!(!tape.story().contains("the runs part"), "{}", tape.story());
-
-    tape.give("phone: save jam; laptop: save tea", 0);
-    tape.wait(2_000);
+    let scene = tape.give(
+        "slide siblings 0; twin siblings 1; phone: look; phone: save eggs; laptop: look",
+        2_000,
+    );
+    assert_eq!(scene.twin.unwrap().settings, ("Siblings = off".into(), "Siblings = on".into()));
+    tape.give("laptop: save tea; phone: save jam", 2_000);
     tape.give("phone: look", 2_000);
-    assert_eq!(
-        tape.story().matches("Here the runs part. Without siblings: ").count(),
-        1,
-        "{}",
-        tape.story()
-    );
-    assert_has(
-        &tape.look().sentence,
-        "Without siblings: the phone got … With all rules: the phone got … +",
-    );
+    let scene = tape.look();
+    let has_both = |it: &Picture| it.servers[0].chips.len() == 2;
+    assert!(!has_both(&scene.picture) && has_both(&scene.twin.unwrap().picture));
 
     let mut shared = Tape::load(tape.recording()).unwrap();
     assert_eq!(shared.catch_up(), tape.look());
@@ -87,27 +84,21 @@ fn the_runs_part_only_when_the_rule_matters() {
     assert_has(&draft, "without siblings");
     assert_eq!(Tape::new(&draft, 0).unwrap().finish().hash, tape.look().hash);
 
-    let scene = tape.give("switch siblings", 0);
-    assert_eq!((scene.twin, scene.without), (None, None));
+    assert_eq!(tape.give("slide siblings 1", 0).without, None);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
-    let mut story = Tape::new(&script("lessons/failures", "last-write"), 0).unwrap();
-    story.finish();
-    story.give("take over", 500);
-    for mut tape in [lab(3), story] {
-        tape.give("without; switch siblings; phone: shop 8; laptop: shop 8", 0);
-        let seen = tape.wait(9_000);
-        let draft = tape.draft().unwrap();
-        let steps = Tape::new(&draft, 0).unwrap().look().text.steps;
-        let again = Tape::new(&draft, steps - 1).unwrap().finish();
-        assert_eq!(seen.picture.figures[0].tone, Tone::Old);
-        assert_eq!(again.picture.figures, seen.picture.figures, "{draft}");
-        assert_eq!((again.picture.clients.len(), again.twin.is_some()), (2, true));
-        assert_has(&seen.sentence, "Without siblings: saved … With all rules: saved");
-    }
+    let mut tape = lab(3);
+    tape.give("slide siblings 0; twin siblings 1; phone: shop 8; laptop: shop 8", 0);
+    let seen = tape.wait(9_000);
+    let draft = tape.draft().unwrap();
+    let steps = Tape::new(&draft, 0).unwrap().look().text.steps;
+    let again = Tape::new(&draft, steps - 1).unwrap().finish();
+    assert_eq!(seen.picture.figures[0].tone, Tone::Old);
+    assert_eq!(again.picture.figures, seen.picture.figures, "{draft}");
+    assert_eq!((again.picture.clients.len(), again.twin.is_some()), (2, true));
 }
 
 #[test]
@@ -115,11 +106,10 @@ fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
 fn a_broken_guarantee_is_shown_as_a_result() {
     let mut tape = lab(3);
     tape.give("show strong cart; clients phone@n1 laptop@n2; phone: save milk", 2_000);
-    tape.give("switch read_index; partition n1 n2-n3", 5_000);
+    tape.give("slide read_index 0; twin read_index 1; partition n1 n2-n3", 5_000);
     let twin = tape.give("laptop: save eggs; phone: look", 6_000).twin.unwrap();
-    assert_has(&twin.results.0, "The answers violate");
-    assert_eq!(twin.results.1, "");
-    assert_has(&tape.story(), "The answers violate");
+    assert!(twin.sentence.iter().all(|it| it.tone == Tone::Plain));
+    assert_has(&tape.story(), "The phone got “milk” from n1, and missed “eggs”.");
 }
 
 #[test]
@@ -148,9 +138,10 @@ fn any_rules_may_be_off_under_random_clicks() {
     for seed in 0..test_or_soak(6, 200) {
         let (mut tape, mut rng) = (lab(3), Rng::new(seed));
         tape.give(["show strong cart", "show strong cart", "show cart"][seed as usize % 3], 0);
-        let mut rules = switches(&mut tape);
+        tape.act("slide requests 10").unwrap();
+        let mut rules = switches(&tape);
         rules.retain(|_| rng.below(3) == 0 || seed < 3);
-        rules.iter().for_each(|rule| tape.act(&format!("switch {}", rule.name)).unwrap());
+        rules.iter().for_each(|rule| tape.act(&format!("slide {} 0", rule.name)).unwrap());
         for _ in 0..20 {
             // Not every move is possible at every moment.
             drop(tape.act(pick::<&str>(&mut rng, &moves)));
@@ -171,7 +162,7 @@ fn each_rule_makes_a_difference() {
             "told phone saved",
         ),
         (
-            "write_quorum",
+            "whole_quorum",
             "set all write_quorum=3; run 1s; slow {c} 9s; phone: save eggs; run 8s",
             "told phone saved",
         ),

@@ -2,11 +2,11 @@
 
 use kv_core::model::settings::TABLE;
 use kv_core::rng::Rng;
+use kv_stage::Tape;
 use kv_stage::scene::Slider;
-use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
-use crate::{Reader, assert_has, lab, pick, scripts, step, test_or_soak};
+use crate::{Reader, assert_has, lab, pick, said, scripts, step, test_or_soak};
 
 pub(crate) fn slider(tape: &Tape, name: &str) -> Slider {
     tape.overview().sliders.into_iter().find(|slider| slider.name == name).unwrap()
@@ -23,7 +23,7 @@ fn every_setting_has_a_run_in_which_it_makes_the_difference() {
     assert!(TABLE.iter().all(|spec| sliders.iter().any(|slider| slider.name == spec.name)));
     let mut failures = Vec::new();
     // `purposes.rs` tests the sliders of named clients and of regions. Each constant has a lesson.
-    let elsewhere = ["Other clients", "Clients", "Regions", "Constants"];
+    let elsewhere = ["Other clients", "Clients", "Regions", "Constants", "Rules"];
     for name in sliders.iter().filter(|it| !elsewhere.contains(&it.topic)).map(|it| &*it.name) {
         let text = &runs.iter().find(|it| it.0 == name).expect(name).1;
         match play(text) {
@@ -48,21 +48,16 @@ fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
         let mut tape = Tape::new(&text, 0).unwrap();
         for step in 0..tape.look().text.steps {
             tape.open(step).unwrap();
-            let usual = tape.finish();
+            let (usual, story) = (tape.finish(), tape.story());
             for exposed in &usual.text.sliders {
                 tape.open(step).unwrap();
                 let matters = slider(&tape, exposed).values.iter().any(|(value, _)| {
                     tape.open(step).unwrap();
                     tape.pin(exposed, *value).unwrap();
                     let scene = tape.catch_up();
-                    if usual.picture.clients.is_empty() {
-                        // A step without clients answers its question in words.
-                        scene.text.happened != usual.text.happened
-                            || scene.sentence != usual.sentence
-                    } else {
-                        scene.picture.clients != usual.picture.clients
-                            || scene.text.takeaway != usual.text.takeaway
-                    }
+                    (&scene.picture.clients, &scene.picture.figures, &scene.sentence)
+                        != (&usual.picture.clients, &usual.picture.figures, &usual.sentence)
+                        || tape.story() != story
                 });
                 idle.extend(
                     (!matters).then(|| format!("{exposed} in step {} of {name}", step + 1)),
@@ -84,7 +79,7 @@ fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
                 tape.act(&format!("power n{}", rng.between(1, 5))).unwrap();
             }
             let mut sliders = tape.overview().sliders;
-            sliders.retain(|it| !["Network", "Other clients"].contains(&it.topic));
+            sliders.retain(|it| !["Network", "Other clients", "Rules"].contains(&it.topic));
             sliders.retain(|it| it.obstacle.is_empty());
             if sliders.is_empty() {
                 continue;
@@ -112,7 +107,7 @@ fn sliders_that_limit_each_other_can_be_held_in_any_order() {
 #[test]
 #[ignore = "slow"]
 fn a_variable_prepares_its_step_again_and_is_shared_with_the_run() {
-    let mut tape = step("join", 2);
+    let mut tape = step("join", 1);
     assert!(tape.pin("servers", 7_000).is_err());
     for servers in slider(&tape, "servers").values.into_iter().map(|it| it.0) {
         tape.pin("servers", servers).unwrap();
@@ -120,13 +115,13 @@ fn a_variable_prepares_its_step_again_and_is_shared_with_the_run() {
         assert_eq!(scene.picture.servers.len() as u64, servers + 1);
         assert_eq!(value(&slider(&tape, "servers")), servers);
         assert_has(&scene.text.introduction[0], &format!("{servers} servers"));
-        assert_has(&scene.text.takeaway, "takes its share");
+        assert_has(&said(&scene), "of 200 keys moved");
     }
     assert_eq!(Tape::load(tape.recording()).unwrap().catch_up().hash, tape.look().hash);
 
     let mut tape = step("silence", 1);
     tape.pin("seconds", 5).unwrap();
-    assert_has(&tape.catch_up().text.difference, "because you set Seconds frozen = 5.");
+    assert_has(&tape.catch_up().held.unwrap(), "Seconds frozen = 5");
 }
 
 #[test]
@@ -157,42 +152,24 @@ fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() 
 }
 
 #[test]
-#[ignore = "slow"]
-fn a_change_in_the_lab_states_its_effect_at_once() {
-    for (command, effect) in [
-        ("slide write_quorum 3", "W 2 → 3: writes take … longer"),
-        ("slide read_quorum 1", "R 2 → 1: … reads take … less time"),
-        ("slide latency 500", "Latency 100 ms → 500 ms: … % of requests fail"),
-        ("slide loss 60", "Loss 0 % → 60 %: … requests fail"),
-        ("slide gossip_interval_ms 100", "the nodes send … messages"),
-        ("slide hints_max 10", "nothing changes noticeably"),
-    ] {
-        let scene = lab(5).give(command, 0);
-        assert_has(&scene.sentence, effect);
-        assert_eq!(scene.slider.as_deref(), command.split(' ').nth(1));
-    }
-    let scene = lab(5).give("show strong cart; slide read_quorum 3", 0);
-    assert_has(&scene.sentence, "R 2 → 3. It applies only to eventual keys");
+fn a_change_in_the_lab_gets_an_answer() {
+    assert_has(
+        &said(&lab(3).give("slide read_quorum 3", 2_000)),
+        "R was set to 3. The laptop got … n1, n2 and n3.",
+    );
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_small_effect_is_stated_whenever_the_slider_is_moved() {
-    let mut tape = Tape::new(&lesson::lab(5, 0x5eed), 0).unwrap();
-    for _ in 0..test_or_soak(30, 300) {
-        assert_has(&tape.give("slide write_quorum 3", 0).sentence, "writes take … longer");
-        assert_has(&tape.give("slide write_quorum 2", 300).sentence, "writes take … less time");
-    }
-}
-
-#[test]
-#[ignore = "slow"]
-fn the_charts_and_the_sentence_show_failing_requests() {
+fn the_charts_show_failing_requests() {
     let mut tape = lab(5);
-    tape.wait(3_000);
-    let samples = tape.overview().samples;
-    assert!(samples.iter().all(|it| it.answered > 0 && it.failed == 0 && it.messages > 0));
-    assert_has(&tape.give("slide loss 60", 30_000).sentence, "requests in the last 5 s, … failed");
+    tape.give("slide requests 10", 3_000);
+    assert!(
+        tape.overview()
+            .samples
+            .iter()
+            .all(|it| it.answered > 0 && it.failed == 0 && it.messages > 0)
+    );
+    tape.give("slide loss 60", 30_000);
     assert!(tape.overview().samples.last().unwrap().failed > 0);
-    assert_has(&tape.give("slide loss 0", 30_000).sentence, "have “milk”");
 }

@@ -2,7 +2,9 @@
 //!
 //! The claims are checked against the simulated world itself, without the conditions that the lessons state.
 
+mod claims;
 mod sentences;
+mod watcher;
 
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
@@ -11,156 +13,152 @@ use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::rng::Rng;
-use kv_sim::checker::Property;
-use kv_sim::{Action, History, OperationRecord, World};
-use kv_stage::scene::{Phase, Scene, State, Subject, Tone};
-use kv_stage::{Recording, Tape};
+use kv_sim::{Action, OperationRecord, World};
+use kv_stage::Tape;
+use kv_stage::claim::Claim;
+use kv_stage::scene::{Phase, State, Tone, Traffic};
 
+use self::watcher::Watcher;
 use crate::sliders::slider;
-use crate::{Reader, assert_has, pick, scripts, step, test_or_soak};
+use crate::{Reader, assert_has, said, script, scripts, step, test_or_soak};
+
+/// Each figure of the book with its name, at its beginning.
+fn figures() -> impl Iterator<Item = (String, usize, Tape)> {
+    let all = ["lessons", "lessons/failures", "lessons/figures"].map(scripts).concat();
+    all.into_iter().flat_map(|(name, text)| {
+        let steps = text.lines().filter(|it| it.starts_with("take") || *it == "lab").count();
+        (0..steps).map(move |step| (name.clone(), step, Tape::new(&text, step).unwrap()))
+    })
+}
 
 #[test]
 #[ignore = "slow"]
-fn whatever_is_clicked_the_page_claims_only_what_has_happened() {
-    let (mut held, mut refuted) = (0, 0);
-    for (name, text) in scripts("lessons") {
-        let mut tape = Tape::new(&text, 0).unwrap();
-        for (step, seed) in (0..tape.look().text.steps)
-            .flat_map(|step| (0..test_or_soak(4, 40)).map(move |it| (step, it)))
+fn every_sentence_of_every_figure_is_true_at_every_stop_of_its_sliders() {
+    let mut watcher = Watcher::default();
+    for (name, step, mut tape) in figures() {
+        watcher.begin(&tape, format!("{name} {step}"));
+        tape.act("go").unwrap();
+        watcher.follow(&mut tape, |tape| tape.phase() == Phase::Playing && tape.play().unwrap());
+        tape.open(step).unwrap();
+        for slider in
+            tape.look().text.sliders.iter().map(|it| slider(&tape, it)).collect::<Vec<_>>()
         {
-            tape.open(step).unwrap();
-            let scene = meddle(&mut tape, &mut Rng::new(seed * 100 + step as u64));
-            let Recording { pins, inputs, .. } = tape.recording();
-            let context = format!("{name}, step {}: {pins:?} {inputs:?}\n{scene:#?}", step + 1);
-            check_picture(&tape, &scene, &context);
-            check_reasons(&tape, &context);
-            let has_held = scene.text.difference.is_empty();
-            assert_ne!(scene.text.takeaway.is_empty(), has_held, "{context}");
-            if has_held {
-                assert!(is_conclusion_true(&name, step + 1, tape.world()), "{context}");
-                held += 1;
-            } else {
-                assert!(scene.text.explanation.is_empty(), "{context}");
-                refuted += 1;
+            for (value, _) in slider.values {
+                tape.open(step).unwrap();
+                tape.pin(&slider.name, value).unwrap();
+                watcher.begin(&tape, format!("{name} {step}, {} = {value}", slider.name));
+                watcher.follow(&mut tape, |tape| tape.work().unwrap());
             }
         }
     }
-    assert!(held > 20 && refuted > 20, "{held} held, and {refuted} did not");
+    watcher.conclude(&[
+        "and missed",
+        "deposed",
+        "led without",
+        "no server had it",
+        "instead of",
+        "still waiting",
+    ]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_sentence_of_every_figure_is_true_under_random_clicks() {
+    let (mut watcher, mut rng) = (Watcher::default(), Rng::new(1));
+    for (name, step, mut tape) in figures() {
+        for round in 0..test_or_soak(4, 40) {
+            tape.open(step).unwrap();
+            watcher.begin(&tape, format!("{name} {step}"));
+            if round % 2 == 1 {
+                watcher.give(&mut tape, "go", rng.below(300));
+            }
+            (0..5).for_each(|_| watcher.click(&mut tape, &mut rng));
+        }
+    }
+    watcher.conclude(&["crashed", "cut off", "got an error", "no confirmation"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_figure_waits_for_the_reader_and_answers_a_click() {
+    for (name, _, mut tape) in figures() {
+        let scene = tape.look();
+        assert_eq!(scene.moving, scene.text.button.is_empty(), "{name}");
+        tape.give("power n1", 0);
+        let is_answer = |it: &Claim| matches!(it, Claim::Answered { .. });
+        let is_answered = (0..9_000).any(|_| {
+            tape.play().unwrap()
+                && (scene.picture.clients.is_empty() || tape.claims().iter().any(is_answer))
+        });
+        assert!(is_answered, "{name}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_conclusion_of_every_lesson_is_true_of_its_run() {
+    for (name, text) in scripts("lessons") {
+        let mut tape = Tape::new(&text, 0).unwrap();
+        for step in 0..tape.look().text.steps {
+            tape.open(step).unwrap();
+            assert!(
+                !tape.finish().text.takeaway.is_empty()
+                    && is_conclusion_true(&name, step + 1, tape.world()),
+                "{name} {step}"
+            );
+        }
+    }
+}
+
+#[test]
+fn the_reader_crashes_the_only_copy_and_the_slider_helps() {
+    let mut tape = Tape::new(&script("lessons/figures", "one-copy"), 0).unwrap();
+    assert_has(&said(&tape.give("power n3", 3_000)), "n3 crashed. The phone got an error: no copy");
+    assert_has(&said(&tape.give("power n3", 9_000)), "n3 started. The phone got “milk”");
+    tape.give("power n3", 1_000);
+    tape.pin("replicas", 3).unwrap();
+    let scene = tape.catch_up();
+    assert_has(&said(&scene), "n3 crashed. The phone got “milk”");
+    assert_eq!((scene.held.as_deref(), &*scene.text.takeaway), (Some("N = 3"), ""));
+}
+
+#[test]
+fn one_copy_is_enough_to_save_whatever_a_read_needs() {
+    let mut tape = Tape::new(&kv_stage::lesson::lab(3, 7), 0).unwrap();
+    tape.give("slide write_quorum 1; slide read_quorum 3; power n3; phone: save eggs", 3_000);
+    assert_has(&tape.story(), "The phone saved “eggs”, confirmed by n1.");
 }
 
 #[test]
 fn the_phone_of_the_first_lesson_tries_another_server() {
     let mut tape = step("plug", 1);
     let entry = tape.look().picture.clients[0].node;
-    tape.act(&format!("power n{}", entry + 1)).unwrap();
-    let scene = tape.finish();
+    let scene = tape.give(&format!("power n{}", entry + 1), 2_000);
     assert_ne!(scene.picture.clients[0].node, entry);
-    assert_has(&scene.text.takeaway, "nobody notices");
+    assert_has(&said(&scene), "The phone got “milk”");
 }
 
-#[test]
-fn a_stale_read_with_overlapping_quorums_is_traced_to_an_unfinished_write() {
-    let mut tape = step("backwards", 1);
-    let question = tape.finish().questions.pop().unwrap();
-    let reason = tape.why(question.subject).unwrap();
-    assert_has(&reason.sentence, "an unfinished write that … had shown to a reader");
-}
-
-#[test]
-fn only_the_changes_that_made_the_difference_are_named() {
-    let mut tape = step("overlap", 1);
-    tape.pin("latency", 50).unwrap();
-    tape.pin("read_quorum", 1).unwrap();
-    let scene = tape.catch_up();
-    assert_eq!((scene.text.happened, scene.text.takeaway.as_str()), (Some(1), ""));
-    assert!(scene.text.difference.ends_with("because you set R = 1."), "{}", scene.text.difference);
-
-    let mut tape = step("plug", 1);
-    let servers = tape.look().picture.servers;
-    let target = usize::from(tape.look().text.target.unwrap());
-    let other = |has_copy: bool| {
-        servers
-            .iter()
-            .enumerate()
-            .rfind(|(node, it)| *node != target && it.chips.is_empty() != has_copy)
-    };
-    let (owner, bystander) = (&other(true).unwrap().1.name, &other(false).unwrap().1.name);
-    tape.give(&format!("power {bystander}; power {owner}"), 0);
-    assert!(tape.finish().text.difference.ends_with(&format!("because {owner} lost power.")));
-}
-
-/// Clicks on the stage before and after pressing the button, and may move a slider. Returns the end of the step.
-fn meddle(tape: &mut Tape, rng: &mut Rng) -> Scene {
-    let (scene, clicks) = (tape.look(), rng.between(1, 4));
-    let nodes = scene.picture.servers.len() as u64;
-    let pressed_after = rng.below(clicks + 1);
-    for click in 0..clicks {
-        if click == pressed_after {
-            tape.act("go").unwrap();
-        }
-        (0..rng.below(120)).for_each(|_| _ = tape.phase() == Phase::Done || tape.play().unwrap());
-        let (a, clients) = (rng.below(nodes), &scene.picture.clients);
-        let command = match rng.below(5) {
-            0 | 1 => format!("power n{}", a + 1),
-            4 if !clients.is_empty() => {
-                format!("{}: look", pick(rng, clients).name)
-            }
-            _ if nodes == 1 => "power n1".into(),
-            _ => format!("toggle n{} n{}", a + 1, (a + 1 + rng.below(nodes - 1)) % nodes + 1),
-        };
-        if tape.phase() != Phase::Done {
-            tape.act(&command).unwrap();
-        }
-    }
-    let mut scene = tape.finish();
-    if let Some(name) = scene.text.sliders.get(rng.below(6) as usize) {
-        tape.pin(name, pick(rng, &slider(tape, name).values).0).unwrap();
-        tape.catch_up();
-        // The claims are about the moment at which the step ended.
-        let recording = tape.recording();
-        *tape = Tape::load(recording).unwrap();
-        while tape.phase() != Phase::Done && tape.work().unwrap() {}
-        scene = tape.look();
-    }
-    scene
-}
-
-fn check_picture(tape: &Tape, scene: &Scene, context: &str) {
+fn check_picture(tape: &Tape, context: &str) {
+    let scene = tape.scene(Traffic::Hidden);
     let world = tape.world();
     for (node, server) in (0..).zip(&scene.picture.servers) {
         assert_eq!(server.state == State::Removed, world.is_removed(node), "{context}");
-        let is_down = !world.is_up(node) && !world.is_removed(node);
+        let is_down =
+            !world.is_up(node) && world.failure(node).is_none() && !world.is_removed(node);
         assert_eq!(server.state == State::Down, is_down, "{context}");
     }
-    for (index, client) in scene.picture.clients.iter().enumerate() {
-        let Some(told) = client.told.as_ref().filter(|_| client.note != "asking again…") else {
-            continue;
-        };
-        let own = |it: &&OperationRecord| {
-            it.client == Some(1_000 + 2 * index as u16) || (index, it.client) == (0, Some(1))
-        };
-        let record = world.operations().filter(own).last().unwrap();
-        assert_eq!(told.text, answer(record), "{context}");
-        let is_newer = |it: &OperationRecord| {
-            it.number < record.number && it.operation.key() == record.operation.key()
-        };
-        assert!(told.tone != Tone::Old || world.operations().any(is_newer), "{context}");
-    }
-}
-
-/// Each fault that an explanation names must have happened at the time that it states.
-fn check_reasons(tape: &Tape, context: &str) {
-    for mark in tape.overview().marks {
-        let sentence = tape.why(Subject::Mark(mark.number)).unwrap().sentence;
-        for (end, _) in sentence.match_indices(" lost power at ") {
-            let node = u16::from(sentence.as_bytes()[end - 1] - b'1');
-            let crashes =
-                tape.world().actions().iter().filter(|it| it.action == Action::Crash { node });
-            let mut times = crashes.map(|it| it.at.0 / 1_000).flat_map(|ms| {
-                [format!("{ms} ms"), format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)]
-            });
-            assert!(times.any(|time| sentence[end..].contains(&time)), "{sentence}\n{context}");
-        }
+    for (index, client) in
+        scene.picture.clients.iter().enumerate().filter(|_| scene.picture.figures.is_empty())
+    {
+        let Some(told) = &client.told else { continue };
+        let own: Vec<_> = world
+            .operations()
+            .filter(|it| {
+                it.client.is_none_or(|id| id < 1_100 && usize::from(id % 1_000 / 2) == index)
+            })
+            .collect();
+        assert!(own.iter().any(|it| answer(it) == told.text), "{context}");
+        assert_eq!(told.tone == Tone::Old, client.note.ends_with("missing"), "{context}");
     }
 }
 
@@ -183,7 +181,6 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
     match (&lesson[4..], step) {
         ("plug", _) => down > 0 && last(0) == "milk",
         ("quorum", 1) => down > 1 && last(0) == "error",
-        ("quorum", _) => down > 1 && last(0) == "milk",
         ("stale", 1) => last(0) == "saved" && copies().any(|it| it == "milk"),
         ("stale", _) => last(1) == "milk",
         ("overlap", 1) | ("timeout", 2) => last(1) == "eggs",
@@ -206,11 +203,6 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
         }),
         ("attack", 1) => {
             world.operations().any(|it| it.operation.value().is_some_and(|value| value != "milk"))
-        }
-        ("attack", _) => {
-            let mut history = History::default();
-            history.follow(world);
-            Property::Latest.check(&history.operations(Property::Latest)).violation().is_none()
         }
         ("hint", _) => last(0) == "saved" && down > 0,
         ("merkle", _) => holds(1, "cart") == "eggs",

@@ -13,11 +13,11 @@ mod tests;
 
 use kv_sim::{ActionRefused, share_link};
 use kv_stage::challenge::Game;
-use kv_stage::details::{Details, Panel};
+use kv_stage::details::Details;
 use kv_stage::diagram::{Diagram, Focus};
 use kv_stage::inspection::{Inspected, Inspection};
 use kv_stage::lesson::{self, LessonError};
-use kv_stage::scene::{Overview, Phase, Reason, Scene, Subject, Traffic};
+use kv_stage::scene::{Overview, Scene, Traffic};
 use kv_stage::{Recording, Tape};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -90,16 +90,17 @@ impl Simulation {
         Ok(false)
     }
 
-    /// Plays at most this many frames, for at most this much real time, and not beyond the end of the step.
+    /// Plays the script from its beginning, with the sliders that the reader holds.
+    pub fn play_script(&mut self) -> Result<(), JsError> {
+        self.tape(Tape::play_script).map_err(refusal)
+    }
+
+    /// Plays at most this many frames, for at most this much real time, and not beyond the next mark.
     pub fn play(&mut self, frames: u32, budget_ms: f64) -> Result<(), JsValue> {
-        let (stop_at, was_playing) =
-            (real_time_ms() + budget_ms, self.tape(|tape| tape.phase()) == Phase::Playing);
+        let (stop_at, marks) = (real_time_ms() + budget_ms, self.tape(|tape| tape.marks()));
         for _ in 0..frames {
             let is_moving = self.tape(Tape::play).map_err(mistake)?;
-            if !is_moving
-                || (was_playing && self.tape(|tape| tape.phase()) == Phase::Done)
-                || real_time_ms() >= stop_at
-            {
+            if !is_moving || self.tape(|tape| tape.marks()) != marks || real_time_ms() >= stop_at {
                 break;
             }
         }
@@ -128,10 +129,9 @@ impl Simulation {
         to_js(&self.tape(|tape| tape.diagram(&focus)))
     }
 
-    /// The contents of a panel.
-    pub fn details(&mut self, panel: Ts<Panel>) -> Result<Ts<Details>, JsError> {
-        let panel = from_js(panel)?;
-        to_js(&self.tape(|tape| tape.details(panel)))
+    /// What the checkers and an operator would say.
+    pub fn details(&mut self) -> Result<Ts<Details>, JsError> {
+        to_js(&self.tape(Tape::details))
     }
 
     /// A close look at a server, a cable or a message; `undefined` if it does not exist in this frame.
@@ -150,13 +150,7 @@ impl Simulation {
         Ok(next.map_err(mistake)?.map(|it| it as f64))
     }
 
-    /// Answers "Why?"; `undefined` if the subject is no longer known.
-    pub fn why(&mut self, subject: Ts<Subject>) -> Result<Option<Ts<Reason>>, JsError> {
-        let subject = from_js(subject)?;
-        self.tape(|tape| tape.why(subject)).as_ref().map(to_js).transpose()
-    }
-
-    /// What has been played up to the current frame.
+    /// What has been played on this branch.
     pub fn recording(&mut self) -> Result<Ts<Recording>, JsError> {
         to_js(&self.tape(|tape| tape.recording()))
     }
@@ -166,7 +160,7 @@ impl Simulation {
         self.tape(|tape| tape.draft()).map_err(mistake)
     }
 
-    /// The same as the text of a share link, which `kv replay` understands. Fails if the run is too long.
+    /// The run up to the current frame as the text of a share link, which `kv replay` understands. Fails if the run is too long.
     pub fn link(&mut self) -> Result<String, JsError> {
         share_link::share(&self.tape(|tape| tape.world().run())).map_err(refusal)
     }

@@ -1,15 +1,17 @@
 /** The page for everybody: by keyboard, by touch, with a screen reader, in both themes and on small screens. */
 import {
   button,
+  choose,
   expect,
   figure,
   finish,
   LAB,
-  live,
+  more,
   pause,
+  run,
+  save,
   seriousFindings,
   shows,
-  slider,
   test,
   variants,
   VIEWS,
@@ -25,26 +27,25 @@ const SCREENS = [
 ];
 
 async function expectInView(page, selector) {
-  for (const part of await page.locator(selector).all()) await expect(part).toBeInViewport({ ratio: 0.98 });
+  for (const part of await run(page).locator(selector).all()) await expect(part).toBeInViewport({ ratio: 0.98 });
 }
 
 for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
   test.describe(`${width} by ${height}, ${colorScheme}`, () => {
     test.use({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
 
-    test('all answers of a lesson fit beside the stage and its sliders', async ({ page, open }) => {
-      for (const address of ['', '#learn/overlap/1']) {
+    test('the stage, its sentence and its controls are in view together', async ({ page, open }) => {
+      for (const address of ['', '#figure/overlap/1']) {
         await open(address);
-        await expectInView(page, '.choices button, .server, .client, .sliders');
-        await finish(page);
-        await expectInView(page, '.choices .happened, .server, .takeaway, .sliders');
+        await expectInView(page, '.server, .client, .sentence, .sliders, .bar');
       }
     });
 
     test('the stage and the view are visible together', async ({ page, open }) => {
-      for (const address of ['#learn/cut-off/1', '#challenge/figure-8', LAB]) {
+      for (const address of ['#figure/cut-off/1', '#challenge/figure-8', LAB]) {
         await open(address);
-        if (address === LAB) await button(page, 'Storage').click();
+        if (address === LAB) await choose(page, 'Storage');
+        await run(page).evaluate((it) => it.scrollTo(0, 0));
         await expect(page.getByRole('group', { name: 'Diagram' })).toBeInViewport({ ratio: 0.98 });
         await expectInView(page, '.server, .client');
       }
@@ -52,22 +53,20 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
 
     test('the stage stays in view while any slider of the Lab moves', async ({ page, open }) => {
       await open(LAB);
-      await expectInView(page, '.server, .client, .sliders, .charts, .views button');
-      await button(page, 'Settings').click();
-      await page.getByRole('region', { name: 'Settings' }).getByRole('slider').last().press('End');
+      await button(page, 'All').click();
+      await page.getByRole('region', { name: 'Storage' }).getByRole('slider').last().press('End');
       await expectInView(page, '.server, .client');
     });
 
     test('axe finds nothing serious in lessons', async ({ page, open }) => {
       for (const change of [
+        () => open(),
         () => open('?embed#learn/election/1'),
         () => open('?present#learn/stale/1'),
-        () => open('#learn/stale/2').then(() => finish(page)),
-        () => button(page, 'Why “milk”?').click(),
-        () => button(page, /^Lessons/).click(),
-        () => button(page, 'Share').click(),
+        () => open('#figure/stale/2').then(() => finish(page)),
+        () => more(page),
         () =>
-          button(page, 'Edit as a lesson')
+          button(page, 'Edit a copy')
             .click()
             .then(() => page.getByLabel('Text of the lesson').waitFor()),
       ]) {
@@ -78,14 +77,14 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
 
     test('axe finds nothing serious in any view or panel of the Lab', async ({ page, open }) => {
       await open(LAB);
-      await button(page, 'Save with the phone').click();
+      await save(page);
       await shows(page, 'n2', 'has eggs');
       await pause(page);
-      const panels = ['Settings', 'All settings', 'Cluster', 'Checks', 'Events', 'More faults', 'Share'];
-      for (const [index, view] of VIEWS.entries()) {
-        await button(page, view).click();
-        await button(page, panels[index]).click();
-        await page.getByRole('region', { name: view }).waitFor();
+      for (const name of ['Events', 'Checks', 'All']) await page.getByText(name, { exact: true }).click();
+      expect(await seriousFindings(page)).toEqual([]);
+      for (const view of VIEWS) {
+        await choose(page, view);
+        await page.locator('.diagram').getByRole('region', { name: view }).waitFor();
         expect(await seriousFindings(page), view).toEqual([]);
       }
     });
@@ -95,43 +94,20 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
 test('Tab reaches every control of the Lab, and Enter uses it', async ({ page, open }) => {
   await open(LAB);
   await pause(page);
-  const controls = page.locator('a[href], button, input, select, [role=button]').filter({ visible: true });
+  const controls = page.locator('a[href], button:not(.message), input, select, summary').filter({ visible: true });
   await controls.evaluateAll((all) => all.forEach((it) => it.addEventListener('focus', () => (it.wasReached = true))));
   await controls.first().focus();
   for (let presses = await controls.count(); presses > 1; presses -= 1) await page.keyboard.press('Tab');
   expect(await controls.evaluateAll((all) => all.filter((it) => !it.wasReached).map((it) => it.outerHTML))).toEqual([]);
   await figure(page, 'n2').press('Enter');
-  await button(page, 'Pull the plug').press('Enter');
-  await shows(page, 'n2', 'no power');
-  await page.keyboard.press('Escape');
-  await expect(figure(page, 'n2')).toBeFocused();
-  await slider(page, 'latency').press('ArrowLeft');
-  await expect(button(page, /^Why\? Latency/)).toBeVisible();
-});
-
-test('keys control time, and Escape closes the Share dialog', async ({ page, open }) => {
-  await open(LAB);
-  await page.keyboard.press('k');
-  await button(page, 'Play').click();
-  const frame = await pause(page);
-  for (const [key, ahead] of [
-    ['ArrowRight', 60],
-    [',', 59],
-    ['.', 60],
-    ['ArrowLeft', 0],
-  ]) {
-    await page.keyboard.press(key);
-    await expect(live(page)).toHaveAttribute('data-frame', String(frame + ahead));
-  }
-  await page.keyboard.press('+');
-  await expect(page.getByLabel('Speed')).toHaveValue('2');
-  await button(page, 'Share').press('Enter');
-  await page.keyboard.press('Escape');
-  await expect(button(page, 'Share')).toBeFocused();
+  await shows(page, 'n2', 'crashed');
+  await button(page, 'Inspect n2').press('Enter');
+  await page.getByLabel('Inspector').press('Escape');
+  await expect(button(page, 'Inspect n2')).toBeFocused();
 });
 
 test('the theme can be switched, and the choice is remembered', async ({ page, open }) => {
-  await open(LAB);
+  await open();
   await button(page, 'Theme').click();
   await open();
   await expect(page.locator('.app')).toHaveCSS('color-scheme', 'dark');
@@ -143,6 +119,6 @@ test.describe('by touch', () => {
   test('a node can be crashed', async ({ page, open }) => {
     await open(LAB);
     await figure(page, 'n3').tap();
-    await shows(page, 'n3', 'no power');
+    await shows(page, 'n3', 'crashed');
   });
 });

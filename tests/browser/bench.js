@@ -1,10 +1,10 @@
 /** `npm run bench [PART…]`: measures the built page and prints each result with its limit. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
-import { LAUNCH, PAGE, servePage } from './browser.js';
-import { buttonOf, CHALLENGES, make, solutionOf } from './challenges.js';
-import { button, live, timeline, VIEWS } from './fixtures.js';
+import { FIGURES, LAUNCH, PAGE, servePage } from './browser.js';
+import { buttonOf, CHALLENGES, make, reveal, solutionOf } from './challenges.js';
+import { button, choose, client, find, linkOf, live, run, save, timeline, VIEWS } from './fixtures.js';
 
 /** How often the page is loaded, each time with an empty cache. */
 const LOADS = 5;
@@ -63,19 +63,21 @@ async function measureFirstClick(device) {
     works.push(times.works);
   }
   line.close();
-  const note = `on screen after ${percentile(shown, 0.5).toFixed(0)}, ${Math.round(line.sent / LOADS / 1_000)} kB`;
+  print(`the picture shows, ${name}`, percentile(shown, 0.5), 'ms', 1_000, 'first contentful paint');
+  const note = `${Math.round(line.sent / LOADS / 1_000)} kB`;
   print(`first click works, ${name}`, percentile(works, 0.5), 'ms', limitMs, note);
 }
 
-/** Runs in the page: clicks a server as soon as one is drawn, and waits for the frame in which it has no power. */
+/** Runs in the page: clicks a server as soon as one is drawn, and waits for the frame in which it has crashed. */
 function clickFirstServer() {
   async function drawn(selector) {
     while (!document.querySelector(selector)) await new Promise(requestAnimationFrame);
     return performance.now();
   }
-  globalThis.times = drawn('[aria-label^="n2."]').then(async (shown) => {
-    document.querySelector('[aria-label^="n2."]').dispatchEvent(new MouseEvent('click', { bubbles: true }));
-    return { shown, works: await drawn('[aria-label^="n2, no power"]') };
+  globalThis.times = drawn('[aria-label^="n2,"]').then(async () => {
+    document.querySelector('[aria-label^="n2,"]').dispatchEvent(new MouseEvent('click', { bubbles: true }));
+    const works = await drawn('[aria-label^="n2, crashed"]');
+    return { shown: performance.getEntriesByName('first-contentful-paint')[0].startTime, works };
   });
 }
 
@@ -93,7 +95,7 @@ async function measureChapterLoad() {
       };
       const painted = await until(() => performance.getEntriesByName('first-contentful-paint')[0]);
       (await until(() => document.querySelector('.window'))).scrollIntoView({ block: 'center' });
-      await until(() => document.querySelector('.window > [data-phase=playing]'));
+      await until(() => document.querySelector('.window > [data-live=true]'));
       return [painted.startTime, performance.now()];
     });
     read.push(times[0]);
@@ -102,7 +104,7 @@ async function measureChapterLoad() {
   line.close();
   print('a chapter is readable, on a slow phone', percentile(read, 0.5), 'ms', 1_500, 'raft/');
   print(
-    'its first figure plays',
+    'its first figure is alive',
     percentile(works, 0.5),
     'ms',
     PHONE.limitMs,
@@ -118,11 +120,12 @@ async function measureChapterUse() {
   const figures = await page.locator('.window').all();
   for (const figure of figures) {
     await figure.evaluate((it) => it.scrollIntoView({ block: 'center' }));
-    await figure.locator('> [data-live=true]:is([data-phase=done], [data-phase=free])').waitFor();
+    await button(live(figure), /^n1[,.]/)
+      .first()
+      .click();
   }
-  await button(figures.at(-1), 'Play').click();
   print('peak memory of a chapter', await tabMegabytes(), 'MB', 300, `${figures.length} figures`);
-  await page.setViewportSize({ width: 1440, height: 400 });
+  await page.setViewportSize({ width: 1440, height: 200 });
   await page.evaluate(() => scrollTo(0, 0));
   await sleep(WATCH_MS);
   const before = await tabSeconds();
@@ -133,23 +136,17 @@ async function measureChapterUse() {
 
 /** Moves each slider of each step of each lesson to each of its values. */
 async function measureSliders() {
-  const folder = new URL('../../web/lessons/', import.meta.url);
   const { page } = await newPage();
   const [times, slowest] = [[], {}];
-  for (const file of readdirSync(folder, { recursive: true }).filter((it) => /^(failures\/)?\d/.test(it))) {
-    const steps = readFileSync(new URL(file, folder), 'utf8').match(/^take /gm).length;
-    for (let step = 1; step <= steps; step += 1) {
-      const address = `${file.replace(/^\D*\d+-|\.txt$/g, '')}/${step}`;
-      await page.goto(`${server.url}#learn/${address}`);
-      await page.locator('[data-live=true][data-phase=asking]').waitFor();
-      for (const input of await page.locator('.sliders [type=range]').all()) {
-        const [start, last] = await input.evaluate((it) => [it.valueAsNumber, Number(it.max)]);
-        const others = [...Array(last + 1).keys()].filter((position) => position !== start);
-        for (const position of [...others, start]) {
-          times.push(await input.evaluate(timeMove, position));
-          slowest[address] = Math.max(slowest[address] ?? 0, Math.round(times.at(-1)));
-        }
-      }
+  for (const address of FIGURES.filter((it) => !it.includes('playground'))) {
+    const previous = await page.$('.full');
+    await page.goto(server.url + address);
+    await previous?.waitForElementState('hidden');
+    await live(page).waitFor();
+    for (const input of await run(page).locator('.sliders input').all()) {
+      const own = await timeStops(input);
+      times.push(...own);
+      slowest[address] = Math.max(slowest[address] ?? 0, ...own.map(Math.round));
     }
   }
   const note = `median ${percentile(times, 0.5).toFixed(0)}, at most ${Math.max(...times).toFixed(0)}`;
@@ -164,20 +161,12 @@ async function measureSliders() {
 /** Moves each slider below the stage of the Lab to each of its values. */
 async function measureLabSliders(hasTwin) {
   const times = [];
-  for (const [keyspace, rule] of [
-    ['eventual', 'Siblings'],
-    ['strong', 'Pre-vote'],
-  ]) {
-    const { page } = await openLab(5);
-    await page.getByLabel('Keyspace').selectOption(keyspace);
-    await button(page, 'Rules').click();
-    if (hasTwin) await page.getByRole('switch', { name: rule }).click();
+  for (const scene of [5, 'playground']) {
+    const { page } = await openLab(scene);
+    if (hasTwin) await startTwin(page);
     await button(page, 'Pause').click();
-    for (const input of await page.locator('.sliders [type=range]:not([name=replicas])').all()) {
-      const [start, last] = await input.evaluate((it) => [it.valueAsNumber, Number(it.max)]);
-      const others = [...Array(last + 1).keys()].filter((position) => position !== start);
-      for (const position of [...others, start]) times.push(await input.evaluate(timeMark, position));
-    }
+    for (const input of await run(page).locator('.sliders input:not([name=replicas])').all())
+      times.push(...(await timeStops(input)));
   }
   const note = `median ${percentile(times, 0.5).toFixed(0)}, at most ${Math.max(...times).toFixed(0)}`;
   print(
@@ -189,22 +178,25 @@ async function measureLabSliders(hasTwin) {
   );
 }
 
-/** Runs in the page: the time from a move of a slider in the Lab until the frame that has its mark. */
-async function timeMark(input, position) {
-  const marks = () => [...document.querySelectorAll('footer [aria-label^="Why?"]')].map((it) => it.ariaLabel).join();
-  const [start, before] = [performance.now(), marks()];
-  input.value = position;
-  for (const type of ['input', 'change']) input.dispatchEvent(new Event(type, { bubbles: true }));
-  do await new Promise(requestAnimationFrame);
-  while (marks() === before);
-  return performance.now() - start;
+async function startTwin(page) {
+  await find(page, 'rules siblings');
+  await button(page, /^Twin/).click();
+}
+
+/** Moves a slider or a switch to each of its other stops, and back. */
+async function timeStops(input) {
+  const [start, last] = await input.evaluate((it) => (it.type === 'range' ? [+it.value, +it.max] : [+it.checked, 1]));
+  const times = [];
+  for (const position of [...[...Array(last + 1).keys()].filter((it) => it !== start), start])
+    times.push(await input.evaluate(timeMove, position));
+  return times;
 }
 
 /** Runs in the page: the time from a move of a slider or of the timeline until the frame that draws its result. */
 async function timeMove(input, position) {
   const start = performance.now();
-  input.value = position;
-  input.dispatchEvent(new Event('input', { bubbles: true }));
+  [input.value, input.checked] = [position, position > 0];
+  for (const type of ['input', 'change']) input.dispatchEvent(new Event(type, { bubbles: true }));
   do await new Promise(requestAnimationFrame);
   while (input.closest('[data-live=false]'));
   return performance.now() - start;
@@ -218,6 +210,7 @@ async function measureChallenges() {
     await page.goto(`${server.url}#challenge/${challenge.name}`);
     await live(page).waitFor();
     for (const move of await solutionOf(page, challenge)) {
+      await reveal(page, move);
       if (challenge.hasAttacks) await make(page, move);
       else times.push((await buttonOf(page, move).evaluate(timeVerdict, '[aria-busy=false]')).ms);
     }
@@ -236,7 +229,7 @@ async function measureChallenges() {
 
 /** Runs in the page: the time from a click until the frame in which the challenge matches a selector. */
 async function timeVerdict(pressed, selector) {
-  const [start, panel, progress] = [performance.now(), pressed.closest('article'), new Set()];
+  const [start, panel, progress] = [performance.now(), document.querySelector('article'), new Set()];
   pressed.click();
   do {
     await new Promise(requestAnimationFrame);
@@ -253,13 +246,11 @@ async function measureFrames(nodes, limitMs) {
     return 1_000 * metrics.find(({ name }) => name === 'TaskDuration').value;
   };
   for (const view of ['no view', ...VIEWS, ...(nodes === 5 ? ['a twin'] : [])]) {
-    await page.getByLabel('Keyspace').selectOption(view === 'Raft log' ? 'strong' : 'eventual');
-    if (VIEWS.includes(view)) await button(page, view).click();
-    if (view === 'a twin') {
-      await button(page, 'Rules').click();
-      await page.getByRole('switch', { name: 'Siblings' }).click();
-    }
-    await button(page, view === 'Storage' ? 'Write 250 keys' : 'Save with the phone').click();
+    if (view === 'Raft log') await choose(page, 'Count');
+    if (view === 'Storage') for (const row of ['Stop the clients', 'Eventual']) await choose(page, row);
+    if (VIEWS.includes(view)) await choose(page, view);
+    if (view === 'a twin') await startTwin(page);
+    await (view === 'Storage' ? button(page, 'Save 250 keys').click() : save(page));
     const before = await busyMs();
     const frames = await page.evaluate(countScenes, WATCH_MS);
     const rate = `${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
@@ -271,7 +262,7 @@ async function measureFrames(nodes, limitMs) {
 async function countScenes(watchMs) {
   let count = 0;
   const observer = new MutationObserver(() => (count += 1));
-  observer.observe(document.querySelector('.app'), { attributeFilter: ['data-frame'] });
+  observer.observe(document.querySelector('.full'), { attributeFilter: ['data-frame'] });
   await new Promise((resolve) => setTimeout(resolve, watchMs));
   observer.disconnect();
   return count;
@@ -289,7 +280,8 @@ async function measureSeeks() {
 }
 
 async function measureMemory() {
-  const times = await playAndSeek(await openLab(5), 60);
+  const { page } = await openLab(5);
+  const times = await playAndSeek({ page }, 60);
   print(
     'peak memory of the tab, one hour',
     await tabMegabytes(),
@@ -297,15 +289,24 @@ async function measureMemory() {
     500,
     `median seek ${percentile(times, 0.5).toFixed(0)} ms`,
   );
+  const [link, start] = [await linkOf(page), performance.now()];
+  const recipient = (await newPage()).page;
+  await recipient.goto(link);
+  await live(recipient).waitFor();
+  const notices = await recipient.getByRole('alert').allTextContents();
+  console.log(
+    `  its link has ${link.length} characters, and opens in ${Math.round(performance.now() - start)} ms`,
+    ...notices,
+  );
 }
 
 /** Plays the Lab at the highest speed, with a click in every minute. Returns the times of moves through that run. */
 async function playAndSeek({ page }, minutes) {
-  await page.getByLabel('Speed').selectOption('64');
+  await choose(page, '64 ×');
   for (let minute = 1; minute <= minutes; minute += 1) {
-    await (minute % 2 ? button(page, 'Save with the phone') : button(page, /^n4/)).dispatchEvent('click');
+    await (minute % 2 ? button(client(page, 'phone'), /^Save/) : button(page, /^n4/)).dispatchEvent('click');
     const frame = minute * FRAMES_PER_MINUTE;
-    await page.waitForFunction((end) => document.querySelector('.app').dataset.frame >= end, frame, { polling: 100 });
+    await page.waitForFunction((end) => document.querySelector('.full').dataset.frame >= end, frame, { polling: 100 });
   }
   const times = [];
   for (let i = 1; i <= SEEKS; i += 1) {
@@ -340,7 +341,7 @@ async function openLab(nodes) {
 /** Closes the previous page, so that it takes neither time nor memory. */
 async function newPage(viewport = { width: 1440, height: 900 }) {
   for (const previous of browser.contexts()) await previous.close();
-  const context = await browser.newContext({ viewport });
+  const context = await browser.newContext({ viewport, permissions: ['clipboard-read', 'clipboard-write'] });
   context.setDefaultTimeout(300_000);
   const page = await context.newPage();
   return { page, devtools: await context.newCDPSession(page) };

@@ -3,18 +3,18 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { chromium } from '@playwright/test';
 import { CHAPTERS, LAUNCH, PAGE, servePage } from './browser.js';
-import { button, expect, seriousFindings, test, variants } from './fixtures.js';
+import { button, expect, figure, save, sentence, seriousFindings, shows, test, variants } from './fixtures.js';
 
 /** The running figure of a section. */
-const run = (page, section, step = 0) => page.locator(`#${section} .window`).nth(step).locator('> .run');
+const running = (page, section, step = 0) => page.locator(`#${section} .window`).nth(step).locator('> .run');
 
 async function showFigure(page, section, step = 0) {
   await page
     .locator(`#${section} .window`)
     .nth(step)
     .evaluate((it) => it.scrollIntoView({ block: 'center' }));
-  await expect(run(page, section, step)).toHaveAttribute('data-live', 'true');
-  return run(page, section, step);
+  await expect(running(page, section, step)).toHaveAttribute('data-live', 'true');
+  return running(page, section, step);
 }
 
 test.describe('without scripts', () => {
@@ -31,7 +31,7 @@ test.describe('without scripts', () => {
       expect(existsSync(join(PAGE, folder, await page.locator('[property="og:image"]').getAttribute('content')))).toBe(
         true,
       );
-      await expect(page.locator('.window:has(.server)')).toHaveCount(await page.locator('.figure').count());
+      await expect(page.locator('.ending:visible:has(.server)')).toHaveCount(await page.locator('.figure').count());
       await expect(page.locator('main')).not.toContainText(/[{}]|\*\*/, { useInnerText: true });
       const ids = await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => id));
       expect(new Set(ids).size, folder).toBe(ids.length);
@@ -40,17 +40,21 @@ test.describe('without scripts', () => {
     }
     expect(titles.size).toBe(CHAPTERS.length + 1);
     const inBook = [...links].filter(
-      (it) => it.startsWith(server.url) && !it.startsWith(`${server.url}#`) && it !== server.url,
+      (it) =>
+        it.startsWith(server.url)
+        && !it.startsWith(`${server.url}#`)
+        && it !== server.url
+        && !/#(lab$|challenge\/)/.test(it),
     );
     expect(inBook.filter((it) => !addresses.has(it))).toEqual([]);
   });
 
   test('a guess is answered', async ({ page, server }) => {
-    await page.goto(`${server.url}raft/#election`);
-    const guess = page.locator('#election .guess').first();
-    await expect(guess.getByText('Yes')).toBeHidden();
-    await guess.getByLabel('The write has to wait').check();
-    await expect(guess.getByText('Yes')).toBeVisible();
+    await page.goto(`${server.url}raft/#tie`);
+    const guess = page.locator('#tie .guess').first();
+    await expect(guess.getByText('Right')).toBeHidden();
+    await guess.getByLabel('Neither').check();
+    await expect(guess.getByText('Right')).toBeVisible();
   });
 });
 
@@ -60,10 +64,12 @@ test('figures run only in view, move nothing, and give their workers back', asyn
     page.locator('h2').evaluateAll((all) => all.map((it) => it.getBoundingClientRect().top + scrollY));
   await page.evaluate(() => document.fonts.ready);
   const before = await places();
-  // The phone of this figure never stops asking.
+
   const endless = await showFigure(page, 'plug');
-  await expect(endless).toHaveAttribute('data-phase', 'done');
+  await expect(endless).toHaveAttribute('data-running', 'false');
+  await figure(endless, 'n1').click();
   const next = await showFigure(page, 'join');
+  await button(next, 'Add a server').click();
   const frame = await endless.getAttribute('data-frame');
   await expect(next).toHaveAttribute('data-phase', 'done');
   await expect(endless).toHaveAttribute('data-frame', frame);
@@ -71,20 +77,48 @@ test('figures run only in view, move nothing, and give their workers back', asyn
   await expect(endless).toHaveCount(0);
   await expect.poll(() => page.workers().length).toBeLessThanOrEqual(4);
   expect(await places()).toEqual(before);
+  await shows(await showFigure(page, 'plug'), 'n1', 'crashed');
 });
 
-test('a slider changes the outcome, and the figure says that the text no longer applies @quick', async ({
+test('Enlarge keeps the run, and Back returns to the same place in the text @quick', async ({ page, server }) => {
+  await page.goto(`${server.url}replication/`);
+  const small = await showFigure(page, 'one-copy');
+  await figure(small, 'n3').click();
+  await expect(small).toContainText('n3 crashed. The phone got an error');
+  const place = await page.evaluate(() => scrollY);
+  await button(small, 'Enlarge').click();
+  await page.getByRole('dialog').getByLabel('N, copies').press('End');
+  await page.goBack();
+  await expect(small).toContainText('N = 3: n3 crashed. The phone got “milk”');
+  await expect(button(small, 'Enlarge')).toBeFocused();
+  expect(await page.evaluate(() => scrollY)).toBe(place);
+});
+
+test('the home page is drawn before any script has loaded, and nothing done to it is lost', async ({
   page,
   server,
 }) => {
-  await page.goto(`${server.url}replication/#stale-read`);
-  const figure = await showFigure(page, 'stale', 1);
-  await figure.locator('[name=read_quorum]').press('End');
-  await expect(figure.locator('.remark')).toContainText('because you set R = 3');
-  await button(figure, 'Reset').click();
-  await expect(figure.locator('.sentence')).toContainText('although there was a newer value');
-  await expect(figure.locator('.remark')).toHaveText('');
-  await expect(page).toHaveURL(/#stale-read$/);
+  let release;
+  const released = new Promise((resolve) => (release = resolve));
+  await page.route('**/*.{js,wasm}', (route) => released.then(() => route.continue()));
+  await page.goto(server.url, { waitUntil: 'commit' });
+  await figure(page, 'n2').click();
+  await page.getByLabel('R, copies').press('End');
+  release();
+  await expect(sentence(page)).toContainText(/R = 3: n2 crashed. Bob got an error/);
+});
+
+test('old addresses lead to their sections', async ({ page, server }) => {
+  for (const [old, now] of [
+    ['#learn/overlap/4', 'raft/#coupon-2'],
+    ['#learn/lock/2', 'failures/#lock'],
+    ['failures/#overwritten', 'raft/#overwritten'],
+    ['raft/#fencing-token', 'failures/#lock'],
+  ]) {
+    await page.goto(server.url + old, { waitUntil: 'commit' });
+    await expect(page).toHaveURL(server.url + now);
+    await expect(page.locator(':target')).toBeAttached();
+  }
 });
 
 test('in the playground, a write is replicated, a timer runs out, and a message is dropped', async ({
@@ -93,31 +127,28 @@ test('in the playground, a write is replicated, a timer runs out, and a message 
 }) => {
   await page.goto(`${server.url}raft/#playground`);
   const figure = await showFigure(page, 'playground');
-  await figure.getByLabel('Speed').selectOption('4');
-  await button(figure, 'Write eggs').click();
+  await save(figure);
   await expect(figure.locator('td', { hasText: 'eggs' })).toHaveCount(5);
   await button(figure, 'Pause').click();
-  await button(figure, /^n3[,.]/).press('Enter');
+  await button(figure, 'Inspect n3').press('Enter');
   await expect(figure.getByLabel('Inspector')).toContainText('currentTerm');
   await button(figure, 'Time out now').click();
   await expect(figure.getByRole('heading')).toContainText('→');
-  await button(figure, 'Drop it').click();
-  await expect(figure.locator('.sentence')).toContainText('dropped');
+  await button(figure, 'Drop').click();
+  await expect(button(figure, 'Drop')).toHaveCount(0);
   await figure.getByRole('switch', { name: 'Pre-vote' }).click();
-  await button(figure, /^n4[,.]/).press('Enter');
+  await button(figure, 'Inspect n4').press('Enter');
   await button(figure, 'Time out now').click();
   await expect(figure.getByRole('row', { name: /^n4/ })).toContainText('term 3');
 });
 
-test('a term is two actions away, from the course and from the book', async ({ page, open }) => {
+test('a term is two actions away, from the home page and from the book', async ({ page, open }) => {
   await open();
-  await button(page, /^Lessons/).click();
-  await expect(page.getByRole('link', { name: /^Merkle tree · Two servers/ })).toBeVisible();
   for (const [query, heading] of [
     ['merkle', 'Merkle tree'],
     ['fencing', 'Lease'],
   ]) {
-    await page.locator('.scripted, .app.page').getByLabel('Find a topic').fill(query);
+    await page.locator('[data-screen]').getByLabel('Find a topic').fill(query);
     await page.keyboard.press('Enter');
     await expect(page.getByRole('heading', { name: heading, exact: true })).toBeInViewport();
   }
@@ -130,13 +161,12 @@ test('an address that nothing has offers the search', async ({ server }) => {
   for (const address of [
     'bloom-filters/',
     'storage/bloom/filter',
-    'raft/#bloom',
+    'raft/#blom',
     '#learn/bloomfilter/1',
-    '#bloom-filter',
+    '#bloom-filters',
   ]) {
     await page.goto('about:blank');
-    await page.goto(server.url + address);
-    if (address.startsWith('#')) await page.getByRole('link', { name: 'Search the book' }).click();
+    await page.goto(server.url + address, { waitUntil: 'commit' });
     await expect(page.getByRole('search'), address).toContainText(/Nothing has the address.*(Bloom filter|the index)/);
   }
   await browser.close();

@@ -4,7 +4,7 @@
  * `KV_CHROMIUM` is the path of the browser, and `KV_PAGE` the folder of the built page. Playwright does not download a
  * browser.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { readFile, stat } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { extname, join, normalize } from 'node:path';
@@ -17,6 +17,15 @@ export const PAGE = process.env.KV_PAGE ?? fileURLToPath(new URL('../../web/dist
 export const CHAPTERS = readdirSync(new URL('../../web/lessons/chapters', import.meta.url)).map((file) =>
   file.replace(/^\d+-|\.md$/g, ''),
 );
+
+const LESSONS = new URL('../../web/lessons/', import.meta.url);
+/** The address of each figure of the site. */
+export const FIGURES = readdirSync(LESSONS, { recursive: true })
+  .filter((file) => /^(failures\/|figures\/)?\d/.test(file))
+  .flatMap((file) => {
+    const steps = readFileSync(new URL(file, LESSONS), 'utf8').match(/^(take|lab)\b/gm);
+    return steps.map((_, step) => `#figure/${file.replace(/^\D*\d+-|\.txt$/g, '')}/${step + 1}`);
+  });
 
 /** How the browser is started: without a display, a sandbox (for containers) or background requests. */
 export const LAUNCH = {

@@ -32,17 +32,24 @@ export async function solutionOf(page, { text: source }) {
 
 export function buttonOf(page, move) {
   const [verb, ...rest] = move.split(' ');
-  return page.locator(`[data-move="${verb === 'cut' ? [verb, ...rest.sort()].join(' ') : move}"]`);
+  return page.locator(`.full [data-move="${verb === 'cut' ? [verb, ...rest.sort()].join(' ') : move}"]`);
+}
+
+/** Opens the inspector, if a move is there. */
+export async function reveal(page, move) {
+  const [, server] = /^(?:freeze|wipe) (.*)/.exec(move) ?? [];
+  if (server) await page.getByRole('button', { name: `Inspect ${server}` }).press('Enter');
 }
 
 /** Makes a move by keyboard. */
 export async function make(page, move) {
   const [verb, name, value] = move.split(' ');
+  await reveal(page, move);
   if (verb !== 'set')
     return buttonOf(page, move)
       .press('Enter')
       .then(() => checked(page));
-  const slider = page.locator(`input[name=${name}]`);
+  const slider = page.locator(`.full input[name=${name}]`);
   for (;;) {
     const text = await slider.getAttribute('aria-valuetext');
     const current = parseFloat(text) * (/\ss$/.test(text) ? 1_000 : 1);

@@ -1,7 +1,7 @@
 /** The challenges: each is solved by keyboard on a phone's screen. A teacher writes one, and grades its links. */
 import { readFileSync } from 'node:fs';
 import { buttonOf, CHALLENGES, checked, make, solutionOf } from './challenges.js';
-import { button, expect, figure, live, pack, sentence, seriousFindings, shows, test } from './fixtures.js';
+import { button, expect, figure, linkOf, live, pack, seriousFindings, shows, slider, test } from './fixtures.js';
 
 const EXAMPLE = /```text\n([^`]*)/.exec(readFileSync(new URL('../../docs/challenges.md', import.meta.url), 'utf8'))[1];
 const goal = (page) => page.locator('.goal');
@@ -32,24 +32,26 @@ test('a click is a move, which survives a reload and can be undone @quick', asyn
   await figure(page, 'n2').click();
   await expect(page).toHaveURL(/#solution=/);
   await page.reload();
-  await shows(page, 'n2', 'no power');
+  await shows(page, 'n2', 'crashed');
   expect(await seriousFindings(page)).toEqual([]);
   await button(page, 'Undo').click();
   await shows(page, 'n2', 'has milk');
   await open('#challenge/not-sure');
   await figure(page, 'n2').click();
-  await expect(sentence(page)).toContainText('does not allow “crash n2”');
+  await expect(page.getByLabel('Inspector')).toBeVisible();
+  await expect(goal(page)).toContainText('0 moves');
 });
 
 test('undo moves the sliders back, and the moves outlast a visit to another challenge', async ({ page, open }) => {
   await open('#challenge/two-crashes');
-  const quorum = page.locator('input[name=write_quorum]');
+  const quorum = slider(page, 'write_quorum');
   for (const move of ['set replicas 5', 'set read_quorum 3', 'set write_quorum 3']) await make(page, move);
   await button(page, 'Undo').click();
   await expect(quorum).toHaveAttribute('aria-valuetext', '2');
-  await button(page, 'Back').click();
-  await expect(page.getByRole('link', { name: 'Present' })).toHaveAttribute('href', /stale-read$/);
-  await button(page, 'Next').click();
+  await expect(page).toHaveURL(await linkOf(page));
+  await page.evaluate(() => (location.hash = '#challenge/stale-read'));
+  await expect(goal(page)).toContainText('0 moves');
+  await page.goBack();
   await expect(goal(page)).toContainText('2 changes');
 });
 
@@ -84,9 +86,7 @@ test('a teacher writes a challenge, and grades good links among bad ones', async
   await button(page, 'Check and play').click();
   await Promise.all([live(page).waitFor(), checked(page)]);
   for (const move of ['cut n1 n3', 'write laptop', 'read phone']) await make(page, move);
-  await button(page, 'Hand in').click();
-  await expect(page.getByRole('dialog')).toBeVisible();
-  const link = await page.getByLabel('Link', { exact: true }).inputValue();
+  const link = await linkOf(page);
   const forged = (source, moves) => link.replace(/[\w-]+$/, pack(JSON.stringify({ source, moves })));
   const cases = [
     [link.slice(0, -9), /rejected.*damaged/],
@@ -122,9 +122,7 @@ test('homework counts only for its student, and one table has all challenges', a
       CHALLENGES.find((it) => it.name === name),
     );
     for (const move of name === 'figure-8' ? moves.slice(0, 1) : moves) await make(page, move);
-    await button(page, name === 'figure-8' ? 'Share' : 'Hand in').click();
-    await expect(page.getByRole('dialog')).toBeVisible();
-    links.push(await page.getByLabel('Link', { exact: true }).inputValue());
+    links.push(await linkOf(page));
   }
   const unnamed = links[0].replace(/[\w-]+$/, pack(JSON.stringify({ source: CHALLENGES[0].text, moves: [] })));
   await page.goto(`${server.url}#grade`);

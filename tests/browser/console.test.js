@@ -28,7 +28,7 @@ test('the console of kv play produces a stale read on real processes, and a mode
   machine,
 }) => {
   await page.goto(await machine.play());
-  await page.getByRole('link', { name: 'Real cluster' }).click();
+  await page.getByRole('link', { name: 'the console' }).click();
   await expect(page.getByRole('cell', { name: /^Yes/ })).toHaveCount(3);
   await expect(page.locator('.verdict')).not.toContainText('moving');
 
@@ -45,7 +45,8 @@ test('the console of kv play produces a stale read on real processes, and a mode
   await field(page, 'Node to ask').selectOption('n3');
   await put(page, 'milk');
   await answered(page, 'n3 answered “saved”');
-  for (const name of ['Break', 'Cut n1 to n3', 'Cut n2 to n3', 'Keys']) await button(page, name).click();
+  for (const name of ['Cut the cable between n1 and n3', 'Cut the cable between n2 and n3'])
+    await button(page, name).click();
   await shows(page, 'n3', 'silent');
   await field(page, 'Node to ask').selectOption('n1');
   await put(page, 'eggs');
@@ -54,30 +55,30 @@ test('the console of kv play produces a stale read on real processes, and a mode
   await button(page, 'Get').click();
   await expect(field(page, 'Value')).toHaveValue('milk');
 
-  for (const name of ['Break', 'Repair n1 to n3', 'Repair n2 to n3', 'Kill n1']) await button(page, name).click();
+  for (const name of [/^Repair.*n1 and n3/, /^Repair.*n2 and n3/, /^n1.*Crash$/]) await button(page, name).click();
   await finds(page, /n1 (is|has been) silent.*Keep n2 and n3 running/s);
   await button(page, 'Try it in the Lab').click();
   const model = await page.getByRole('link', { name: 'Open the model' }).getAttribute('href');
   await button(page, 'Close').click();
-  await button(page, 'Restart n1').click();
+  await button(page, /^n1.*Start$/).click();
   await expect(page.getByText('3 of 3 have reported')).toBeVisible();
 
   await page.goto(model);
   await expect(page.getByText('a model, not a replay')).toBeVisible();
   await finish(page);
-  await page.locator('.main:visible').click();
-  await button(page, 'Cluster').click();
-  await expect(field(page, 'Cluster')).toContainText(/n1 (is|has been) silent.*need not overlap/s);
+  for (const name of ['Next', 'Lab']) await button(page, name).click();
+  await page.getByText('Checks', { exact: true }).click();
+  await expect(page.locator('.side')).toContainText(/n1 (is|has been) silent.*need not overlap/s);
 });
 
 test('one click in the console of kv play adds a node, which can be broken @quick', async ({ page, machine }) => {
   await page.goto(await machine.play());
-  await page.getByRole('link', { name: 'Real cluster' }).click();
+  await page.getByRole('link', { name: 'the console' }).click();
   for (const name of ['Add…', 'Start a node and add it']) await button(page, name).click();
   await expect(page.getByText('The change is complete.')).toBeVisible();
   await button(page, 'Close').click();
   await expect(page.getByText('4 of 4 have reported')).toBeVisible();
-  for (const name of ['Break', 'Kill n4']) await button(page, name).click();
+  await figure(page, 'n4').click();
   await finds(page, /n4 (is|has been) silent/);
 });
 

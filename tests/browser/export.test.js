@@ -4,7 +4,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { PAGE, servePage } from './browser.js';
-import { expect, isReproduced, LAB, linkOf, test } from './fixtures.js';
+import { expect, LAB, linkOf, test } from './fixtures.js';
 
 const EXPORT = fileURLToPath(new URL('../../web/build/export.js', import.meta.url));
 
@@ -38,7 +38,7 @@ test('a link from the release before opens with the page that made it', async ({
   expect(exportTo(site, PAGE)).not.toBe(before);
   await open(url);
   await expect(page).toHaveURL(url.replace('#', `core/${before}/#`));
-  await isReproduced(page);
+  await expect(page.getByRole('alert')).toHaveCount(0);
   await context.close();
   server.close();
 });
@@ -49,5 +49,5 @@ test('after the first load, the whole page works without its server', async ({ p
   await page.waitForFunction(() => navigator.serviceWorker.controller !== null);
   server.close();
   await open(await linkOf(await open(`${server.url}?offline${LAB}`)));
-  await isReproduced(page);
+  await expect(page.getByRole('alert')).toHaveCount(0);
 });

@@ -1,7 +1,7 @@
 /** What the browser tests share. Every test fails if a page logs or throws an error. */
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { deflateSync, inflateSync } from 'node:zlib';
+import { deflateSync } from 'node:zlib';
 import { test as base, expect } from '@playwright/test';
 import { servePage } from './browser.js';
 
@@ -33,68 +33,77 @@ export const test = base.extend({
       // Otherwise, the page would show what it has shown so far until it has opened the new fragment.
       if (tab.url() !== 'about:blank') await tab.goto('about:blank');
       await tab.goto(new URL(address, server.url).href);
-      await expect(live(tab)).toBeVisible();
+      await expect(live(tab).first()).toBeVisible();
       return tab;
     });
   },
 });
 
 export const button = (page, name) => page.getByRole('button', { name, exact: true });
-export const slider = (page, name) => page.locator(`.sliders input[name=${name}]`);
+/** The figure that is alive, and the same once it shows all that was done to it. */
+export const run = (page) => page.locator('.run[data-live]:not(.still *)');
+export const live = (page) => page.locator('.run[data-live=true]');
+export const slider = (page, name) => run(page).locator(`input[name=${name}]`);
 export const timeline = (page) => page.getByRole('slider', { name: 'Position in the run' });
-export const sentence = (page) => page.locator('.sentence');
-export const live = (page) => page.locator('.app[data-live=true]');
+export const sentence = (page) => run(page).locator('.sentence');
 export const reaches = (page, phase) => expect(live(page)).toHaveAttribute('data-phase', phase);
-/** Waits until the page has found that a link gives the run that was shared. */
-export const isReproduced = (page) => expect(page.locator('.app')).toHaveAttribute('data-reproduced', 'true');
 export const pack = (text) => deflateSync(text).toString('base64url');
-/** A server or a client on the stage. Its accessible name says all that it shows. */
-export const figure = (page, name) => page.locator('.stage').getByRole('button', { name: new RegExp(`^${name}[,.]`) });
-export const shows = (page, name, text) => expect(figure(page, name)).toHaveAccessibleName(new RegExp(text));
 
-/** Starts the step of a lesson by keyboard, and skips to its result. */
+const stage = (page) => page.getByRole('group', { name: 'The cluster' });
+/** A server on the stage. Its accessible name says all that it shows. */
+export const figure = (page, name) => button(stage(page), new RegExp(`^${name}[,.]`));
+export const shows = (page, name, text) => expect(figure(page, name)).toHaveAccessibleName(new RegExp(text));
+export const client = (page, name) => stage(page).getByRole('group', { name });
+export const save = (page) => button(client(page, 'phone'), /^Save/).click();
+export const find = (page, query) => page.getByLabel('Find a setting').fill(query);
+
+/** Uses a row of the Lab's list, on these servers or clients. */
+export async function choose(page, label, ...on) {
+  await find(page, label);
+  const row = page.locator('.lab form', { has: button(page, label) });
+  for (const [place, name] of on.entries()) await row.locator('select').nth(place).selectOption(name);
+  await row.getByRole('button').click();
+}
+
+/** Hurries through the script of an enlarged figure, from event to event. */
 export async function finish(page) {
-  await page.locator('.main:visible').press('Enter');
-  await expect(page.locator('.app')).not.toHaveAttribute('data-phase', 'asking');
-  // On a busy machine the step may end by itself first, and another press would leave it.
-  await page.locator('.main:visible').evaluate((main) => main.matches('.quiet') && main.click());
+  await reaches(page, 'asking');
+  // Looking and pressing in one task keeps a press from reaching the next figure.
+  await run(page).evaluate(async (it) => {
+    while (it.dataset.phase !== 'done') {
+      it.dispatchEvent(new KeyboardEvent('keydown', { key: 'PageDown', bubbles: true }));
+      await new Promise(requestAnimationFrame);
+    }
+  });
   await reaches(page, 'done');
 }
 
-/** The demo in the address of the Lab, if there is one yet. */
-async function saved(page) {
-  const packed = /#lab=(.*)/.exec(await page.evaluate(() => location.hash))?.[1];
-  return packed && JSON.parse(inflateSync(Buffer.from(packed, 'base64url')));
-}
-
-/** Pauses the Lab, waits until its address has the frame that it shows, and returns that frame. */
+/** Pauses a figure, and returns the frame that it shows. */
 export async function pause(page) {
   await button(page, 'Pause').click();
-  const frame = async () => Number(await live(page).getAttribute('data-frame'));
-  await expect.poll(async () => (await saved(page))?.recording.length === (await frame())).toBe(true);
-  return frame();
+  return live(page).getAttribute('data-frame');
 }
 
 /** All that a reader sees of the cluster: the stage, its twin, the diagram, the sentence and the sliders. */
 export async function screenOf(page) {
-  const drawn = await page.locator('.pictures svg text, .pictures td, figcaption').allTextContents();
-  const labels = await page.locator('.stage [role=button]').evaluateAll((all) => all.map((it) => it.ariaLabel));
-  const sliders = await page.locator('.screen .sliders label').allTextContents();
-  return { drawn, labels, sliders, sentence: await sentence(page).getByRole('status').textContent() };
+  const texts = await run(page).locator('.pane, .sentence, .sliders').allTextContents();
+  const places = await run(page)
+    .locator('.at')
+    .evaluateAll((all) => all.map((it) => `${it.ariaLabel} ${it.style.cssText}`));
+  return { texts, places, frame: await run(page).getAttribute('data-frame') };
 }
 
-/** Opens the Share dialog, and returns its link. */
-export async function linkOf(page) {
+/** Presses Share, and returns what that has copied. */
+export async function linkOf(page, press = (it) => it.click()) {
+  await press(button(page, 'Share'));
+  await expect(page.getByText('Link copied.')).toBeVisible();
+  return page.evaluate(() => navigator.clipboard.readText());
+}
+
+/** Opens the second step of sharing. */
+export async function more(page) {
   await button(page, 'Share').click();
-  await expect(page.getByLabel('Link')).toHaveValue(/#/);
-  return page.getByLabel('Link').inputValue();
-}
-
-/** Goes to the end of a demo. */
-export async function watchToEnd(page) {
-  const end = await timeline(page).getAttribute('max');
-  await timeline(page).fill(end);
-  await expect(live(page)).toHaveAttribute('data-frame', end);
+  await page.getByText('embedding and file').click();
 }
 
 /**

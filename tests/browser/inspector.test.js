@@ -4,22 +4,20 @@ import { button, expect, figure, sentence, seriousFindings, test } from './fixtu
 const inspector = (page) => page.getByRole('region', { name: 'Inspector' });
 
 test('a paused server shows its state, and a forced timeout can be followed by keyboard', async ({ page, open }) => {
-  await open('#lab/3/7');
-  await button(page, 'Raft log').click();
-  await button(page, 'Show a strong key').click();
+  await open('#lab/playground');
   await button(page, 'Pause').click();
   const follower = await page
     .getByRole('rowheader', { name: /follower/ })
     .first()
     .locator('b')
     .textContent();
-  await figure(page, follower).press('Enter');
+  await button(page, `Inspect ${follower}`).press('Enter');
   await expect(inspector(page)).toContainText(/follower.*currentTerm.*votedFor.*commitIndex/s);
-  await expect(figure(page, follower)).not.toHaveAccessibleName(/no power/);
+  await expect(figure(page, follower)).not.toHaveAccessibleName(/crashed/);
   await button(page, 'Time out now').press('Enter');
   await expect(inspector(page)).toContainText(/PreVote.*rejected.*lastLogIndex/s);
   // A heartbeat may already have made it a follower again.
-  await expect(sentence(page)).toContainText(`${follower} timed out and asked for pre-votes`);
+  await expect(sentence(page)).toContainText(`${follower} timed out. ${follower} asked for pre-votes`);
   expect(await seriousFindings(page)).toEqual([]);
   const first = await inspector(page).getByRole('heading').textContent();
   await button(page, 'Next message').press('Enter');
@@ -31,7 +29,7 @@ test('a paused server shows its state, and a forced timeout can be followed by k
 test('a message that waits in a challenge is inspected, and half of the goal is ticked', async ({ page, open }) => {
   await open('#challenge/figure-8');
   await page
-    .getByRole('button', { name: /^“elected” from .* Inspect it$/ })
+    .getByRole('button', { name: /^Inspect “elected”/ })
     .last()
     .click();
   await expect(inspector(page)).toContainText(/AppendEntries.*On arrival.*prevLogIndex/s);

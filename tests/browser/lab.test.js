@@ -1,13 +1,18 @@
-/** The Lab: requests, faults, sliders, time and checks. */
+/** The Lab: scenes, requests, faults, sliders, rules, time and checks. */
 import {
   button,
+  choose,
+  client,
   expect,
   figure,
+  find,
   finish,
   LAB,
+  linkOf,
   live,
   pause,
-  reaches,
+  run,
+  save,
   screenOf,
   sentence,
   shows,
@@ -18,166 +23,146 @@ import {
 
 test.beforeEach(({ open }) => open(LAB));
 
-const chart = (page, name) => page.getByRole('group', { name: 'Charts' }).getByLabel(name, { exact: true });
+const openChecks = (page) => page.getByText('Checks', { exact: true }).click();
 
-for (const keyspace of ['eventual', 'causal', 'strong']) {
+test('it opens with at most 15 controls, and the drawing has two thirds of the screen @quick', async ({ page }) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
+  for (const [scene, control] of [
+    [null, 'replicas'],
+    ['playground', 'pre_vote'],
+    ['lock', 'fencing'],
+  ]) {
+    if (scene) await page.getByLabel('Scene').selectOption(scene);
+    await slider(page, control).waitFor();
+    expect(
+      await page.locator(':is(a, button, input, select, summary):not(.stage *):visible').count(),
+    ).toBeLessThanOrEqual(15);
+    const { width, height } = await run(page).locator('.pictures').boundingBox();
+    expect((width * height) / (1366 * 650)).toBeGreaterThanOrEqual(2 / 3);
+  }
+});
+
+for (const keyspace of ['Eventual', 'Causal', 'Strong']) {
   test(`a value is saved at one node and read at another: ${keyspace}`, async ({ page }) => {
-    await page.getByLabel('Keyspace').selectOption(keyspace);
-    await page.getByLabel('Value').fill('a "b"');
-    await button(page, 'Save with the phone').click();
-    await expect(button(page, /has a "b"/).nth(1)).toBeVisible();
-    // The laptop has no causal context, so n5 may rightly answer without the write until it has it.
-    if (keyspace === 'causal') await shows(page, 'n5', 'has a "b"');
-    await page.getByLabel('Node of the laptop').selectOption('at n5');
-    await button(page, 'Read with the laptop').click();
-    await shows(page, 'laptop', 'at n5, was told a "b"');
+    await choose(page, keyspace);
+    await choose(page, 'Connect', 'laptop', 'n5');
+    await save(page);
+    await expect(client(page, 'laptop').locator('strong')).toHaveText('eggs');
   });
 }
 
 test('a node that was down gets what it missed @quick', async ({ page }) => {
   await figure(page, 'n4').click();
-  await shows(page, 'n4', 'no power');
-  await button(page, 'Save with the phone').click();
+  await save(page);
   await shows(page, 'n2', 'hints? for n4');
   await figure(page, 'n4').click();
   await shows(page, 'n4', 'has eggs');
 });
 
-test('"Why?" names the faults that together were too many', async ({ page }) => {
-  for (const name of ['n1', 'n3', 'n4']) await figure(page, name).click();
-  await button(page, 'Read with the phone').click();
-  // Marks of the failures of other clients follow at once, and must not displace this one.
-  await button(page, /^Why\? phone: error/).press('Enter');
-  await expect(sentence(page)).toContainText(/n3.*n4/);
-  await expect(sentence(page)).not.toContainText('n1');
-});
-
 test('a line across the stage splits the cluster', async ({ page }) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
   const { x, y, width, height } = await figure(page, 'n1').boundingBox();
-  await page.mouse.move(x - 2 * width, y + height + 4);
+  await page.mouse.move(x + width - 10, y - height);
   await page.mouse.down();
-  await page.mouse.move(x + 3 * width, y + height + 4);
+  await page.mouse.move(x + width - 10, y + 2 * height);
   await page.mouse.up();
   await expect(button(page, /^Repair the cable between n1/)).toHaveCount(4);
-  await button(page, 'Repair everything').click();
+  await button(page, 'Repair all').click();
   await expect(button(page, /^Repair the cable/)).toHaveCount(0);
 });
 
-test('a slider offers only what is accepted, marks the timeline and states its effect @quick', async ({ page }) => {
-  await slider(page, 'write_quorum').press('End');
-  await expect(page.locator('.screen .sliders')).toContainText('W = 3');
-  await expect(button(page, 'Why? W = 3')).toBeVisible();
-  await expect(sentence(page)).toContainText(/W.*2.*3.*writes/);
-  await expect(chart(page, 'Latency')).toContainText('ms');
-  await slider(page, 'loss').press('End');
-  await expect(chart(page, 'Success')).not.toHaveText('100 %');
+test('a slider gets an answer, and traffic and its chart come only on request @quick', async ({ page }) => {
+  await slider(page, 'read_quorum').press('End');
+  await expect(sentence(page)).toContainText('R was set to 3. The laptop got “milk” after answers from n2, n3 and n4.');
+  await expect(page.getByLabel('Charts')).toHaveCount(0);
+  await find(page, 'traffic');
+  await slider(page, 'requests').fill('4');
+  await expect(page.getByLabel('Success')).toHaveText('100 %');
 });
 
-test('"Show me" plays two runs that differ in one setting, and leads back', async ({ page }) => {
+test('a reload and an example keep the run @quick', async ({ page }) => {
   await figure(page, 'n5').click();
-  await pause(page);
-  await button(page, 'Settings').click();
-  await button(page, 'All settings').click();
-  await page.getByRole('link', { name: 'Show me: R', exact: true }).click();
-  await reaches(page, 'asking');
+  await expect(page).toHaveURL(/#figure/);
+  await page.reload();
+  await find(page, 'read quorum');
+  await page.getByRole('link', { name: 'Example of R', exact: true }).click();
   await finish(page);
-  await expect(page.locator('figcaption')).toHaveText([/^R = \d/, /^R = \d/]);
-  await button(page, 'Back to the Lab').click();
-  await shows(page, 'n5', 'no power');
+  await expect(sentence(page)).toContainText(/R = 2:.*error.*R = 1:.*milk/);
+  await button(page, '← Back').click();
+  await shows(page, 'n5', 'crashed');
 });
 
-test('a fault of a disk shows at once, and can be provoked and repaired', async ({ page }) => {
-  await button(page, 'More faults').click();
-  await button(page, /full/).click();
-  await shows(page, 'n1', 'full');
-  await expect(page.locator('.main')).toContainText('n1');
-  await button(page, 'Repair').click();
+test('a handle opens the other faults, and breaks nothing', async ({ page }) => {
+  for (const names of [['Full disk'], ['Cable to n3…', 'Slow cable']]) {
+    await button(page, 'Inspect n1').click();
+    await page.getByText('Clock, disk and cables').click();
+    for (const name of names) await button(page, name).click();
+  }
+  await shows(page, 'n1', 'full disk. Crash');
+  await expect(run(page).locator('.ground > small')).toHaveText('500 ms');
+  for (const name of [/200 kB to n1/, 'Repair all']) await button(page, name).click();
   await expect(figure(page, 'n1')).not.toHaveAccessibleName(/full/);
 });
 
 test('a command that is refused says why, until the next one', async ({ page, open }) => {
-  await open('#lab/1/5eed');
-  await button(page, 'More faults').click();
-  await button(page, 'Remove').click();
-  await expect(page.locator('.refused')).toContainText('No other node');
-  await button(page, 'Freeze').click();
-  await expect(page.locator('.refused')).toHaveCount(0);
+  await choose(await open('#lab/1/5eed'), 'Remove');
+  await expect(sentence(page)).toContainText('No other node');
+  await choose(page, 'Freeze');
+  await expect(sentence(page)).toContainText('n1 froze.');
 });
 
-test('with "More faults", a click chooses a server or a cable and breaks nothing @quick', async ({ page }) => {
-  await button(page, 'More faults').click();
-  await figure(page, 'n5').click();
-  await button(page, 'Cut off').click();
-  await button(page, 'Select the cable between n2 and n3').press('Enter');
-  await page.getByLabel('Direction').selectOption('From n3 to n2');
-  await button(page, 'Take 500 ms').click();
-  await expect(page.locator('.stage .badge')).toHaveText('500 ms');
-  await expect(sentence(page)).toContainText(/n3.*n2/);
-  await button(page, 'Done').click();
-  await shows(page, 'n5', 'Pull the plug');
-  await expect(button(page, /^Repair the cable between n\d and n5/)).toHaveCount(4);
-  await expect(button(page, /^Repair the cable/)).toHaveCount(4);
-});
-
-test('the keyspace chooses the sliders, and a setting that is on or off is a switch', async ({ page }) => {
-  await button(page, 'Settings').click();
-  await page.getByRole('switch', { name: 'Read repair' }).press('Space');
-  await expect(button(page, 'Why? Read repair = off')).toBeVisible();
-  await page.getByLabel('Keyspace').selectOption('strong');
-  await expect(page.locator('.screen .sliders label')).toHaveText([/election/, /heartbeat/, /latency/, /loss/]);
-  await expect(page.getByRole('switch', { name: 'Read repair' })).toHaveCount(0);
+test('the check of a rule that is off is struck out, and a link keeps it off', async ({ page, open }) => {
+  await find(page, 'rules siblings');
+  await slider(page, 'siblings').press('Space');
+  await expect(page.getByText('siblings.insert')).toHaveCSS('text-decoration-line', 'line-through');
+  await open(await linkOf(page));
+  await expect(page.getByText('Without siblings')).toBeVisible();
 });
 
 test('a click in the past starts a branch, and the old one can be seen again', async ({ page }) => {
   await expect(live(page)).toHaveAttribute('data-frame', /\d\d/);
   await figure(page, 'n1').click();
-  const frame = await pause(page);
-  const before = await screenOf(page);
+  const [frame, before] = [await pause(page), await screenOf(page)];
   await timeline(page).fill('2');
-  await expect(figure(page, 'n1')).not.toHaveAccessibleName(/no power/);
+  await shows(page, 'n1', 'Crash');
   await figure(page, 'n5').click();
-  await button(page, 'Pull the plug').click();
-  await shows(page, 'n5', 'no power');
+  await shows(page, 'n5', 'crashed');
   await page.getByLabel('Branch').selectOption('Branch 1');
-  await expect(figure(page, 'n5')).not.toHaveAccessibleName(/no power/);
-  await button(page, 'Close').click();
-  await timeline(page).fill(String(frame));
+  await shows(page, 'n5', 'Crash');
+  await timeline(page).fill(frame);
   await expect.poll(() => screenOf(page)).toEqual(before);
 });
 
-test('a reload keeps the run @quick', async ({ page }) => {
-  await button(page, 'Cut the cable between n1 and n2').press('Enter');
-  await pause(page);
-  await page.reload();
-  await expect(button(page, 'Repair the cable between n1 and n2')).toBeAttached();
+test('clients with a purpose and regions are in the list', async ({ page }) => {
+  await choose(page, 'Three regions');
+  await shows(page, 'n5', 'south');
+  await choose(page, 'Fill a cart');
+  await expect(run(page).locator('.figures')).toContainText(/([2-9]) of \1 saved items/);
+  await choose(page, 'Freeze a client', 'laptop');
+  await expect(client(page, 'laptop')).toContainText('frozen');
 });
 
 test('"Break it for me" ends with a stale read after a fault, which a checker confirms', async ({ page }) => {
-  await button(page, 'Checks').click();
+  await openChecks(page);
   await button(page, 'With R = 1, W = 1').click();
-  await expect(page.locator('.told.old')).toBeVisible();
+  await expect(run(page).locator('.harmed')).toBeVisible();
   await expect(page.locator('b.broken')).toContainText('latest write');
 });
 
 test('a thorough search finds a failing run, and plays it', async ({ page }) => {
-  test.slow();
   for (const name of ['read_quorum', 'write_quorum']) await slider(page, name).press('Home');
-  await expect(button(page, 'Why? W = 1')).toBeVisible();
-  await button(page, 'Checks').click();
+  await expect(sentence(page)).toContainText('W was set to 1');
+  await openChecks(page);
   await button(page, 'Search').click();
   await page.getByRole('link', { name: 'Watch it' }).click();
-  await reaches(page, 'playing');
-  await button(page, 'Skip to the result').click();
-  await expect(page.getByText('Reproduced exactly')).toBeVisible();
+  await expect(live(page)).toHaveAttribute('data-phase', 'done');
+  await expect(page.getByRole('alert')).toHaveCount(0);
 });
 
 test('a cluster of a hundred nodes answers, and each can be crashed', async ({ page }) => {
-  test.slow();
-  await button(page, 'Cluster').click();
-  await page.getByLabel('Nodes').fill('100');
-  await button(page, 'New run').click();
+  await choose(page, '100 servers');
   await figure(page, 'n100').click();
-  await shows(page, 'n100', 'no power');
-  await button(page, 'Save with the phone').click();
+  await shows(page, 'n100', 'crashed');
+  await save(page);
   await expect(button(page, /has eggs/).first()).toBeVisible();
 });

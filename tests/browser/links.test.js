@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { inflateSync } from 'node:zlib';
-import { button, expect, figure, LAB, linkOf, pack, shows, test, watchToEnd } from './fixtures.js';
+import { button, expect, figure, LAB, linkOf, live, more, pack, run, shows, test } from './fixtures.js';
 
 const SCRIPT = '<img src=x onerror="globalThis.attacked=true">';
 
@@ -17,10 +17,11 @@ async function forger(page) {
 
 const visit = (page, fragment) => page.evaluate((it) => void (location.hash = it), fragment);
 
-test('a link that cannot be opened says why, and the run goes on', async ({ page, open }) => {
+test('a link that cannot be opened says why, and Back returns to the run', async ({ page, open }) => {
   await open(LAB);
   await figure(page, 'n1').click();
   const forge = await forger(page);
+  await expect(page).toHaveURL(/#figure/);
   for (const [fragment, message] of [
     [forge().slice(0, -12), 'damaged or incomplete'],
     ['#run=AAAA', /damaged|cannot be read/],
@@ -31,39 +32,43 @@ test('a link that cannot be opened says why, and the run goes on', async ({ page
     [forge({}, { source: 'title x\ncluster nodes=60000\nlab' }), /line 2/i],
     [`#own=${pack('title x\ncluster nodes=3\nshout\nlab')}`, 'Line 3: shout is not a command'],
     ['#lab/5/xyz', 'hexadecimal'],
-    ['#learn/nothing/1', 'no lesson named “nothing”'],
-    ['#learn/stale/9', 'ends with step 2'],
+    ['#figure/nothing/1', 'no lesson named “nothing”'],
+    ['#run=', /./],
   ]) {
     await visit(page, fragment);
     await expect(page.getByRole('alert')).toContainText(message);
-    await shows(page, 'n1', 'no power');
-    await page.getByRole('alert').getByRole('button').click();
+    await shows(page, 'n1', 'Crash');
+    await page.goBack();
+    await shows(page, 'n1', 'crashed');
   }
-  await visit(page, '#run=');
-  await expect(page.getByRole('alert')).toBeVisible();
+});
+
+test('a damaged link says so, and opens its figure at the start @quick', async ({ page, open }) => {
+  await open('raft/#figure/log/2');
   await figure(page, 'n1').click();
-  await expect(page.getByRole('alert')).toHaveCount(0);
-  await shows(page, 'n1', 'Pull the plug');
+  await open((await linkOf(page)).slice(0, -12));
+  await expect(page.getByRole('alert')).toContainText(/damaged.*at its start/);
+  await expect(live(page)).toHaveAttribute('data-frame', '0');
+  await expect(button(page, 'Repair one cable')).toBeVisible();
 });
 
 test('a link that would take hours to open can be cancelled', async ({ page, open }) => {
   await open(LAB);
   await figure(page, 'n1').click();
+  await expect(page).toHaveURL(/#figure/);
   await visit(page, (await forger(page))({}, { length: 5_000_000 }));
   await expect(page.getByRole('progressbar')).toBeVisible();
-  await button(page, 'Cancel').click();
+  await button(page, '← Back').click();
   await figure(page, 'n1').click();
-  await shows(page, 'n1', 'Pull the plug');
+  await shows(page, 'n1', 'Crash');
 });
 
 test('markup in a title, a caption or a value stays text', async ({ page, open }) => {
   await open(LAB);
-  await page.getByLabel('Value').fill('<b>x</b>');
-  await button(page, 'Save with the phone').click();
-  await shows(page, 'n2', '<b>x</b>');
-  await open((await forger(page))({ title: SCRIPT, captions: [[0, SCRIPT]] }));
-  await watchToEnd(page);
-  for (const role of ['heading', 'log']) await expect(page.getByRole(role)).toHaveText(SCRIPT);
+  const source = 'title x\ncluster\nshow k\nput n1 k <b>x</b>\nuntil agree\nlab';
+  await open((await forger(page))({ title: SCRIPT, captions: [[0, SCRIPT]], hasDrawer: false }, { source }));
+  for (const part of ['h1', '.caption']) await expect(run(page).locator(part)).toHaveText(SCRIPT);
+  await expect(run(page).locator('.chip').first()).toHaveText('<b>x</b>');
   expect(await page.evaluate(() => [globalThis.attacked, document.images.length])).toEqual([undefined, 0]);
 });
 
@@ -72,13 +77,12 @@ test('a link whose moves were changed does not claim to be the run that was shar
   await figure(page, 'n1').click();
   await open((await forger(page))({}, { inputs: [] }));
   await expect(page.getByRole('alert')).toContainText('This is not the run that was shared');
-  await expect(page.locator('.app')).toHaveAttribute('data-reproduced', 'false');
 });
 
 test('a file with a damaged core says so', async ({ page, open }) => {
   await open(LAB);
-  await linkOf(page);
-  const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Download as one HTML file').click()]);
+  await more(page);
+  const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Download as one file').click()]);
   const text = Buffer.concat(await (await file.createReadStream()).toArray()).toString();
   const path = test.info().outputPath('damaged.html');
   writeFileSync(path, text.replace(/(id="kv-core">.{1000}).{1000}/, '$1'));

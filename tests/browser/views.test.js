@@ -1,27 +1,27 @@
 /** The diagrams: each shows its mechanism at work. */
 import { readFile } from 'node:fs/promises';
-import { button, expect, figure, finish, LAB, shows, test } from './fixtures.js';
+import { button, choose, expect, figure, finish, LAB, save, shows, test } from './fixtures.js';
 
 const diagram = (page) => page.getByRole('group', { name: 'Diagram' });
 
 test('the Raft log is that of the key, and an eventual key has none', async ({ page, open }) => {
   await open(LAB);
-  await button(page, 'Raft log').click();
+  await choose(page, 'Raft log');
   await expect(diagram(page)).toContainText('no leader');
-  await button(page, 'Show a strong key').click();
-  await button(page, 'Save with the phone').click();
-  await expect(diagram(page).getByTitle('committed', { exact: true }).filter({ hasText: 'eggs' })).toHaveCount(3);
+  await choose(page, 'Strong');
+  await save(page);
+  await expect(diagram(page).getByTitle('committed', { exact: true }).filter({ hasText: 'eggs' })).toHaveCount(5);
 });
 
 test('an entry that another leader replaces is struck out', async ({ page, open }) => {
-  await open('#learn/cut-off/2');
+  await open('#figure/cut-off/2');
   await expect(diagram(page).getByTitle('not committed')).toContainText('eggs');
   await finish(page);
   await expect(diagram(page).getByRole('deletion')).toHaveText('eggs');
 });
 
 test('the space-time diagram is saved as an SVG file that stands alone', async ({ page, open }) => {
-  await open('#learn/timeout/1');
+  await open('#figure/timeout/1');
   await finish(page);
   const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Save as SVG').click()]);
   const svg = await readFile(await file.path(), 'utf8');
@@ -31,7 +31,7 @@ test('the space-time diagram is saved as an SVG file that stands alone', async (
 });
 
 test('any two version vectors can be compared', async ({ page, open }) => {
-  await open('#learn/vectors/2');
+  await open('#figure/vectors/2');
   await finish(page);
   await expect(diagram(page)).toContainText('phone and laptop are concurrent');
   for (const name of ['n1', 'phone']) await button(diagram(page), name).click();
@@ -44,9 +44,9 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
 }) => {
   // Founding a larger cluster can already fill a memtable.
   await open('#lab/3/5eed');
-  await button(page, 'Storage').click();
+  await choose(page, 'Storage');
   await expect(diagram(page)).toContainText('None yet');
-  await button(page, 'Write 250 keys').click();
+  await button(page, 'Save 250 keys').click();
   await expect(diagram(page).getByRole('img', { name: /Bloom filter/ })).toBeVisible();
   await figure(page, 'n1').click();
   await expect(diagram(page)).toContainText(/Erased.*table 1/);
@@ -54,28 +54,26 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
 
 test('nodes join and leave the ring, and the causal keyspace is resharded', async ({ page, open }) => {
   await open(LAB);
-  await page.getByLabel('Speed').selectOption('16 ×');
-  await button(page, 'Ring').click();
-  await button(page, 'Add node').click();
+  await choose(page, '4 ×');
+  await choose(page, 'Ring');
+  await button(page, 'Add a server').click();
   await expect(diagram(page)).toContainText(/n6.*got other owners/);
-  await button(page, 'Remove node').click();
+  await button(page, 'Remove a server').click();
   await shows(page, 'n6', 'removed');
   await button(page, 'Reshard').click();
   await expect(diagram(page)).toContainText('2 shards');
 });
 
-test('a view of one node opens on a node that has the key, and follows the key', async ({ page, open }) => {
+test('a view of one node opens on a node that has the key', async ({ page, open }) => {
   await open(LAB);
-  await button(page, 'Merkle').click();
+  await choose(page, 'Merkle');
   await expect(diagram(page)).toContainText(/cart: milk.*cart: milk/);
-  await button(page, 'Storage').click();
+  await choose(page, 'Storage');
   await expect(diagram(page)).toContainText(/Memory of n2.*cart: milk/s);
-  await page.getByLabel('Keyspace').selectOption('strong');
-  await expect(diagram(page)).toContainText('Memory of n1');
 });
 
 test('Merkle trees lead to the key that differs', async ({ page, open }) => {
-  await open('#learn/merkle/1');
+  await open('#figure/merkle/1');
   await expect(diagram(page)).toContainText(/cart: eggs.*cart: milk.*1 of 8 partitions/);
   await finish(page);
   await expect(diagram(page)).toContainText('none of 8 partitions');
@@ -83,7 +81,7 @@ test('Merkle trees lead to the key that differs', async ({ page, open }) => {
 
 test('the gossip table shows a silent node becoming suspected', async ({ page, open }) => {
   await open(LAB);
-  await button(page, 'Gossip').click();
+  await choose(page, 'Gossip');
   await figure(page, 'n5').click();
   await expect(diagram(page).getByTitle('suspected')).toHaveCount(4);
 });

@@ -1,5 +1,5 @@
 /**
- * A Vite plugin that writes the book: a static page for each chapter, and one with the contents and the index.
+ * A Vite plugin that writes the book: the home page, a page for each chapter, and one with the contents and the index.
  *
  * It compiles `src/book/render.ts` for Node.js, which plays every script and draws its figures with the components of
  * the page. `KV_SITE` is the public address of the site, which the preview images of links need.
@@ -11,7 +11,6 @@ import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { build, type Plugin } from 'vite';
 import { loadCore, readLessons } from './core.ts';
 import { course } from './course.ts';
-import { firstScene } from './first-scene.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
@@ -47,7 +46,7 @@ async function compileRenderer(): Promise<typeof import('../src/book/render.ts')
     configFile: false,
     root: at('..'),
     logLevel: 'warn',
-    plugins: [noWorker, svelte(), firstScene(), course()],
+    plugins: [noWorker, svelte(), course()],
     build: {
       ssr: 'src/book/render.ts',
       outDir,

@@ -1,4 +1,4 @@
-/** A Vite plugin that lists the chapters, the lessons and the challenges. Only the first lesson comes with its text. */
+/** A Vite plugin that lists the chapters, the lessons and the challenges. Only the home page comes with its text. */
 import type { Plugin } from 'vite';
 import { readLessons } from './core.ts';
 
@@ -21,7 +21,7 @@ export function course(): Plugin {
         title: /^# (.*)/.exec(text)?.[1],
         sections: [...text.matchAll(/^@\w+ (\S+)/gm)].map(([, name]) => name),
       }));
-      const exported = { scripts, chapters, firstText: [...texts.values()][0] };
+      const exported = { scripts, chapters, homeText: texts.get('figures/000-home.txt') };
       return Object.entries(exported)
         .map(([name, value]) => `export const ${name} = ${JSON.stringify(value)};`)
         .join('\n');

@@ -1,15 +1,22 @@
-/** The entry point of the page, and of the pages of the book, which are one folder below it. */
+/** Adds to a static page of the site what needs scripts: the search, the theme and the figures. */
 import { mount } from 'svelte';
 import './page.css';
 import './book/book.css';
-import App from './App.svelte';
-import { enliven } from './book/enliven';
+import { InlineFigures } from './book/live-figures.svelte';
+import Search from './book/Search.svelte';
 import { keepOffline } from './offline';
+import Site from './Site.svelte';
+import { parseAddress, root } from './state/address';
+import { switchTheme } from './state/theme';
 
-const target = document.getElementById('app');
-if (target === null) enliven();
-else {
-  target.replaceChildren();
-  mount(App, { target });
+const form = document.querySelector('.banner form');
+if (form) {
+  const anchor = parseAddress(location.hash).kind === 'text' ? location.hash.slice(1) : '';
+  const missing =
+    new URLSearchParams(location.search).get('missing') ?? (document.getElementById(anchor) ? '' : anchor);
+  mount(Search, { target: form.parentElement!, anchor: form, props: { root: root(), missing: missing.slice(0, 60) } });
+  form.remove();
 }
-keepOffline(target === null ? '../' : '');
+document.querySelector('.theme')?.addEventListener('click', switchTheme);
+mount(Site, { target: document.body, props: { inline: new InlineFigures() } });
+keepOffline(root());

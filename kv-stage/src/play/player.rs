@@ -15,12 +15,11 @@ use kv_sim::{ActionRefused, World};
 
 use self::attack::Attack;
 use self::challenge_turns::Contest;
-use self::ending::Ending;
+
 use super::stage::Stage;
-use crate::explain;
 use crate::run::rules::Rule;
 use crate::run::{Knob, Pin, Sight};
-use crate::scene::Phase;
+use crate::scene::{Phase, Slider};
 use crate::script::command::Command;
 use crate::script::instruction::Instruction;
 use crate::script::lesson::{Lesson, LessonError, Line, Step};
@@ -32,13 +31,9 @@ use crate::words::first_word;
 
 /// The command that presses the button of the step.
 pub(crate) const GO: &str = "go";
-/// The command that ends the script, and leaves the cluster to the reader.
-pub(crate) const TAKE_OVER: &str = "take over";
 
-/// For how many frames time goes on after the reader has done something.
-const AFTERMATH: u32 = 360;
 /// For how many frames a command may wait for a condition.
-const WAIT_FRAMES: u32 = 3_600;
+pub(crate) const WAIT_FRAMES: u32 = 3_600;
 /// The same once the reader has changed the run, which may have made the condition impossible.
 pub(crate) const WAIT_FRAMES_IF_CHANGED: u32 = 900;
 
@@ -55,17 +50,10 @@ pub(crate) struct Player {
     /// The player before the preparation of this step, if that has variables.
     unprepared: Option<Rc<Self>>,
     attack: Option<Rc<Attack>>,
-    /// An attack that has found nothing, while the reader watches a part of it.
-    survived: Option<Attack>,
-    /// The frame at which the reader last changed the run.
-    changed_at: Option<u32>,
+    /// Whether the reader has given a command other than [`GO`].
+    is_touched: bool,
     /// How many commands the reader has given in this step.
     given: usize,
-    /// The numbers of those that changed the run before its ending, each with a clause on what it did.
-    changes: Vec<(usize, String)>,
-    /// Whether a `check` of the script has failed because of them.
-    is_derailed: bool,
-    ending: Option<Rc<Ending>>,
     /// Only a challenge has one, once it is prepared.
     contest: Option<Contest>,
 }
@@ -102,12 +90,9 @@ impl Player {
             variables: Variables::default(),
             unprepared: None,
             attack: None,
-            survived: None,
-            changed_at: None,
+            is_touched: false,
             given: 0,
-            changes: Vec::new(),
-            is_derailed: false,
-            ending: None,
+
             contest: None,
         };
         player.begin()?;
@@ -157,15 +142,17 @@ impl Player {
         if let Some(contest) = self.contest.as_mut().filter(|it| it.is_in_turn()) {
             return contest.advance_turn(&mut self.stage, &self.roles);
         }
-        if self.phase != Phase::Playing {
-            self.stage.repeat_requests();
+        if self.phase != Phase::Playing && self.queue.first().is_none() {
+            self.stage.keep_asking();
         }
         match (self.follow_commands()?, self.phase) {
             (false, _) => {}
             (true, Phase::Playing) => {
                 self.phase = Phase::Done;
                 self.stage.stand_still();
-                self.ending = Some(self.conclude()?.into());
+                if !self.is_changed() {
+                    self.conclude()?;
+                }
             }
             (true, _) => self.stage.advance(None),
         }
@@ -181,29 +168,23 @@ impl Player {
                 return Ok(());
             }
             (_, Some(contest)) => return contest.begin_turn(&mut self.stage, command),
-            (TAKE_OVER, None) => return self.take_over(),
+
             _ => {}
         }
-        let (instruction, actions) = (Instruction::parse(command)?, self.world().actions().len());
+        let instruction = Instruction::parse(command)?;
         let rest = match self.carry_out(&instruction, self.world().now())? {
             Progress::Becomes(commands) => self.carry_out_at_once(commands)?,
             Progress::Waits | Progress::WaitsUntil(_) | Progress::Works => vec![command.into()],
         };
         self.queue.prepend(0, rest);
-        self.changed_at = Some(self.frame());
-        if matches!(self.phase, Phase::Asking | Phase::Playing) {
-            let Sight { world, clients, story, .. } = self.sight();
-            let clause = match (instruction, story.entries().last(), world.actions().get(actions)) {
-                (Instruction::Stage(Command::Request(client, _)), ..) => {
-                    format!("you sent a request from {}", clients.named(client)?.called())
-                }
-                (Instruction::Stage(Command::Toggle(..)), Some(told), _) => {
-                    told.mark.sentence.replacen("The ", "the ", 1)
-                }
-                (.., Some(timed)) => explain::clause(&timed.action),
-                (.., None) => format!("you gave the command “{command}”"),
-            };
-            self.changes.push((self.given - 1, clause.trim_end_matches('.').into()));
+        self.is_touched = true;
+        match instruction {
+            Instruction::Stage(Command::Request(client, _) | Command::Order(client, _)) => {
+                self.stage.prompt(Some(client))
+            }
+            // These end with an answer of their own.
+            Instruction::Attack(_) | Instruction::Provoke(..) => self.stage.stop_asking(),
+            _ => self.stage.prompt(None),
         }
         Ok(())
     }
@@ -218,39 +199,45 @@ impl Player {
         Ok(lines)
     }
 
-    /// Whether time passes. It stands still while the reader thinks, unless there is something to watch.
+    /// Whether time passes. It stands still until the reader acts, unless there is something to watch.
     pub(crate) fn is_moving(&self) -> bool {
-        let (clients, frame) = (self.sight().clients, self.frame());
         matches!(self.phase, Phase::Playing | Phase::Free)
-            || self.queue.first().is_some()
+            || self.is_touched
             || self.is_in_turn()
-            || clients.iter().any(|client| client.repeats)
-            || self.changed_at.is_some_and(|at| frame < at + AFTERMATH || !self.sight().is_quiet())
+            || self.stage.asking().is_active()
     }
 
     /// Whether everything that the reader has set in motion is over.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.sight().is_quiet() && (self.phase == Phase::Playing || self.queue.first().is_none())
+        let is_idle = self.queue.first().is_none() && !self.stage.asking().is_prompted();
+        self.sight().is_quiet() && (self.phase == Phase::Playing || is_idle)
     }
 
     /// Whether the script's claims may no longer hold.
     fn is_changed(&self) -> bool {
         let is_pinned = !self.sight().pins.all().is_empty() && self.contest.is_none();
         let is_pinned = is_pinned || self.variables.is_chosen();
-        self.changed_at.is_some() || is_pinned || self.phase == Phase::Free
+        self.is_touched || is_pinned || self.phase == Phase::Free
+    }
+
+    pub(crate) fn waits_for_button(&self) -> bool {
+        self.phase == Phase::Asking
+            && !(self.current().button.is_empty() && self.current().commands.is_empty())
+    }
+
+    /// Whether the script gives clients a purpose.
+    pub(crate) fn gives_orders(&self) -> bool {
+        self.current()
+            .commands
+            .iter()
+            .any(|it| matches!(Command::parse(&it.text), Ok(Command::Order(..))))
     }
 
     fn go(&mut self) {
-        if self.phase == Phase::Asking {
+        if self.waits_for_button() {
             self.phase = Phase::Playing;
             self.queue.append(self.current().commands.clone());
         }
-    }
-
-    fn take_over(&mut self) -> Result<(), ActionRefused> {
-        (self.phase, self.attack, self.ending) = (Phase::Free, None, None);
-        (self.queue, self.variables) = (Queue::default(), Variables::default());
-        self.stage.take_over()
     }
 
     fn current(&self) -> &Step {
@@ -270,7 +257,7 @@ impl Player {
         self.queue.append(self.current().preparation.clone());
         while !self.follow_commands()? {}
         self.phase = if self.current().is_free { Phase::Free } else { Phase::Asking };
-        self.ending = None;
+
         self.stage.begin_step();
         Ok(())
     }
@@ -292,10 +279,7 @@ impl Player {
                     break;
                 }
                 // The reader may have crashed the very node that this line crashes.
-                Err(_) if self.is_changed() => {
-                    self.is_derailed |= line.text.starts_with("check");
-                    Vec::new()
-                }
+                Err(_) if self.is_changed() => Vec::new(),
                 Err(error) => return Err(line.blame(&error)),
             };
             self.queue.finish_first();
@@ -328,6 +312,10 @@ impl Player {
         &self.variables
     }
 
+    pub(crate) fn sliders(&self) -> Vec<Slider> {
+        self.sight().sliders().all().into_iter().chain(self.variables.sliders()).collect()
+    }
+
     pub(crate) fn stage(&self) -> &Stage {
         &self.stage
     }
@@ -352,16 +340,8 @@ impl Player {
         self.given
     }
 
-    pub(crate) fn changes(&self) -> &[(usize, String)] {
-        &self.changes
-    }
-
     pub(crate) fn is_attacking(&self) -> bool {
         self.attack.is_some()
-    }
-
-    pub(crate) fn has_ended(&self) -> bool {
-        self.ending.is_some()
     }
 
     /// Turns a prepared step into a challenge. Messages that are under way stop, if the player may handle them.

@@ -12,11 +12,10 @@ mod observe;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, World};
 
-use crate::explain::news;
 use crate::run::clients::Activity;
 use crate::run::{
-    Checkers, Clients, Cluster, Commits, Faults, Handling, Knob, Loader, Members, Messages, Meter,
-    Pace, Pins, Purposes, Sight, Story,
+    Asking, Checkers, Client, Clients, Cluster, Commits, Extra, Faults, Handling, Knob, Loader,
+    Members, Messages, Meter, Pace, Pins, Purposes, Sight, Story,
 };
 use crate::script::condition::Conditions;
 use crate::view::diagram::raft_log::Logs;
@@ -27,6 +26,7 @@ use crate::view::twin::Twins;
 pub(crate) struct Stage {
     cluster: Cluster,
     clients: Clients,
+    asking: Asking,
     purposes: Purposes,
     messages: Messages,
     story: Story,
@@ -38,6 +38,7 @@ pub(crate) struct Stage {
     checkers: Option<Checkers>,
     faults: Faults,
     loader: Loader,
+    attacks: Option<(u16, u16)>,
     pins: Pins,
     pace: Pace,
     role: Role,
@@ -47,7 +48,7 @@ pub(crate) struct Stage {
 enum Role {
     Alone,
     Original(Box<Twin>),
-    /// Its clients only imitate those of the original, and nobody reads its story.
+    /// Its clients only imitate those of the original.
     Twin,
 }
 
@@ -56,26 +57,11 @@ struct Twin {
     stage: Stage,
     /// The slider in which it differs; `None` if it differs in its rules.
     knob: Option<&'static Knob>,
-    /// What is measured in both clusters.
-    quantity: Option<String>,
-    /// Whether the timeline shows where the runs have parted.
-    has_parted: bool,
-}
-
-impl Twin {
-    fn new(stage: Stage, knob: Option<&'static Knob>) -> Self {
-        Self { stage, knob, quantity: None, has_parted: false }
-    }
 }
 
 impl Role {
     fn is_twin(&self) -> bool {
         matches!(self, Self::Twin)
-    }
-
-    /// Beside a twin, the sentence compares the two clusters, and has no room for the forecast of a slider.
-    fn shows_forecasts(&self) -> bool {
-        matches!(self, Self::Alone)
     }
 }
 
@@ -85,6 +71,8 @@ impl Stage {
         Ok(Self {
             cluster: Cluster::new(pairs)?,
             clients: Clients::default(),
+            asking: Asking::default(),
+            attacks: None,
             purposes: Purposes::default(),
             messages: Messages::default(),
             story: Story::default(),
@@ -124,14 +112,15 @@ impl Stage {
             pins: &self.pins,
             faults: &self.faults,
             loader: &self.loader,
+            attacks: self.attacks,
             checkers: self.checkers.as_ref(),
         }
     }
 
     pub(crate) fn twins(&self) -> Option<Twins<'_>> {
         let Role::Original(twin) = &self.role else { return None };
-        let (knob, quantity) = (twin.knob, twin.quantity.as_deref());
-        Some(Twins { original: self.sight(), twin: twin.stage.sight(), knob, quantity })
+
+        Some(Twins { original: self.sight(), twin: twin.stage.sight(), knob: twin.knob })
     }
 
     pub(crate) fn conditions(&self) -> Conditions<'_> {
@@ -155,20 +144,9 @@ impl Stage {
         self.pace.frame()
     }
 
-    /// Leaves the cluster to the reader.
-    pub(crate) fn take_over(&mut self) -> Result<(), ActionRefused> {
-        self.pins = Pins::default();
-        self.story.forget_headline();
-        self.clients.stop_repeating();
-        self.cluster.setup.take_over();
-        self.steer_traffic()?;
-        self.complete_cast()
-    }
-
     /// Lets the generated clients use the keyspace that is shown, also in the twin.
     pub(crate) fn steer_traffic(&mut self) -> Result<(), ActionRefused> {
-        let news = self.cluster.steer_traffic()?;
-        self.tell(news);
+        self.cluster.steer_traffic()?;
         match &mut self.role {
             Role::Original(twin) => twin.stage.steer_traffic(),
             Role::Alone | Role::Twin => Ok(()),
@@ -183,7 +161,7 @@ impl Stage {
     /// Leaves out what would disturb or slow down an attack that nobody watches.
     pub(crate) fn begin_trial(&mut self) {
         self.role = Role::Alone;
-        self.clients.stop_repeating();
+        self.stop_asking();
     }
 
     /// Counts a frame in which no time passes.
@@ -195,7 +173,7 @@ impl Stage {
     pub(crate) fn begin_step(&mut self) {
         self.pace.set_frame(0);
         self.messages.begin_step();
-        self.story.begin_step(&self.cluster.world);
+        (self.story, self.attacks) = (Story::beginning(&self.cluster.world), None);
         self.meter = Meter::beginning(self.world().now());
         if let Role::Original(twin) = &mut self.role {
             twin.stage.begin_step();
@@ -245,8 +223,37 @@ impl Stage {
         self.world().next_due().into_iter().chain(self.purposes.next_due()).min()
     }
 
-    pub(crate) fn repeat_requests(&mut self) {
-        self.clients.repeat_requests(&self.cluster, self.pace.frame());
+    /// Notes an act of the reader, which may be a request of the client with this name.
+    pub(crate) fn prompt(&mut self, sender: Option<&str>) {
+        let asker =
+            self.asking.client(&self.clients).map(|index| self.clients[index].name.as_str());
+        self.asking.prompt(sender == asker);
+    }
+
+    pub(crate) fn stop_asking(&mut self) {
+        self.asking.prompt(true);
+    }
+
+    pub(crate) fn asking(&self) -> &Asking {
+        &self.asking
+    }
+
+    pub(crate) fn keep_asking(&mut self) {
+        let asker = self.asking.client(&self.clients).filter(|index| self.purposes.is_idle(*index));
+        // Heartbeats that are drawn never end.
+        let is_idle =
+            self.cluster.has(Extra::Heartbeats) && !self.clients.iter().any(Client::is_busy);
+        if self.asking.is_active()
+            && (is_idle || self.sight().is_quiet())
+            && self.asking.is_due(&self.cluster, asker.map(|index| &self.clients[index]))
+            && let Some(index) = asker
+        {
+            self.clients.ask_again(&self.cluster, index);
+        }
+    }
+
+    pub(crate) fn count_attacks(&mut self, attacks: Option<(u16, u16)>) {
+        self.attacks = attacks;
     }
 
     /// Moves requests and answers on by one frame, and delivers those that arrive.
@@ -255,9 +262,8 @@ impl Stage {
         for index in 0..self.clients.len() {
             match self.clients.tick(index) {
                 Some(Activity::Receiving(answer)) => {
-                    let news = self.clients.receive(index, &answer);
-                    let reason = self.tell(Some(news));
-                    self.clients.keep_reason(index, reason);
+                    self.clients.receive(index, &answer);
+                    self.tell(Some(answer.claim.clone()));
                 }
                 Some(Activity::Sending) => self.send(index),
                 _ => {}
@@ -280,7 +286,6 @@ impl Stage {
     }
 
     pub(crate) fn handle(&mut self, message: u64, handling: Handling) -> Result<(), ActionRefused> {
-        self.tell(news::of_handling(&self.sight(), message, handling));
         self.messages.gate.handle(&mut self.cluster.world, message, handling)
     }
 

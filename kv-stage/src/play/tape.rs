@@ -5,7 +5,7 @@
 //! checkpoints. In a free run, a command in the past begins a new branch and leaves the old one as it was.
 
 mod checkpoints;
-mod difference;
+
 mod draft;
 mod output;
 
@@ -70,8 +70,6 @@ pub struct Tape {
     goal: Option<Goal>,
     /// The commands and the length of the branch before sliders were held, which shifts them.
     unpinned: Option<(Vec<Input>, u32)>,
-    /// What kept the conclusion from holding, once that is known.
-    difference: Option<String>,
 }
 
 /// Where the tape is going.
@@ -116,7 +114,7 @@ impl Tape {
         Ok(self.restart(Vec::new(), None, Vec::new(), 0)?)
     }
 
-    /// What has been played up to the current frame.
+    /// What has been played on this branch, also beyond the current frame.
     #[must_use]
     pub fn recording(&self) -> Recording {
         Recording {
@@ -124,12 +122,12 @@ impl Tape {
             step: self.step,
             pins: self.pins.clone(),
             twin: self.twin.clone(),
-            inputs: self.current().inputs[..self.player.given()].to_vec(),
-            length: self.frame(),
+            inputs: self.current().inputs.clone(),
+            length: self.current().length,
         }
     }
 
-    /// A free run up to the current frame as the text of a lesson, for a teacher to add the words.
+    /// A free run as the text of a lesson, for a teacher to add the words.
     pub fn draft(&self) -> Result<String, LessonError> {
         draft::draft(self.recording())
     }
@@ -140,7 +138,7 @@ impl Tape {
         self.player.world()
     }
 
-    /// Carries out a command of the reader. `go` presses the button, and `take over` ends the script.
+    /// Carries out a command of the reader. `go` presses the button.
     pub fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
         let mut player = self.player.clone();
         let input =
@@ -158,31 +156,37 @@ impl Tape {
             }
         }
         self.branches[self.branch].inputs.push(input);
-        (self.player, self.goal, self.unpinned, self.difference) = (player, None, None, None);
+        (self.player, self.goal, self.unpinned) = (player, None, None);
         Ok(())
     }
 
     /// Holds a slider at a value from the beginning of the step, and goes to the outcome: see [`Self::work`].
+    ///
+    /// The reader's commands are given again. If there are none, the script plays.
     pub fn pin(&mut self, slider: &str, value: u64) -> Result<(), ActionRefused> {
-        let mut pins = self.pins.clone();
+        let (beginning, mut pins) = (&self.beginnings[self.step], self.pins.clone());
+        let is_as_written = beginning
+            .sliders()
+            .iter()
+            .any(|it| it.name == slider && it.values[it.position].0 == value);
         pins.retain(|(name, _)| name != slider);
-        pins.push((slider.into(), value));
-        let branch = self.current();
+        pins.extend(
+            (!is_as_written || beginning.phase() == Phase::Free).then(|| (slider.into(), value)),
+        );
         let (mut inputs, mut length) =
-            self.unpinned.clone().unwrap_or_else(|| (branch.inputs.clone(), branch.length));
-        if self.beginnings[self.step].phase() == Phase::Asking {
-            // However long the reader thought, only what they did matters.
-            if inputs.iter().all(|input| input.command == GO) {
-                inputs.clear();
-            }
-            length = inputs.last().map_or(0, |input| input.frame);
-            if inputs.iter().all(|input| input.command != GO) {
-                inputs.push(Input { frame: length, command: GO.into(), waited: length > 0 });
-            }
+            self.unpinned.clone().unwrap_or_else(|| self.current().condensed());
+        if beginning.waits_for_button() && inputs.iter().all(|input| input.command == GO) {
+            (inputs, length) = (vec![Input { frame: 0, command: GO.into(), waited: false }], 0);
         }
         self.restart(pins, self.twin.clone(), inputs.clone(), length)?;
         (self.unpinned, self.goal) = (Some((inputs, length)), Some(Goal::Outcome(0)));
         Ok(())
+    }
+
+    /// Plays the script from its beginning: with the sliders that the reader holds, but without the reader's commands.
+    pub fn play_script(&mut self) -> Result<(), ActionRefused> {
+        self.restart(self.pins.clone(), self.twin.clone(), Vec::new(), 0)?;
+        self.act(GO)
     }
 
     /// Gives the run a twin from its beginning, or ends the twin. Call [`Self::work`] until it has caught up.
@@ -318,7 +322,6 @@ impl Tape {
             branch: 0,
             goal: None,
             unpinned: None,
-            difference: None,
         }
     }
 
@@ -341,8 +344,7 @@ impl Tape {
         let mut player = self.beginnings[self.step].clone();
         player.suppose(&pins, twin.as_ref())?;
         (self.branches, self.branch) = (vec![Branch::new(&player, inputs, length)], 0);
-        (self.player, self.pins, self.twin, self.goal, self.difference) =
-            (player, pins, twin, None, None);
+        (self.player, self.pins, self.twin, self.goal) = (player, pins, twin, None);
         self.give_inputs();
         Ok(())
     }

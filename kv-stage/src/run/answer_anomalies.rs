@@ -1,71 +1,23 @@
 //! Whether anything is wrong with an answer.
 
 use bytes::Bytes;
-use kv_core::model::error::RequestError;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
-use kv_core::model::time::Mono;
 use kv_sim::{OperationRecord, Verb, World};
-
-/// What is wrong with an answer, if anything.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Finding {
-    Fine,
-    /// There is no answer yet.
-    Waiting,
-    /// A read misses a write that some client knew of before the read was sent.
-    Old,
-    /// The request changed nothing.
-    Refused,
-    /// The client cannot know whether its request was carried out.
-    Unknown,
-    /// The answer took longer than any does on the network that the run began with.
-    Late,
-}
-
-/// The most messages that an answer waits for in a row: a round trip each to forward, read, repair and write.
-const HOPS_MAX: u64 = 8;
-
-pub(crate) fn finding(world: &World, record: &OperationRecord) -> Finding {
-    match &record.outcome {
-        None => Finding::Waiting,
-        Some((_, Err(RequestError::Unknown(_)))) => Finding::Unknown,
-        Some((_, Err(_) | Ok(Reply::Strong(StrongReply::Unmet { .. })))) => Finding::Refused,
-        Some(_) if missed_write(world, record).is_some() => Finding::Old,
-        Some(_) if is_overdue(world, record) => Finding::Late,
-        Some(_) => Finding::Fine,
-    }
-}
-
-/// Whether an answer was late, or will be if it still comes.
-pub(crate) fn is_overdue(world: &World, record: &OperationRecord) -> bool {
-    let hop = world.config().network.latency_max.0 + world.config().sync.0;
-    let end = record.outcome.as_ref().map_or_else(|| world.now(), |(at, _)| *at);
-    (end - record.called).0 > HOPS_MAX * hop
-}
 
 pub(crate) fn is_read(record: &OperationRecord) -> bool {
     matches!(record.operation.verb(), Verb::Get | Verb::Watch(..))
 }
 
-/// A write that an answer should have included.
-pub(crate) struct MissedWrite<'a> {
-    /// `None` for a delete.
-    pub(crate) value: Option<&'a Bytes>,
-    /// The write itself, or a read that returned it.
-    pub(crate) witness: &'a OperationRecord,
-    /// When the witness was answered.
-    pub(crate) known: Mono,
-}
-
 /// The latest acknowledged write that a read misses, or else one that an earlier read has returned.
+/// A delete has no value.
 pub(crate) fn missed_write<'a>(
     world: &'a World,
     record: &OperationRecord,
-) -> Option<MissedWrite<'a>> {
+) -> Option<Option<&'a Bytes>> {
     let Some((_, Ok(answer))) = record.outcome.as_ref().filter(|_| is_read(record)) else {
         return None;
     };
@@ -75,8 +27,7 @@ pub(crate) fn missed_write<'a>(
         if *known > record.called || witness.operation.key() != record.operation.key() {
             continue;
         }
-        if let Some(value) = unseen(answer, reply, witness) {
-            let missed = MissedWrite { value, witness, known: *known };
+        if let Some(missed) = unseen(answer, reply, witness) {
             if is_read(witness) { read = read.or(Some(missed)) } else { written = Some(missed) }
         }
     }

@@ -24,7 +24,8 @@ use self::tenure::Tenure;
 use super::clients::Clients;
 use super::cluster::Cluster;
 use super::messages::Messages;
-use crate::words::{name, names, text};
+use crate::claim::Violation;
+use crate::words::text;
 
 const ELECTION_SAFETY: &str = "election_safety";
 const LEADER_COMPLETENESS: &str = "leader_completeness";
@@ -37,10 +38,10 @@ const HISTORY_PAUSE: Micros = Micros::from_millis(5_000);
 
 #[derive(Clone, Default)]
 pub(crate) struct Checkers {
-    /// A challenge may be about a property that the store does not guarantee, and tells of its goal itself.
+    /// A challenge may be about a property that the store does not guarantee.
     is_challenge: bool,
-    /// The names of the broken properties, each with a sentence on the evidence.
-    broken: Vec<(&'static str, String)>,
+    /// The names of the broken properties, each with its evidence unless the answers of clients show it.
+    broken: Vec<(&'static str, Option<Violation>)>,
     /// What had ended when the history was last checked: a number of operations, or the time of an answer.
     ended: u64,
     /// When the saved writes are next looked for, except in a challenge.
@@ -55,18 +56,17 @@ pub(crate) struct Checkers {
     tenure: Tenure,
 }
 
-/// The evidence against a property; `None` if it has held so far.
-pub(crate) fn violation<'a>(
-    checkers: Option<&'a Checkers>,
+pub(crate) fn is_broken(
+    checkers: Option<&Checkers>,
     property: &str,
-) -> Result<Option<&'a String>, ActionRefused> {
+) -> Result<bool, ActionRefused> {
     let is_own =
         [ELECTION_SAFETY, LEADER_COMPLETENESS, STABLE_LEADER, DURABILITY].contains(&property);
     match checkers {
         _ if !is_own && Property::of_name(property).is_none() => {
             refuse(format!("there is no checker named {property}"))
         }
-        Some(checkers) => Ok(checkers.evidence(property)),
+        Some(checkers) => Ok(checkers.has_found(property)),
         None => refuse(
             "checkers run only after `without`, and during the moves and the attacks of a challenge",
         ),
@@ -87,8 +87,8 @@ impl Checkers {
     }
 
     /// The evidence against the first property that was broken.
-    pub(crate) fn first_evidence(&self) -> Option<&String> {
-        self.broken.first().map(|(_, evidence)| evidence)
+    pub(crate) fn first_evidence(&self) -> Option<&Violation> {
+        self.broken.iter().find_map(|(_, evidence)| evidence.as_ref())
     }
 
     /// Checks all properties, unless nothing has happened since the last call. Returns the evidence that is news.
@@ -97,7 +97,7 @@ impl Checkers {
         cluster: &Cluster,
         messages: &Messages,
         clients: &Clients,
-    ) -> Vec<String> {
+    ) -> Vec<Violation> {
         let (now, known) =
             ((cluster.world.steps(), cluster.world.actions().len()), self.broken.len());
         // A history with generated clients is too long to check after each of their requests.
@@ -118,8 +118,7 @@ impl Checkers {
                 Keyspace::Causal => {}
             }
         }
-        let news = self.broken[known..].iter().filter(|_| !self.is_challenge);
-        news.map(|(_, evidence)| evidence.clone()).collect()
+        self.broken[known..].iter().filter_map(|(_, evidence)| evidence.clone()).collect()
     }
 
     fn check_history(&mut self, cluster: &Cluster) {
@@ -131,9 +130,8 @@ impl Checkers {
                 && (is_challenge || it.is_guaranteed(overlap))
         };
         for property in Property::ALL.into_iter().filter(can_check) {
-            if let Some(violation) = property.check(&history.operations(property)).violation() {
-                let evidence = format!("The answers violate “{}”.", violation.guarantee);
-                self.report(property.name(), evidence);
+            if property.check(&history.operations(property)).violation().is_some() {
+                self.report(property.name(), None);
             }
         }
     }
@@ -159,8 +157,7 @@ impl Checkers {
                 |node| !world.is_up(node) && world.is_on_disk(node, key, *dot);
             if !cluster.nodes().any(is_running_with_it) && !cluster.nodes().any(would_start_with_it)
             {
-                let evidence =
-                    format!("“{}” was saved, but no server has it any more.", text(value));
+                let evidence = Some(Violation::LostWrite(text(value)));
                 self.report(DURABILITY, evidence);
             }
         }
@@ -172,7 +169,7 @@ impl Checkers {
             (self.leaders, self.committed, self.tenure) = Default::default();
         }
         if let Some(evidence) = self.tenure.follow(cluster) {
-            self.report(STABLE_LEADER, evidence);
+            self.report(STABLE_LEADER, Some(evidence));
         }
         for node in cluster.nodes() {
             let Some(group) = cluster.world.node(node).and_then(|it| it.raft_group(id)) else {
@@ -189,27 +186,30 @@ impl Checkers {
             }
             let (first, term) = (*self.leaders.entry(view.term).or_insert(node), view.term.0);
             if first != node {
-                let both = names(&[first, node]);
-                self.report(ELECTION_SAFETY, format!("{both} were both elected in term {term}."));
+                self.report(
+                    ELECTION_SAFETY,
+                    Some(Violation::TwoLeaders { nodes: [first, node], term }),
+                );
             }
             let mut earlier = self.committed.range(..view.term).map(|(_, entry)| *entry);
             if let Some(lost) =
                 earlier.find(|it| it.index > view.base.index && log.term(it.index) != Some(it.term))
             {
-                let (leader, index) = (name(node), lost.index.0);
-                let evidence = format!(
-                    "{leader} leads term {term} without the entry that was committed at index {index}."
-                );
+                let evidence = Some(Violation::LostCommit {
+                    leader: node,
+                    index: lost.index.0,
+                    term: lost.term.0,
+                });
                 self.report(LEADER_COMPLETENESS, evidence);
             }
         }
     }
 
-    fn report(&mut self, property: &'static str, evidence: String) {
-        self.broken.extend(self.evidence(property).is_none().then_some((property, evidence)));
+    fn report(&mut self, property: &'static str, evidence: Option<Violation>) {
+        self.broken.extend((!self.has_found(property)).then_some((property, evidence)));
     }
 
-    fn evidence(&self, property: &str) -> Option<&String> {
-        self.broken.iter().find(|(name, _)| *name == property).map(|(_, evidence)| evidence)
+    fn has_found(&self, property: &str) -> bool {
+        self.broken.iter().any(|(name, _)| *name == property)
     }
 }

@@ -4,9 +4,8 @@ use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused};
 
 use super::cluster::Cluster;
-use super::story::{News, Topic};
-use crate::scene::{State, Tone};
-use crate::words::names;
+use crate::claim::Claim;
+use crate::scene::State;
 
 /// The actions that stop a node that runs, or start any other.
 pub(crate) fn power(cluster: &Cluster, node: u16) -> Vec<Action> {
@@ -31,10 +30,10 @@ pub(crate) fn time_out(cluster: &Cluster, node: u16) -> Result<Action, ActionRef
 }
 
 /// Cuts a link in both directions, or reconnects it. All other links stay as they are.
-pub(crate) fn toggle(cluster: &mut Cluster, a: u16, b: u16) -> Result<News, ActionRefused> {
+pub(crate) fn toggle(cluster: &mut Cluster, a: u16, b: u16) -> Result<Claim, ActionRefused> {
     let (own, others): (Vec<_>, Vec<_>) =
         cluster.cuts().into_iter().partition(|cut| [(a, b), (b, a)].contains(cut));
-    let (first, was_cut) = (cluster.world.actions().len(), !own.is_empty());
+    let was_cut = !own.is_empty();
     let mut since_healed =
         cluster.world.actions().iter().rev().take_while(|it| it.action != Action::Heal);
     let cut = |(from, to)| Action::Cut { from, to };
@@ -52,7 +51,5 @@ pub(crate) fn toggle(cluster: &mut Cluster, a: u16, b: u16) -> Result<News, Acti
     for action in actions {
         cluster.world.act(action)?;
     }
-    let verb = if was_cut { "repaired" } else { "cut" };
-    let sentence = format!("The cable between {} was {verb}.", names(&[a, b]));
-    Ok(News::new(Topic::Action(first), Tone::Plain.word(format!("cable {verb}")), sentence))
+    Ok(Claim::Cable { ends: (a, b), is_cut: !was_cut, is_one_way: false })
 }

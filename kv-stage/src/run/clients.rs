@@ -6,12 +6,10 @@ use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, ClientOperation, OperationRecord, World};
 
 use super::answer::{Answer, request_word};
-use super::answer_anomalies::{Finding, is_overdue, is_read};
+use super::answer_anomalies::is_read;
 use super::cluster::Cluster;
-use super::explanation::Explanation;
-use super::story::{News, Topic};
-use crate::scene::{Device, Reason, State, Word};
-use crate::words::{first_word, name};
+use crate::scene::{Device, State, Word};
+use crate::words::{called, first_word, name};
 
 /// The most clients that fit on the stage.
 pub(crate) const CLIENTS_MAX: usize = 4;
@@ -20,8 +18,6 @@ pub(crate) const CLIENTS_MAX: usize = 4;
 const FIRST_ID: u16 = 1_000;
 /// How many frames a message takes between a client and its node.
 const HOP: u32 = 36;
-/// How many frames a client rests before it repeats its request.
-const REST: u32 = 60;
 /// How many answers of a client are remembered.
 const ANSWERS_MAX: usize = 20;
 
@@ -31,15 +27,11 @@ pub(crate) struct Client {
     /// `None` sends each request as a new client.
     pub(crate) id: Option<u16>,
     node: u16,
-    /// Whether it repeats its request while the reader thinks.
-    pub(crate) repeats: bool,
     request: Option<ClientOperation>,
     /// The answer to its latest request, or to the one before while it repeats that.
     pub(crate) answer: Option<Rc<Answer>>,
     /// Its latest answers, oldest first.
     pub(crate) answers: Vec<Rc<Answer>>,
-    /// Why it got its latest answer.
-    pub(crate) reason: Option<Rc<Reason>>,
     activity: Activity,
     /// For how many frames it has been doing that.
     frames: u32,
@@ -58,6 +50,15 @@ pub(crate) enum Activity {
 impl Client {
     pub(crate) fn told(&self) -> Option<&Word> {
         self.answer.as_ref().map(|answer| &answer.word)
+    }
+
+    pub(crate) fn called(&self) -> String {
+        called(&self.name)
+    }
+
+    /// The value of its latest request.
+    pub(crate) fn value(&self) -> Option<&bytes::Bytes> {
+        self.request.as_ref()?.value()
     }
 
     pub(crate) fn is_busy(&self) -> bool {
@@ -82,11 +83,6 @@ impl Client {
         world.operations_since(number).next().filter(|record| record.number == number)
     }
 
-    /// The operation for which it has been waiting for too long.
-    pub(crate) fn overdue<'a>(&self, world: &'a World) -> Option<&'a OperationRecord> {
-        self.awaited(world).filter(|it| it.outcome.is_none() && is_overdue(world, it))
-    }
-
     pub(crate) fn device(&self) -> Device {
         let progress = self.frames.min(HOP) * 1_000 / HOP;
         Device {
@@ -94,7 +90,6 @@ impl Client {
             node: self.node,
             told: self.told().cloned(),
             note: match &self.answer {
-                Some(_) if self.is_busy() => "asking again…".into(),
                 Some(answer) => answer.note.clone(),
                 None if self.is_busy() => "waiting…".into(),
                 None => String::new(),
@@ -110,14 +105,6 @@ impl Client {
         }
     }
 
-    /// What a sentence calls it: "the phone", but "Ann".
-    pub(crate) fn called(&self) -> String {
-        match self.name.starts_with(|first: char| first.is_ascii_uppercase()) {
-            true => self.name.clone(),
-            false => format!("the {}", self.name),
-        }
-    }
-
     /// Like a real one, a client whose connection is refused tries the next node.
     fn leave_dead_node(&mut self, cluster: &Cluster) {
         let listens = |node: &u16| matches!(cluster.state(*node), State::Up | State::Frozen);
@@ -130,12 +117,7 @@ impl Client {
     }
 
     /// What it does next, if it has waited for an operation that has now ended. A twin's client may not retry.
-    pub(crate) fn after_waiting(
-        &self,
-        cluster: &Cluster,
-        may_retry: bool,
-        explain: &dyn Fn(&OperationRecord) -> Explanation,
-    ) -> Option<Activity> {
+    pub(crate) fn after_waiting(&self, cluster: &Cluster, may_retry: bool) -> Option<Activity> {
         let Activity::Waiting(_) = self.activity else { return None };
         Some(match self.awaited(&cluster.world) {
             // The world has forgotten the operation among too many others.
@@ -143,9 +125,7 @@ impl Client {
             Some(record) if may_retry && is_repeated_elsewhere(cluster, record) => {
                 Activity::Sending
             }
-            Some(record) => {
-                Activity::Receiving(Answer::new(cluster, &self.called(), record, explain)?.into())
-            }
+            Some(record) => Activity::Receiving(Answer::new(cluster, &self.name, record)?.into()),
         })
     }
 }
@@ -175,18 +155,6 @@ impl Clients {
 
     pub(crate) fn named(&self, name: &str) -> Result<&Client, ActionRefused> {
         Ok(&self.0[self.index_of(name)?])
-    }
-
-    /// What a sentence calls the client with this number.
-    pub(crate) fn called(&self, id: Option<u16>) -> String {
-        let client = self.0.iter().find(|client| client.id == id);
-        let client = client.or_else(|| self.0.get(client_of(id)?));
-        client.map_or_else(|| "another client".into(), Client::called)
-    }
-
-    /// Whether a client is in the middle of a request that it repeats.
-    pub(crate) fn is_repeating(&self, name: &str) -> bool {
-        self.0.iter().any(|client| client.name == name && client.repeats && client.is_busy())
     }
 
     /// Connects the clients of one node to another.
@@ -244,14 +212,12 @@ impl Clients {
         Ok(())
     }
 
-    pub(crate) fn repeat_requests(&mut self, cluster: &Cluster, frame: u32) {
-        for client in self.0.iter_mut().filter(|client| client.repeats && !client.is_busy()) {
-            client.frames += 1;
-            if client.frames >= REST || frame == 0 {
-                client.begin(Activity::Sending);
-            }
+    /// Lets a client read by itself. Its last answer stays until the new one comes.
+    pub(crate) fn ask_again(&mut self, cluster: &Cluster, index: usize) {
+        let Client { name, answer, .. } = self.0[index].clone();
+        if self.request(cluster, &name, "look").is_ok() {
+            self.0[index].answer = answer;
         }
-        self.leave_dead_nodes(cluster);
     }
 
     pub(crate) fn leave_dead_nodes(&mut self, cluster: &Cluster) {
@@ -264,14 +230,6 @@ impl Clients {
     pub(crate) fn reach(&mut self, index: usize, cluster: &Cluster) -> u16 {
         self.0[index].leave_dead_node(cluster);
         self.0[index].node
-    }
-
-    pub(crate) fn start_repeating(&mut self, index: usize) {
-        self.0[index].repeats = true;
-    }
-
-    pub(crate) fn stop_repeating(&mut self) {
-        self.0.iter_mut().for_each(|client| client.repeats = false);
     }
 
     pub(crate) fn forget_requests(&mut self) {
@@ -313,20 +271,12 @@ impl Clients {
     }
 
     /// Hands an answer to its client.
-    pub(crate) fn receive(&mut self, index: usize, answer: &Rc<Answer>) -> News {
+    pub(crate) fn receive(&mut self, index: usize, answer: &Rc<Answer>) {
         let client = &mut self.0[index];
         client.answer = Some(answer.clone());
         client.answers.push(answer.clone());
         client.answers.drain(..client.answers.len().saturating_sub(ANSWERS_MAX));
         client.begin(Activity::Idle);
-        let slow = if answer.finding == Finding::Late { ", slow" } else { "" };
-        let label = answer.word.tone.word(format!("{}: {}{slow}", client.name, answer.word.text));
-        News::new(Topic::General, label, answer.sentence.clone())
-            .because(answer.explanation.clone())
-    }
-
-    pub(crate) fn keep_reason(&mut self, index: usize, reason: Option<Rc<Reason>>) {
-        self.0[index].reason = reason;
     }
 }
 
@@ -335,12 +285,6 @@ fn is_repeated_elsewhere(cluster: &Cluster, record: &OperationRecord) -> bool {
     let is_lost = matches!(record.outcome, Some((_, Err(_)))) && !cluster.world.is_up(record.node);
     let may_repeat = is_read(record) && !cluster.setup.clients_stay;
     is_lost && may_repeat && cluster.awake().next().is_some()
-}
-
-/// The index of the client that has sent a request for its purpose under this number.
-pub(crate) fn client_of(id: Option<u16>) -> Option<usize> {
-    let offset = id?.checked_sub(ClientOperation::FIRST_CAREFUL_CLIENT)?;
-    Some(usize::from(offset / 2)).filter(|index| *index < CLIENTS_MAX)
 }
 
 #[cfg(test)]

@@ -100,11 +100,6 @@ impl Cluster {
         self.nodes().filter(|node| self.is_awake(*node))
     }
 
-    /// The index of the action that was just carried out.
-    pub(crate) fn latest_action(&self) -> usize {
-        self.world.actions().len() - 1
-    }
-
     /// How much longer a node waits for its leader.
     pub(crate) fn time_left(&self, node: u16, group: &GroupView) -> Option<Micros> {
         let deadline = self.world.clocks(node)?.truth(group.deadline?);

@@ -2,14 +2,12 @@
 
 use kv_core::model::id::{GroupId, Index};
 use kv_core::model::message::raft::{Entry, Payload};
-use kv_core::model::time::Mono;
-use kv_core::raft::{GroupView, RaftRole};
+use kv_core::raft::RaftRole;
 use kv_core::strong::{self, Summary};
 
 use super::cluster::Cluster;
-use super::story::{News, Topic};
-use crate::scene::Tone;
-use crate::words::{membership, name, names, text};
+use crate::claim::Claim;
+use crate::words::{membership, text};
 
 /// How many commits are remembered.
 const COMMITS_MAX: usize = 50;
@@ -18,25 +16,17 @@ const COMMITS_MAX: usize = 50;
 pub(crate) struct Commits {
     /// The group of the shown key, and the highest commit index that any of its replicas has had.
     reached: Option<(GroupId, Index)>,
-    latest: Vec<Commit>,
-}
-
-#[derive(Clone)]
-pub(crate) struct Commit {
-    pub(crate) at: Mono,
-    pub(crate) node: u16,
-    pub(crate) value: String,
-    pub(crate) index: Index,
+    latest: Vec<String>,
 }
 
 impl Commits {
-    /// The latest commits, oldest first.
-    pub(crate) fn latest(&self) -> &[Commit] {
+    /// The values of the latest commits, oldest first.
+    pub(crate) fn latest(&self) -> &[String] {
         &self.latest
     }
 
     /// Looks for new commits, and tells of the last one.
-    pub(crate) fn follow(&mut self, cluster: &Cluster) -> Option<News> {
+    pub(crate) fn follow(&mut self, cluster: &Cluster) -> Option<Claim> {
         let Some(id) = cluster.group_id() else {
             self.reached = None;
             return None;
@@ -48,42 +38,12 @@ impl Commits {
         let (log, mut news) = (cluster.world.node(node)?.raft_group(id)?.log(), None);
         for entry in log.from(Index(before.0 + 1)).take_while(|it| it.id.index <= view.commit) {
             let (value, true) = entry_label(entry, cluster) else { continue };
-            let sentence = describe(cluster, (node, &view), entry, &value);
-            let label = Tone::Plain.word(format!("{value} committed"));
-            news = Some(News::new(Topic::Background, label, sentence));
-            self.latest.push(Commit {
-                at: cluster.world.now(),
-                node,
-                value,
-                index: entry.id.index,
-            });
+            news = Some(Claim::Committed { node, value: value.clone(), index: entry.id.index.0 });
+            self.latest.push(value);
         }
         self.latest.drain(..self.latest.len().saturating_sub(COMMITS_MAX));
         news.filter(|_| !cluster.shows_generated_key())
     }
-}
-
-/// Says on what grounds a node has committed an entry.
-fn describe(
-    cluster: &Cluster,
-    (node, view): (u16, &GroupView),
-    entry: &Entry,
-    value: &str,
-) -> String {
-    let (me, index) = (name(node), entry.id.index);
-    let committed = format!("{me} committed “{value}” at index {}", index.0);
-    if view.role != RaftRole::Leader {
-        return format!("{committed}.");
-    }
-    let peers = view.peers.iter().filter(|it| it.matched >= index).map(|it| it.replica.node);
-    let own = (view.durable >= index).then_some(view.me.node);
-    let holders = names(&cluster.indices(&peers.chain(own).collect::<Vec<_>>()));
-    let log = cluster.world.node(node).and_then(|it| it.raft_group(view.group)).map(|it| it.log());
-    let term = log.and_then(|log| log.term(view.commit)).filter(|term| *term < view.term);
-    let remark = term.map_or_else(String::new, |_| {
-        format!(" No entry of its own term {} was committed with it.", view.term.0)
-    });
-    format!("{committed}, knowing that {holders} had it.{remark}")
 }
 
 /// What an entry says, and whether it writes a key that is shown.

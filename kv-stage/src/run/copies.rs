@@ -14,9 +14,10 @@ use kv_core::raft::{GroupView, RaftRole};
 use kv_sim::{Action, OperationRecord};
 
 use super::cluster::Cluster;
+use crate::claim::Claim;
 use crate::lists::distinct;
-use crate::scene::{State, Tone, Word};
-use crate::words::{joined, listed, names, sentence, text};
+use crate::scene::{Tone, Word};
+use crate::words::text;
 
 impl Cluster {
     /// The values of a node as they are drawn. Without their keys, those of several keys would look like siblings.
@@ -181,29 +182,15 @@ impl Cluster {
     }
 
     /// Says who holds what.
-    pub(crate) fn situation(&self) -> String {
-        let mut groups: Vec<(String, Vec<u16>)> = Vec::new();
+    pub(crate) fn copies(&self) -> Claim {
+        let mut groups: Vec<(Vec<u16>, Vec<String>)> = Vec::new();
         for node in self.nodes() {
-            let what = match self.labelled_chips(node) {
-                _ if self.state(node) == State::Down => "no power".into(),
-                chips if chips.is_empty() => continue,
-                chips if self.setup.keys.len() > 1 => {
-                    listed(&chips.iter().map(|it| format!("“{}”", it.text)).collect::<Vec<_>>())
-                }
-                chips => format!("“{}”", joined(chips).text),
-            };
-            match groups.iter_mut().find(|(other, _)| *other == what) {
-                Some((_, nodes)) => nodes.push(node),
-                None => groups.push((what, vec![node])),
+            let values: Vec<_> = self.chips(node).into_iter().map(|chip| chip.text).collect();
+            match groups.iter_mut().find(|(_, others)| *others == values) {
+                Some((nodes, _)) => nodes.push(node),
+                None => groups.extend((!values.is_empty()).then(|| (vec![node], values))),
             }
         }
-        let clauses = groups.iter().map(|(what, nodes)| {
-            format!("{} {} {what}", names(nodes), if nodes.len() == 1 { "has" } else { "have" })
-        });
-        match clauses.collect::<Vec<_>>().join("; ") {
-            all if !all.is_empty() => sentence(&all),
-            _ if self.setup.keys.is_empty() => String::new(),
-            _ => format!("Nothing is stored under “{}”.", self.setup.keys.join("” or “")),
-        }
+        Claim::Copies(groups)
     }
 }

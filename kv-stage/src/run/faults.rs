@@ -9,7 +9,7 @@ use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, World};
 
 use super::cluster::Cluster;
-use super::story::News;
+use crate::claim::Claim;
 use crate::scene::{Offer, State};
 use crate::words::name;
 
@@ -20,7 +20,7 @@ pub(crate) struct Fault {
     pub(crate) label: &'static str,
     /// The action that injects it. That of a flipped bit depends on the files.
     action: &'static str,
-    expectation: &'static str,
+    pub(crate) help: &'static str,
     /// The label of the button that provokes it, and its commands.
     provocation: (&'static str, &'static [&'static str]),
 }
@@ -51,70 +51,70 @@ pub(crate) const FAULTS: [Fault; 10] = [
         name: "fast",
         label: "fast clock",
         action: "drift {n} fast=100000",
-        expectation: "The clock of {n} now runs 10 % fast. Its timeouts will end early.",
+        help: "The clock runs 10 % fast, so timeouts end early.",
         provocation: TIMEOUT,
     },
     Fault {
         name: "slow",
         label: "slow clock",
         action: "drift {n} slow=100000",
-        expectation: "The clock of {n} now runs 10 % slow. Its timeouts will end late.",
+        help: "The clock runs 10 % slow, so timeouts end late.",
         provocation: TIMEOUT,
     },
     Fault {
         name: "ahead",
         label: "clock ahead",
         action: "jump {n} ahead=1h",
-        expectation: "The clock of {n} jumped an hour ahead. It will notice, and no key should expire early.",
+        help: "The clock jumps an hour ahead.",
         provocation: EXPIRY,
     },
     Fault {
         name: "behind",
         label: "clock behind",
         action: "jump {n} back=1h",
-        expectation: "The clock of {n} jumped an hour back. It will notice, and keys should live as long as ever.",
+        help: "The clock jumps an hour back.",
         provocation: EXPIRY,
     },
     Fault {
         name: "slow_disk",
         label: "slow disk",
         action: "slow {n} 250ms",
-        expectation: "Each sync on {n} now takes 250 ms. Writes that wait for its disk will be slow.",
+        help: "Each sync takes 250 ms.",
         provocation: WRITE,
     },
     Fault {
         name: "failing_sync",
         label: "failing sync",
         action: "failsync {n}",
-        expectation: "The next sync on {n} will fail. It will halt rather than guess what is on its disk.",
+        help: "The next sync fails.",
         provocation: WRITE,
     },
     Fault {
         name: "full",
         label: "full disk",
         action: "fill {n} free=0",
-        expectation: "The disk of {n} is now full. It will refuse writes once its log needs another file.",
+        help: "The disk has no room for another file of the log.",
         provocation: FILL,
     },
     Fault {
         name: "no_files",
         label: "no new files",
         action: "exhaust {n}",
-        expectation: "{n} can no longer create files. It cannot flush, and will refuse writes once its memory is full.",
+        help: "The server cannot create files, so it cannot flush.",
         provocation: FILL,
     },
     Fault {
         name: "misread",
         label: "misread",
         action: "misread {n}",
-        expectation: "The next read of a table on {n} will return the wrong bytes. A checksum should catch that.",
+        help: "The next read of a table returns the wrong bytes.",
         provocation: ("Read the tables of {n}", &["reread {n}"]),
     },
     Fault {
         name: "flip",
         label: "flipped bit",
         action: "",
-        expectation: "A bit flipped on the disk of {n}. A checksum should catch it at the next read.",
+        help: "One bit of a table changes.",
         provocation: (
             "Restart {n} and read everything",
             &["power {n}", "power {n}", "run 2s", "reread {n}"],
@@ -137,14 +137,13 @@ pub(crate) struct Faults {
 }
 
 impl Faults {
-    /// Returns what the reader should expect.
     pub(crate) fn inject(
         &mut self,
         cluster: &mut Cluster,
         node: u16,
         fault: &Fault,
         file: Option<&str>,
-    ) -> Result<News, ActionRefused> {
+    ) -> Result<Claim, ActionRefused> {
         let n = name(node);
         cluster.world.act(match fault.action {
             "" => flip(cluster, node, file.map(number).transpose()?)?,
@@ -152,8 +151,7 @@ impl Faults {
         })?;
         let label = fault.provocation.0.replace("{n}", &n);
         self.provocation = Some(Offer { label, command: format!("provoke {n} {}", fault.name) });
-        let expectation = fault.expectation.replace("{n}", &n);
-        Ok(News::of_latest_action(cluster, &format!("{n}: {}", fault.label), expectation))
+        Ok(Claim::Fault(node, fault.label))
     }
 
     /// The commands that make a fault show its effect.
@@ -173,19 +171,14 @@ impl Faults {
         world.act(Action::Free { node })
     }
 
-    /// What the reader could try next: to provoke the latest fault, to repair all, or to cause one that matters.
+    /// What the reader could try next: to provoke the latest fault, or to repair what one click would not.
     pub(crate) fn offer(&self, cluster: &Cluster) -> Option<Offer> {
-        if self.provocation.is_some() {
-            return self.provocation.clone();
-        }
-        if !faulty_nodes(cluster).is_empty() || !cluster.cuts().is_empty() {
-            return Some(Offer { label: "Repair everything".into(), command: "repair".into() });
-        }
-        let (n, role) = match cluster.leader() {
-            Some(leader) => (name(leader), "the leader, "),
-            None => (name(*cluster.owners().last()?), ""),
+        let is_needed = || {
+            cluster.cuts().len() > 2
+                || faulty_nodes(cluster).iter().any(|it| cluster.state(*it) != State::Down)
         };
-        Some(Offer { label: format!("Pull the plug on {role}{n}"), command: format!("power {n}") })
+        let repair = || Offer { label: "Repair all".into(), command: "repair".into() };
+        self.provocation.clone().or_else(|| is_needed().then(repair))
     }
 }
 

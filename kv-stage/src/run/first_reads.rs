@@ -1,5 +1,4 @@
-//! Follows the read with which an eventual write begins. It would distract on the stage, but it takes time, so the
-//! space-time diagram needs it.
+//! Follows the read with which an eventual write begins. It is drawn, but never waits for the player of a challenge.
 
 use kv_core::model::Keyspace;
 use kv_core::model::message::eventual::EventualMessage;
@@ -8,7 +7,7 @@ use kv_sim::{InFlight, World};
 
 use super::cluster::Cluster;
 use crate::scene::{Tone, Word};
-use crate::words::{joined, text};
+use crate::words::joined;
 
 /// How many of these messages are remembered.
 const MESSAGES_MAX: usize = 24;
@@ -33,7 +32,7 @@ impl FirstReads {
         };
         let (id, word) = match message {
             EventualMessage::Fetch { correlation, key, .. } if **key == *cluster.key() => {
-                (correlation, Tone::Plain.word(format!("{}?", text(key))))
+                (correlation, Tone::Plain.word("read first"))
             }
             EventualMessage::Fetched { correlation, object: Ok(object), .. }
                 if was_asked(correlation) =>

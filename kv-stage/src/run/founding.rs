@@ -1,13 +1,11 @@
-//! Where the founding of the cluster ends. Logs and lists of events fold away what came before.
+//! Where the founding of the cluster ends. Logs fold away what came before.
 
 use kv_core::model::id::{GroupId, Index};
-use kv_core::model::time::Mono;
 use kv_sim::World;
 
 /// A cluster is founded once it is ready, or once something is done to it.
 #[derive(Clone)]
 pub(crate) struct Founding {
-    pub(crate) ended: Mono,
     /// The commit index of each replica at that time.
     commits: Vec<(GroupId, Index)>,
 }
@@ -16,7 +14,7 @@ impl Founding {
     pub(crate) fn ending_now(world: &World) -> Self {
         let groups =
             (0..world.nodes()).filter_map(|node| world.view(node)).flat_map(|it| it.groups);
-        Self { ended: world.now(), commits: groups.map(|it| (it.group, it.commit)).collect() }
+        Self { commits: groups.map(|it| (it.group, it.commit)).collect() }
     }
 
     /// The last entry of a Raft log that belongs to the founding.

@@ -59,11 +59,6 @@ impl Gate {
         self.find(number).is_some_and(|it| it.status == Status::Held)
     }
 
-    /// The sender and the receiver of a message, if it has ever stopped.
-    pub(crate) fn link(&self, number: u64) -> Option<(u16, u16)> {
-        self.find(number).map(|it| it.link)
-    }
-
     /// Whether a message is held, or is behind one that is.
     fn is_blocked(&self, info: &InFlight) -> bool {
         self.standing().any(|it| {

@@ -9,9 +9,8 @@ use kv_core::node::metadata::METADATA;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, World};
 
-use super::answer::cause;
 use super::cluster::{Cluster, SMALL};
-use crate::words::sentence;
+use crate::claim::Claim;
 
 #[derive(Clone, Default)]
 pub(crate) struct Members {
@@ -165,15 +164,15 @@ impl Members {
         self.leaving.extract_if(.., |node| is_done(*node)).collect()
     }
 
-    /// Gives up a change that has failed since the last call. Returns a sentence on that.
-    pub(crate) fn take_failure(&mut self, world: &World) -> Option<String> {
+    /// Gives up a change that has failed since the last call.
+    pub(crate) fn take_failure(&mut self, world: &World) -> Option<Claim> {
         let error = world.operator_errors().get(self.errors..)?.last()?;
         (self.errors, self.replicas) = (world.operator_errors().len(), None);
         self.leaving.retain(|node| {
             let member = world.layout().and_then(|it| it.members.get(&world.node_id(*node)));
             member.is_none_or(|member| member.leaving)
         });
-        Some(sentence(&format!("the change failed: {}", cause(error))))
+        Some(Claim::ChangeFailed(error.clone()))
     }
 
     /// Follows the latest change. Returns true once, when it is complete.

@@ -31,8 +31,6 @@ pub(crate) struct Messages {
     pub(crate) gate: Gate,
     pub(crate) first_reads: FirstReads,
     requests: Vec<ShownRequest>,
-    /// The receivers and arrival times of the latest messages of hinted handoff and anti-entropy.
-    exchanges: Vec<(u16, Mono)>,
     counts: Counts,
 }
 
@@ -92,30 +90,16 @@ impl Messages {
         (!cluster.shows_generated_key()).then_some(Micros((latency.0 / frames).max(1)))
     }
 
-    /// The nodes to which a node has passed requests on in a period, in order.
-    pub(crate) fn forwarded(&self, from: u16, (first, last): (Mono, Mono)) -> Vec<u16> {
-        let all = self.past.iter().chain(&self.under_way).map(|(info, _)| info);
-        let forwards =
-            all.filter(|it| ["forward", "strong_ask", "causal_forward"].contains(&it.kind));
-        let own = forwards.filter(|it| it.from == from && (first..=last).contains(&it.sent));
-        let mut nodes: Vec<u16> = own.map(|info| info.to).collect();
-        nodes.dedup();
-        nodes
-    }
-
     /// Whether earlier messages of this step may have been forgotten.
     pub(crate) fn is_forgetting(&self) -> bool {
         self.past.len() == PAST_MAX
     }
 
-    /// Whether a message of hinted handoff or anti-entropy has reached a node at this time.
-    pub(crate) fn is_exchange(&self, node: u16, at: Mono) -> bool {
-        self.exchanges.contains(&(node, at))
-    }
-
     /// A message for a frozen node stays in the network after it is due.
-    fn travelling(&self, now: Mono) -> impl Iterator<Item = &(InFlight, Word)> {
-        self.under_way.iter().filter(move |(info, _)| info.arrives >= now)
+    fn travelling(&self, now: Mono) -> impl Iterator<Item = (&InFlight, &Word)> {
+        let shown = self.under_way.iter().map(|(info, word)| (info, word));
+        let first_reads = self.first_reads.messages().filter(move |(info, _)| info.arrives > now);
+        shown.filter(move |(info, _)| info.arrives >= now).chain(first_reads)
     }
 
     fn follow(&mut self, world: &World) {
@@ -166,7 +150,7 @@ impl Messages {
         let world = &cluster.world;
         self.follow(world);
         self.first_reads.follow(world);
-        let before = self.under_way.len();
+        let before = self.travelling(world.now()).count();
         for (info, message) in world.sent_after(self.latest) {
             (self.latest, self.counts.sent) = (info.number, self.counts.sent + 1);
             if world.network().reordering.numerator > 0 && world.nodes() <= SMALL {
@@ -178,14 +162,11 @@ impl Messages {
                     world.in_flight().any(|it| is_ahead(it) && it.arrives > info.arrives),
                 );
             }
-            if let Message::Eventual(EventualMessage::AntiEntropy(exchange)) = message {
-                if let (AntiEntropy::Versions(versions), Keyspace::Eventual) =
-                    (exchange, cluster.setup.keyspace)
-                {
-                    self.counts.keys_listed += versions.objects.len() as u64;
-                }
-                self.exchanges.retain(|(_, arrives)| *arrives >= world.now());
-                self.exchanges.push((info.to, info.arrives));
+            if let Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) =
+                message
+                && cluster.setup.keyspace == Keyspace::Eventual
+            {
+                self.counts.keys_listed += versions.objects.len() as u64;
             }
             let word =
                 Labeller { cluster, clients, requests: &mut self.requests, info }.word(message);
@@ -194,6 +175,6 @@ impl Messages {
             }
             self.under_way.extend(word.map(|word| (info.clone(), word)));
         }
-        self.under_way.len() > before
+        self.travelling(world.now()).count() > before
     }
 }

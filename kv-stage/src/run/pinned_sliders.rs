@@ -7,11 +7,10 @@ use kv_sim::{Action, ActionRefused};
 
 use super::cluster::Cluster;
 use super::members::Members;
-use super::meter::Tally;
+use super::rules;
 use super::slider_definitions::Knob;
 use super::sliders::{Sliders, changes};
-use super::story::{News, Topic};
-use crate::scene::Tone;
+use crate::claim::Claim;
 
 /// A slider that is held at a value.
 pub(crate) type Pin = (String, u64);
@@ -38,28 +37,18 @@ impl Pins {
         Ok(())
     }
 
-    /// Moves a slider. With a forecast, the news says what that does to the generated clients.
+    /// Moves a slider, unless it is held or has that value.
     pub(crate) fn slide(
         &self,
         cluster: &mut Cluster,
         members: &mut Members,
         (knob, value): (&Knob, u64),
-        with_forecast: bool,
-    ) -> Result<Option<News>, ActionRefused> {
-        let old = Sliders { cluster, members }.value(knob);
-        if old == value || self.holds(knob.name) {
+    ) -> Result<Option<Claim>, ActionRefused> {
+        if (Sliders { cluster, members }).value(knob) == value || self.holds(knob.name) {
             return Ok(None);
         }
-        let is_measured = cluster.world.workload().per_second > 0
-            && !["Other clients", "Clients"].contains(&knob.topic)
-            && knob.applies_to(cluster.setup.keyspace);
-        let actions = cluster.world.actions().len();
-        let without = (is_measured && with_forecast).then(|| cluster.world.clone());
         turn(cluster, members, knob, value)?;
-        let effects = without.map(|world| Tally::effects_of_change([cluster.world.clone(), world]));
-        let sentence = knob.report((old, value), effects, cluster.setup.keyspace);
-        let topic = Topic::Slider((actions..cluster.world.actions().len()).next_back(), knob.name);
-        Ok(Some(News::new(topic, Tone::Plain.word(knob.at(value)), sentence)))
+        Ok(Some(Claim::Setting { label: knob.label.into(), value: knob.text(value) }))
     }
 
     /// The changes in pairs such as `read_quorum=1`, without those of sliders that are held.
@@ -84,9 +73,15 @@ fn turn(
     if cluster.setup.habits.set(knob.name, value) {
         return Ok(());
     }
+    if let Some(rule) = knob.rule() {
+        let mut missing = rules::missing(cluster.world.bugs());
+        missing.retain(|it| it.name != rule.name);
+        missing.extend((value == 0).then_some(rule));
+        return rules::run_without(&mut cluster.world, &missing);
+    }
     if knob.name == "distance" {
         let latency = Micros(value.saturating_mul(1_000));
-        return cluster.setup.regions.set_distance(&mut cluster.world, None, latency).map(drop);
+        return cluster.setup.regions.set_distance(&mut cluster.world, None, latency);
     }
     if let Some(command) = knob.command(&cluster.world, value) {
         cluster.world.act(Action::parse(&cluster.world, &command)?)?;
@@ -109,7 +104,7 @@ mod tests {
         let (cluster, members) = (&mut Cluster::new("").unwrap(), &mut Members::default());
         let (mut pins, loss) = (Pins::default(), Knob::named("loss").unwrap());
         pins.hold(cluster, members, (loss, 10)).unwrap();
-        assert!(pins.slide(cluster, members, (loss, 20), false).unwrap().is_none());
+        assert!(pins.slide(cluster, members, (loss, 20)).unwrap().is_none());
         assert_eq!(Sliders { cluster, members }.value(loss), 10);
     }
 }

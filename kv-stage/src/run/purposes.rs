@@ -3,7 +3,7 @@
 //! They send ordinary requests, in simulated time. In a twin they get the same orders, but act on their own answers.
 //! What they were promised is kept in a [`Ledger`], from which [`figures`] derives what must hold.
 
-pub(crate) mod figures;
+mod figures;
 mod job;
 mod ledger;
 mod lock;
@@ -22,9 +22,8 @@ pub(crate) use self::order::Order;
 use self::order::Purpose;
 use super::clients::{CLIENTS_MAX, Clients};
 use super::cluster::Cluster;
-use super::story::{News, Topic};
-use crate::scene::{Device, Tone};
-use crate::words::sentence;
+use crate::claim::{Claim, Tally};
+use crate::scene::Device;
 
 /// What the named clients pursue. Each has the same index here as in [`Clients`].
 #[derive(Clone, Default)]
@@ -32,8 +31,8 @@ pub(crate) struct Purposes {
     workers: [Worker; CLIENTS_MAX],
     /// The books of the purpose that the clients share. Watchers keep their own.
     ledger: Option<Ledger>,
-    /// The labels of what was told since the latest order to start.
-    told: Vec<&'static str>,
+    /// Which turns were told since the latest order to start: a failure, two holders, a refusal and the end.
+    told: [bool; 4],
 }
 
 #[derive(Clone, Default)]
@@ -56,7 +55,7 @@ impl Purposes {
         cluster: &Cluster,
         clients: &mut Clients,
         (client, order): (&str, Order),
-    ) -> Result<News, ActionRefused> {
+    ) -> Result<Option<Claim>, ActionRefused> {
         let index = clients.index_of(client)?;
         let worker = &mut self.workers[index];
         match order {
@@ -68,15 +67,11 @@ impl Purposes {
             Order::Freeze(is_frozen) => worker.is_frozen = is_frozen,
             Order::Cut(is_cut_off) => worker.is_cut_off = is_cut_off,
         }
-        let (label, predicate) = order.words();
-        let locks = self.ledger.as_ref().is_some_and(|it| it.purpose == Purpose::Lock);
-        let remark = match (order, self.is_holder(index)) {
-            (Order::Freeze(true), true) => " while holding the lock",
-            (Order::Freeze(true), false) if locks => " without holding the lock",
-            _ => "",
-        };
-        let told = sentence(&format!("{} {predicate}{remark}", clients[index].called()));
-        Ok(News::new(Topic::General, Tone::Plain.word(format!("{client}: {label}")), told))
+        Ok(match order {
+            Order::Freeze(is_frozen) => Some(Claim::ClientFrozen(client.into(), is_frozen)),
+            Order::Cut(is_cut) => Some(Claim::ClientCut(client.into(), is_cut)),
+            Order::Start(..) | Order::Stop => None,
+        })
     }
 
     fn start(
@@ -100,7 +95,7 @@ impl Purposes {
             }
         }
         self.workers[index].job = Some(Job::new(cluster, (index, client), purpose, rounds));
-        self.told.clear();
+        self.told = [false; 4];
         Ok(())
     }
 
@@ -146,18 +141,25 @@ impl Purposes {
     }
 
     /// Looks at the figures. Returns what is new about them.
-    pub(crate) fn follow(&mut self, cluster: &Cluster) -> Option<News> {
+    pub(crate) fn follow(&mut self, cluster: &Cluster) -> Option<Claim> {
         let jobs = self.workers.iter_mut().filter_map(|worker| worker.job.as_mut());
         jobs.for_each(|job| job.follow(&cluster.world));
-        let figures = self.figures(cluster);
-        let end =
-            figures.first().filter(|_| self.have_finished()).map(|it| (it, figures::FINISHED));
-        let alarms = figures.iter().filter_map(|figure| Some((figure, figure.alarm?)));
-        let (figure, (label, clause)) =
-            alarms.chain(end).find(|(_, (label, _))| !self.told.contains(label))?;
-        self.told.push(label);
-        let told = sentence(&format!("{clause}: {}", figure.word.text));
-        Some(News::new(Topic::General, figure.word.tone.word(label), told))
+        let tally = self.tallies(cluster).into_iter().min_by_key(Tally::holds)?;
+        let turns = [
+            !tally.holds(),
+            matches!(tally, Tally::Lock { holders: 2.., .. }),
+            matches!(tally, Tally::Lock { refused: 1.., .. }),
+            self.have_finished(),
+        ];
+        let is_new = turns.iter().zip(self.told).any(|(now, before)| *now && !before);
+        self.told.iter_mut().zip(turns).for_each(|(before, now)| *before |= now);
+        is_new.then_some(Claim::Tally(tally))
+    }
+
+    /// Whether the client with this index pursues nothing, and can send a request.
+    pub(crate) fn is_idle(&self, index: usize) -> bool {
+        let worker = &self.workers[index];
+        !(worker.is_active() || worker.is_frozen || worker.is_cut_off)
     }
 
     /// Whether no client has rounds left. Watchers never end, so they count only while they are alone.

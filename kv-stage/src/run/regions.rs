@@ -6,7 +6,7 @@ use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, LinkConfig, World};
 
 use crate::lists::distinct;
-use crate::words::{listed, name, names, pairs, sentence, shortened, span};
+use crate::words::{name, pairs, shortened};
 
 /// The latency between new regions.
 const DISTANCE: Micros = Micros::from_millis(200);
@@ -96,30 +96,19 @@ impl Regions {
             .ok_or_else(|| ActionRefused(format!("there is no region named {}", shortened(region))))
     }
 
-    /// Replaces the regions. An empty text leaves none. Returns a sentence on it.
-    pub(crate) fn divide(
-        &mut self,
-        world: &mut World,
-        text: &str,
-    ) -> Result<String, ActionRefused> {
+    /// Replaces the regions. An empty text leaves none.
+    pub(crate) fn divide(&mut self, world: &mut World, text: &str) -> Result<(), ActionRefused> {
         let regions = Self::parse(world, text)?;
-        self.replace(world, regions)?;
-        let regions = self.all.iter();
-        let parts: Vec<_> =
-            regions.map(|(region, nodes)| format!("{region} ({})", names(nodes))).collect();
-        Ok(match parts.as_slice() {
-            [] => "The regions were removed.".into(),
-            _ => sentence(&format!("the nodes were divided into {}", listed(&parts))),
-        })
+        self.replace(world, regions)
     }
 
-    /// Sets the latency between two regions, or between all. Returns a sentence on it.
+    /// Sets the latency between two regions, or between all.
     pub(crate) fn set_distance(
         &mut self,
         world: &mut World,
         pair: Option<(&str, &str)>,
         latency: Micros,
-    ) -> Result<String, ActionRefused> {
+    ) -> Result<(), ActionRefused> {
         let mut regions = self.clone();
         let wanted = match pair {
             Some((a, b)) => Some((regions.named(a)?, regions.named(b)?)),
@@ -133,9 +122,7 @@ impl Regions {
                 *distance = latency;
             }
         }
-        self.replace(world, regions)?;
-        let ends = pair.map_or_else(|| "regions".into(), |(a, b)| format!("{a} and {b}"));
-        Ok(format!("The latency between {ends} was set to {}.", span(latency)))
+        self.replace(world, regions)
     }
 
     /// Lets the links between regions lose as many messages as the network does now.

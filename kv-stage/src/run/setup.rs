@@ -26,6 +26,8 @@ pub(crate) struct Setup {
     pub(crate) quiet_pace: Micros,
     /// Whether a client keeps asking a node that is down.
     pub(crate) clients_stay: bool,
+    /// What is measured, and shown above the stage.
+    pub(crate) quantity: Option<String>,
     pub(crate) habits: Habits,
     /// Whether clients with a purpose are at work.
     pub(crate) has_busy_keys: bool,
@@ -57,22 +59,13 @@ impl Default for Setup {
             extras: Vec::new(),
             sliders: Vec::new(),
             view: None,
+            quantity: None,
             quiet_pace: FRAME,
             clients_stay: false,
             habits: Habits::default(),
             has_busy_keys: false,
             regions: Regions::default(),
         }
-    }
-}
-
-impl Setup {
-    /// Shows what a reader needs who goes on without the script.
-    pub(crate) fn take_over(&mut self) {
-        (self.quiet_pace, self.clients_stay) = (FRAME, false);
-        self.extras.retain(|extra| *extra != Extra::Comparisons);
-        self.extras.extend([Extra::Elections, Extra::Hints, Extra::Suspicions]);
-        self.keys.extend(self.keys.is_empty().then(|| "cart".into()));
     }
 }
 

@@ -1,4 +1,4 @@
-//! A stage at one moment, to read only. Pictures, diagrams, explanations and conditions are functions of it.
+//! A stage at one moment, to read only. Pictures, diagrams, sentences and conditions are functions of it.
 
 use kv_sim::World;
 
@@ -16,6 +16,7 @@ use super::pinned_sliders::Pins;
 use super::purposes::Purposes;
 use super::sliders::Sliders;
 use super::story::Story;
+use crate::claim::{Claim, Tally};
 
 #[derive(Clone, Copy)]
 pub(crate) struct Sight<'a> {
@@ -32,6 +33,8 @@ pub(crate) struct Sight<'a> {
     pub(crate) pace: &'a Pace,
     pub(crate) pins: &'a Pins,
     pub(crate) faults: &'a Faults,
+    /// How many runs of the latest attack the cluster has survived, and how many there are.
+    pub(crate) attacks: Option<(u16, u16)>,
     pub(crate) loader: &'a Loader,
     pub(crate) checkers: Option<&'a Checkers>,
 }
@@ -39,6 +42,23 @@ pub(crate) struct Sight<'a> {
 impl<'a> Sight<'a> {
     pub(crate) fn sliders(&self) -> Sliders<'a> {
         Sliders { cluster: self.cluster, members: self.members }
+    }
+
+    /// The latest act and what has come of it, or else who holds what.
+    pub(crate) fn headline(&self) -> Vec<Claim> {
+        let current = |claim: &Claim| {
+            if matches!(claim, Claim::Tally(_)) { self.tally() } else { Some(claim.clone()) }
+        };
+        match self.story.headline().filter_map(current).collect::<Vec<_>>() {
+            told if !told.is_empty() => told,
+            _ if self.cluster.key().is_empty() => vec![Claim::Suspects(self.cluster.suspects())],
+            _ => vec![self.cluster.copies()],
+        }
+    }
+
+    /// How the purpose stands that fares worst.
+    pub(crate) fn tally(&self) -> Option<Claim> {
+        self.purposes.tallies(self.cluster).into_iter().min_by_key(Tally::holds).map(Claim::Tally)
     }
 
     /// Whether all clients have their answers, and all messages that matter have arrived.

@@ -1,12 +1,13 @@
 //! The definitions of the sliders: their names, their labels and all values that they can have.
 
 use kv_core::injected_bugs::Constant;
-use kv_core::model::Keyspace;
 use kv_core::model::settings::{Kind, Setting};
 use kv_core::model::time::Micros;
 use kv_sim::{Action, ActionRefused, World};
+use std::sync::LazyLock;
 
-use crate::words::{listed, span};
+use super::rules::{RULES, Rule};
+use crate::words::span;
 
 /// The definition of a slider.
 pub(crate) struct Knob {
@@ -35,7 +36,7 @@ const SHARE: (&str, &[u64]) = ("%", &[0, 10, 25, 50, 75, 90, 100]);
 
 const SWITCH: (&str, &[u64]) = ("switch", &[0, 1]);
 
-pub(super) static KNOBS: [Knob; 44] = [
+static KNOBS: [Knob; 44] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
@@ -62,7 +63,7 @@ pub(super) static KNOBS: [Knob; 44] = [
     other(
         ("Other clients", "requests", "Requests"),
         ("per second", &[0, 1, 2, 5, 10, 20, 50, 100]),
-        "How many requests they send. They use the keys k1, k2, … on random nodes.",
+        "How much traffic other clients send, with a chart of it. They use the keys k1, k2, … on random nodes.",
     ),
     other(("Other clients", "writes", "Writes"), SHARE, "How many of their requests write."),
     other(("Other clients", "strong", "Strong keys"), SHARE, "How many use the strong keyspace."),
@@ -134,9 +135,22 @@ pub(super) static KNOBS: [Knob; 44] = [
     ),
 ];
 
+/// Each rule of the core is a switch.
+static RULE_KNOBS: LazyLock<Vec<Knob>> = LazyLock::new(|| {
+    RULES.iter().map(|rule| other(("Rules", rule.name, rule.title), SWITCH, rule.text)).collect()
+});
+
 impl Knob {
+    pub(crate) fn all() -> impl Iterator<Item = &'static Self> {
+        KNOBS.iter().chain(RULE_KNOBS.iter())
+    }
+
+    pub(crate) fn rule(&self) -> Option<&'static Rule> {
+        RULES.iter().find(|rule| rule.name == self.name)
+    }
+
     pub(crate) fn named(name: &str) -> Result<&'static Self, ActionRefused> {
-        let found = KNOBS.iter().find(|knob| knob.name == name);
+        let found = Self::all().find(|knob| knob.name == name);
         found.ok_or_else(|| ActionRefused(format!("there is no slider named {name}")))
     }
 
@@ -196,25 +210,6 @@ impl Knob {
         };
         let between = steps.into_iter().filter(|step| (min..max).contains(step));
         between.chain([min, max, spec.default]).collect()
-    }
-
-    /// Says that it was moved, and with which effects, if they were measured.
-    pub(crate) fn report(
-        &self,
-        (old, new): (u64, u64),
-        effects: Option<Vec<String>>,
-        shown: Keyspace,
-    ) -> String {
-        let remark = if self.applies_to(shown) { "" } else { " It applies only to eventual keys." };
-        let effect = match effects {
-            None => String::new(),
-            Some(none) if none.is_empty() => {
-                ": nothing changes noticeably in this situation".into()
-            }
-            Some(effects) => format!(": {}", listed(&effects)),
-        };
-        let (old, new) = (self.text(old), self.text(new));
-        format!("{} {old} → {new}{effect}.{remark}", self.label)
     }
 
     /// The command of the simulator that gives it a value. `None` for a setting of the cluster.

@@ -8,7 +8,7 @@ use kv_sim::{Action, TimedAction};
 
 use super::cluster::Cluster;
 use super::members::Members;
-use super::slider_definitions::{KNOBS, Knob};
+use super::slider_definitions::Knob;
 use crate::lists::distinct;
 use crate::scene::{Slider, State};
 use crate::words::names;
@@ -21,7 +21,7 @@ pub(crate) struct Sliders<'a> {
 
 impl Sliders<'_> {
     pub(crate) fn all(&self) -> Vec<Slider> {
-        KNOBS.iter().map(|knob| self.slider(knob)).collect()
+        Knob::all().map(|knob| self.slider(knob)).collect()
     }
 
     pub(crate) fn slider(&self, knob: &Knob) -> Slider {
@@ -40,6 +40,7 @@ impl Sliders<'_> {
             position: values.partition_point(|it| *it < value),
             values: values.into_iter().map(|value| (value, knob.text(value))).collect(),
             obstacle: self.obstacle(knob),
+            rule: knob.rule().map(|rule| [rule.source.0, rule.source.1, rule.hint]),
         }
     }
 
@@ -62,7 +63,7 @@ impl Sliders<'_> {
     fn obstacle(&self, knob: &Knob) -> String {
         match knob.setting() {
             None if knob.name == "distance" && self.cluster.setup.regions.longest().is_none() => {
-                "Divide the nodes into regions first, under Cluster.".into()
+                "Divide the nodes into regions first.".into()
             }
             Some(_) if self.members.operator(self.cluster).is_err() => "No node is running.".into(),
             Some(Setting::Replicas) if self.members.is_busy(self.cluster) => {
@@ -95,6 +96,9 @@ impl Sliders<'_> {
         };
         if let ("replicas", Some(requested)) = (knob.name, self.members.requested_replicas()) {
             return requested;
+        }
+        if let Some(rule) = knob.rule() {
+            return (!rule.is_off(self.cluster.world.bugs())).into();
         }
         if let Some(value) = self.cluster.setup.habits.get(knob.name) {
             return value;

@@ -28,7 +28,7 @@ pub(crate) enum Command<'a> {
     TwinWithRules,
     Compare(&'a str),
     Without(Vec<&'static Rule>),
-    Switch(&'static Rule),
+
     Show(Keyspace, Vec<String>),
     With(Vec<Extra>),
     Sliders(Vec<String>),
@@ -78,7 +78,7 @@ impl<'a> Command<'a> {
             ("without", rules) => {
                 Self::Without(rules.iter().map(|it| Rule::named(it)).collect::<Result<_, _>>()?)
             }
-            ("switch", [rule]) => Self::Switch(Rule::named(rule)?),
+
             ("compare", [quantity]) => Self::Compare(quantity),
             ("show" | "with" | "sliders" | "view" | "speed" | "clients" | "repeat", _) => {
                 Self::parse_setup(word, rest)?

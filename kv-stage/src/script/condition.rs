@@ -5,16 +5,17 @@ use kv_sim::ActionRefused;
 use kv_sim::action::command::{node_of, number};
 use kv_sim::config::refuse;
 
-use crate::explain::news::headline;
+use crate::claim::{Claim, Tally};
 use crate::run::answer::Answer;
 use crate::run::answer_anomalies::is_read;
-use crate::run::checkers::violation;
-use crate::run::{Client, Cluster, Knob, Sight};
+use crate::run::checkers::is_broken;
+use crate::run::{Knob, Sight};
 use crate::scene::{State, Tone};
-use crate::view::diagram::storage::{Lookup, lookup_sentence, storage};
+use crate::view::diagram::ring::ring;
+use crate::view::diagram::storage::{Lookup, storage, whereabouts};
 use crate::view::measure::measure;
 use crate::view::twin::Twins;
-use crate::words::{count, joined, listed, name, names, sentence, text};
+use crate::words::{joined, text};
 
 /// Decides conditions on a stage, and on its twin if it has one.
 pub(crate) struct Conditions<'a> {
@@ -66,10 +67,10 @@ impl<'a> Conditions<'a> {
                 is_read(&it.record) && it.word.tone == Tone::New && it.word.text != text.join(" ")
             }),
             ["heard", text @ ..] => has_heard(sight, &|it| it.word.text == text.join(" ")),
-            ["committed", text @ ..] => {
-                sight.commits.latest().iter().any(|it| it.value == text.join(" "))
-            }
+            ["committed", text @ ..] => sight.commits.latest().contains(&text.join(" ")),
             ["cut", a, b] => world.is_cut(node_of(a)?, node_of(b)?),
+
+            ["misses", name] => clients.named(name)?.told().is_some_and(|it| it.tone == Tone::Old),
             ["stale"] => has_heard(sight, &|it| it.word.tone == Tone::Old),
             ["failed"] => has_heard(sight, &|it| it.word.tone == Tone::Failed),
             ["agree"] => {
@@ -82,17 +83,17 @@ impl<'a> Conditions<'a> {
                 sight.sliders().value(Knob::named(name)?) == number::<u64>(value)?
             }
             [quantity, "under", limit] => measure(sight, quantity)?.0 < number(limit)?,
-            ["broken", property] => violation(sight.checkers, property)?.is_some(),
+            ["broken", property] => is_broken(sight.checkers, property)?,
             ["leaders", least] => cluster.in_role(RaftRole::Leader).len() >= number(least)?,
             ["siblings", least] => {
                 let answers = clients.iter().filter_map(|client| client.answer.as_ref());
                 answers.map(|answer| answer.siblings()).max() >= Some(number(least)?)
             }
             ["finished"] => sight.purposes.have_finished(),
-            ["intact"] => sight.purposes.figures(cluster).iter().all(|figure| figure.holds),
+            ["intact"] => sight.purposes.tallies(cluster).iter().all(Tally::holds),
             ["holder", name] => sight.purposes.is_holder(clients.index_of(name)?),
             [quantity, "is", value] => measure(sight, quantity)?.0 == number::<u64>(value)?,
-            ["survived"] => sight.story.survived(),
+            ["survived"] => sight.attacks.is_some_and(|(survived, all)| survived == all),
             [what, nodes, rest @ ..] if *nodes == "any" || nodes.starts_with('n') => {
                 let nodes: Vec<_> = match *nodes {
                     "any" => cluster.nodes().map(Ok).collect(),
@@ -102,64 +103,6 @@ impl<'a> Conditions<'a> {
                 facts.try_fold(false, |any, fact| fact.map(|fact| any || fact))?
             }
             _ => return refuse(format!("`{}` is not a condition", fact.join(" "))),
-        })
-    }
-
-    /// Like [`Self::outcome`], but falls back on the latest news.
-    pub(crate) fn outcome_or_news(&self, condition: &str) -> String {
-        self.outcome(condition).unwrap_or_else(|| headline(&self.sight, false).0)
-    }
-
-    /// Says what is true of the subject of a condition's first fact, whether the condition holds or not. That is the
-    /// answer to the question of a step. `None` if the latest news says it better.
-    pub(crate) fn outcome(&self, condition: &str) -> Option<String> {
-        if let Some(twins) = &self.twins {
-            return Some(twins.verdict());
-        }
-        let sight = &self.sight;
-        let Sight { cluster, world, .. } = *sight;
-        let words: Vec<&str> = condition.split_whitespace().filter(|word| *word != "not").collect();
-        let facts: Vec<&[&str]> = words.split(|word| *word == "and").collect();
-        Some(match facts.first()? {
-            ["told" | "answered", ..] => {
-                let named =
-                    facts.iter().filter(|fact| matches!(fact, ["told" | "answered", _, ..]));
-                let clients = named.filter_map(|fact| sight.clients.named(fact[1]).ok());
-                what_was_told(&clients.collect::<Vec<_>>())?
-            }
-            ["holds" | "agree" | "tombstone", ..] => cluster.situation(),
-            ["withholds", node] => {
-                let node = node_of(node).ok().filter(|node| world.is_up(*node))?;
-                let (held, shown) =
-                    (world.causal_held(node) as u64, joined(cluster.chips(node)).text);
-                let shown = if shown == "nothing" { shown } else { format!("“{shown}”") };
-                format!("{} holds {} back, and shows {shown}.", name(node), count(held, "write"))
-            }
-            ["leads" | "stands", ..] => leadership(cluster),
-            ["leaders", ..] if cluster.in_role(RaftRole::Leader).len() > 1 => {
-                format!("{} believe that they lead.", names(&cluster.in_role(RaftRole::Leader)))
-            }
-            ["broken", property] => violation(sight.checkers, property).ok()??.clone(),
-            ["owns", ..] => {
-                format!("{} belongs to {}.", cluster.setup.keys.first()?, names(&cluster.owners()))
-            }
-            [subject, ..]
-                if *subject == "intact" || sight.purposes.measure(cluster, subject).is_some() =>
-            {
-                sentence(&sight.purposes.figures(cluster).first()?.word.text)
-            }
-            ["moved", ..] => sentence(&measure(sight, "moved").ok()?.1),
-            ["lookup" | "memtable", node, ..] => lookup_sentence(sight, node_of(node).ok()?)?,
-            ["suspected", ..] => match cluster.suspects() {
-                none if none.is_empty() => "Nobody is suspected.".into(),
-                suspects => format!("Under suspicion: {}.", names(&suspects)),
-            },
-            ["listed", ..] => format!(
-                "They listed {}. {}",
-                count(sight.messages.counts().keys_listed, "key"),
-                cluster.situation()
-            ),
-            _ => return None,
         })
     }
 }
@@ -202,28 +145,54 @@ fn has_heard(sight: &Sight<'_>, is_such: &dyn Fn(&Answer) -> bool) -> bool {
     answers.any(|answer| is_such(answer) && sight.story.has_answer(answer))
 }
 
-fn leadership(cluster: &Cluster) -> String {
-    let leader = cluster.leader().and_then(|node| Some((node, cluster.group(node)?.term)));
-    match (leader, cluster.in_role(RaftRole::Candidate).as_slice()) {
-        (Some((leader, term)), _) => format!("{} is the leader of term {}.", name(leader), term.0),
-        (None, []) => "Nobody leads.".into(),
-        (None, nodes) => {
-            format!("Nobody leads: {} asked for votes, and no one has a majority.", names(nodes))
+/// What is true of the subject of a condition's first fact, whether the condition holds or not. That answers the
+/// question of a step. A broken promise is always added.
+pub(crate) fn outcome(sight: &Sight<'_>, condition: &str) -> Vec<Claim> {
+    let words: Vec<&str> =
+        condition.split_whitespace().filter(|it| !["not", "twin"].contains(it)).collect();
+    let facts: Vec<&[&str]> = words.split(|word| *word == "and").collect();
+    let mut claims = match facts[0] {
+        ["told" | "answered", ..] => facts.iter().filter_map(|fact| answer(sight, fact)).collect(),
+        fact => Vec::from_iter(subject(sight, fact)),
+    };
+    claims.dedup();
+    claims.extend(sight.checkers.and_then(|it| it.first_evidence()).cloned().map(Claim::Broken));
+    if claims.is_empty() { sight.headline() } else { claims }
+}
+
+fn answer(sight: &Sight<'_>, fact: &[&str]) -> Option<Claim> {
+    let ["told" | "answered", name, ..] = fact else { return None };
+    let client = sight.clients.named(name).ok()?;
+    match client.awaited(sight.world) {
+        Some(record) => {
+            Some(Claim::Waiting { client: client.name.clone(), operation: record.number })
         }
+        None => Some(client.answer.as_ref()?.claim.clone()),
     }
 }
 
-fn what_was_told(clients: &[&Client]) -> Option<String> {
-    let clause =
-        |client: &&Client| match client.told().filter(|_| !client.is_busy() || client.repeats) {
-            Some(word) => format!("{} was told “{}”", client.called(), word.text),
-            None if client.is_busy() => format!("{} is still waiting", client.called()),
-            None => format!("{} has no answer", client.called()),
-        };
-    match clients {
-        [client] if !client.is_busy() => {
-            client.answer.as_ref().map(|answer| answer.sentence.clone())
+fn subject(sight: &Sight<'_>, fact: &[&str]) -> Option<Claim> {
+    let Sight { cluster, world, .. } = *sight;
+    let running = |node| node_of(node).ok().filter(|node| world.is_up(*node));
+    Some(match *fact {
+        ["holds" | "agree" | "tombstone" | "listed", ..] => cluster.copies(),
+        ["withholds", node] => {
+            running(node).map(|it| Claim::Withheld(it, world.causal_held(it) as u64))?
         }
-        _ => Some(sentence(&listed(&clients.iter().map(clause).collect::<Vec<_>>()))),
-    }
+        ["leads" | "stands" | "leaders", ..] => {
+            let leaders = cluster.in_role(RaftRole::Leader).into_iter();
+            Claim::Leaders(leaders.filter_map(|it| Some((it, cluster.group(it)?.term.0))).collect())
+        }
+        ["committed", value] if sight.commits.latest().iter().all(|it| it != value) => {
+            Claim::NeverCommitted(value.into())
+        }
+        ["owns", ..] => Claim::Owners(cluster.setup.keys.first()?.clone(), cluster.owners()),
+        ["moved", ..] => {
+            let ring = ring(sight);
+            Claim::Moved { moved: ring.moved_keys, keys: ring.keys }
+        }
+        ["lookup" | "memtable", node, ..] => whereabouts(sight, running(node)?)?,
+        ["suspected", ..] => Claim::Suspects(cluster.suspects()),
+        _ => sight.tally()?,
+    })
 }

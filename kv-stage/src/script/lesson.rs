@@ -19,23 +19,22 @@ use crate::words::first_word;
 /// The lines that belong to a lesson as a whole, and connect it to the book.
 const REFERENCES: [&str; 8] = ["term", "about", "unlike", "textbook", "paper", "source", "$", ">"];
 
-/// The script of the Lab: a cluster with a few generated clients, in which the reader may do anything.
+/// The script of the Lab: a cluster in which the reader may do anything.
 #[must_use]
 pub fn lab(nodes: u16, seed: u64) -> String {
     let (replicas, quorum) = (nodes.min(3), nodes.min(2));
     let laptop = if nodes > 1 { "{b}" } else { "{a}" };
     format!(
-        "title Lab
+        "title Quorums
 cluster nodes={nodes} seed={seed} partitions=64 latency=50ms..150ms sync=8ms clients=100 keys=12 \
 replicas={replicas} read_quorum={quorum} write_quorum={quorum}
 show cart
 with elections hints suspicions
-sliders replicas read_quorum write_quorum latency loss
+sliders replicas read_quorum write_quorum
 name a b by owner
 clients phone@{{a}} laptop@{laptop}
-phone: save milk
+phone: put {{a}} cart milk as=1001
 until agree and quiet
-workload per_second=10
 run 2s
 lab
 "
@@ -60,6 +59,8 @@ pub(crate) struct Step {
     pub(crate) introduction: Vec<String>,
     pub(crate) question: String,
     pub(crate) choices: Vec<Choice>,
+    /// What the reader could try, each with the condition under which it is shown.
+    pub(crate) advice: Vec<(String, Option<Line>)>,
     pub(crate) button: String,
     /// The commands that the reader watches.
     pub(crate) commands: Vec<Line>,
@@ -129,6 +130,7 @@ impl Step {
     fn add(&mut self, line: &Line) -> Result<(), ActionRefused> {
         let (word, rest) = first_word(&line.text);
         match (word, self.button.is_empty()) {
+            ("try", _) => self.advice.push(with_condition(rest, line.number)),
             ("vary", _) => self.variables.add(rest)?,
             ("say", true) => self.introduction.push(rest.into()),
             ("say", false) => self.explanation.push(rest.into()),
@@ -138,6 +140,7 @@ impl Step {
             ("ask" | "-" | "=" | "do", false) => {
                 return refuse("this step already has its button; end it with `take` first");
             }
+            ("take", true) if rest.is_empty() => {}
             ("take", true) => return refuse("this step has no button; add `do` and a label"),
             ("take", false) => {
                 let right = self.choices.iter().filter(|choice| choice.is_right).count();

@@ -131,7 +131,7 @@ fn requests(sight: &Sight<'_>) -> Vec<Move> {
     for client in sight.clients.iter() {
         let (who, called) = (&client.name, client.called());
         for (verb, label, request) in [
-            ("write", format!("Write {value}"), format!("save {value}")),
+            ("write", format!("Save {value}"), format!("save {value}")),
             ("read", "Read".into(), "look".into()),
             ("delete", "Delete".into(), "erase".into()),
         ] {
@@ -147,10 +147,13 @@ fn requests(sight: &Sight<'_>) -> Vec<Move> {
 }
 
 /// Checkers tell writes apart by their values.
-fn unused_value(sight: &Sight<'_>) -> String {
-    let is_used = |value: &String| {
-        sight.world.operations().any(|it| it.operation.value().is_some_and(|used| used == value))
-    };
+pub(crate) fn unused_value(sight: &Sight<'_>) -> String {
+    let own = sight.world.operations().filter(|it| sight.cluster.shows(it.operation.key()));
+    let used: Vec<_> = own
+        .filter_map(|it| it.operation.value())
+        .chain(sight.clients.iter().filter_map(|it| it.value()))
+        .collect();
+    let is_used = |value: &String| used.iter().any(|it| **it == *value);
     let numbered = (2..u16::MAX).flat_map(|round| VALUES.map(|value| format!("{value}{round}")));
     VALUES.map(String::from).into_iter().chain(numbered).find(|it| !is_used(it)).unwrap_or_default()
 }

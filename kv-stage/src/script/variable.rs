@@ -78,6 +78,7 @@ impl Variables {
             values: values.iter().map(|value| (*value, value.to_string())).collect(),
             position: values.partition_point(|it| it < value),
             obstacle: String::new(),
+            rule: None,
         })
     }
 

@@ -43,8 +43,8 @@ pub struct Inspection {
     pub flight: Option<Flight>,
     /// The messages on a cable or on their way to a server, each with its number.
     pub messages: Vec<(u64, String)>,
-    /// The command that lets the election timer of a server run out, if it has one.
-    pub time_out: Option<String>,
+    /// Whether it is a server whose election timer runs.
+    pub has_timer: bool,
 }
 
 /// `None` if there is no such node, or if the message is no longer under way.
@@ -119,21 +119,20 @@ fn server(sight: &Sight<'_>, node: u16) -> Inspection {
         State::Frozen => Some("frozen"),
         State::Halted => Some("halted"),
         State::Removed => Some("removed"),
-        State::Down | State::Silent => Some("no power"),
+        State::Down | State::Silent => Some("crashed"),
     };
     let role = group.as_ref().map(|it| it.role.name());
     let mut fields = group.map_or_else(Vec::new, |it| fields::of_replica(cluster, node, &it));
     if cluster.world.is_up(node) {
         fields.push(("holds", joined(cluster.labelled_chips(node)).text));
     }
+    fields.extend(cluster.world.failure(node).map(|reason| ("cannot start", reason.into())));
     Inspection {
         title: name(node),
         subtitle: role.into_iter().chain(state).collect::<Vec<_>>().join(", "),
         fields,
         messages: listed(sight, &|info| info.to == node),
-        time_out: click_actions::time_out(cluster, node)
-            .ok()
-            .map(|_| format!("time_out {}", name(node))),
+        has_timer: click_actions::time_out(cluster, node).is_ok(),
         ..Inspection::default()
     }
 }

@@ -12,7 +12,7 @@ use crate::words::count;
 pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String), ActionRefused> {
     let Sight { cluster, world, messages, meter, .. } = *sight;
     if let Some(measured) = sight.purposes.measure(cluster, quantity) {
-        return Ok(measured);
+        return Ok((measured, format!("{quantity}: {measured}")));
     }
     let counted =
         |number: u64, noun: &str, rest: &str| (number, format!("{}{rest}", count(number, noun)));

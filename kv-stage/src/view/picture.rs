@@ -5,10 +5,11 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::raft::{GroupView, RaftRole};
 
+use super::measure::measure;
 use crate::run::answer_anomalies::is_read;
 use crate::run::faults::badges;
 use crate::run::{Client, Cluster, Extra, SMALL, Sight};
-use crate::scene::{Picture, Server, State, Traffic};
+use crate::scene::{Picture, Server, State, Tone, Traffic, Word};
 use crate::words::{count, name, names, span};
 
 /// The most cuts in a picture: all of a small cluster.
@@ -50,9 +51,20 @@ pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
         tuned: tuned_links(cluster),
         written: quorum(false),
         read: quorum(true),
-        figures: sight.purposes.figures(cluster).into_iter().map(|figure| figure.word).collect(),
+        figures: figures(sight),
         distances: cluster.setup.regions.distances(),
     }
+}
+
+fn figures(sight: &Sight<'_>) -> Vec<Word> {
+    let tallies = sight.purposes.tallies(sight.cluster).into_iter();
+    let tallies =
+        tallies.map(|it| if it.holds() { Tone::New } else { Tone::Old }.word(it.summary()));
+    let measured =
+        sight.cluster.setup.quantity.iter().filter_map(|it| Some(measure(sight, it).ok()?.1));
+    let attacks =
+        sight.attacks.map(|(survived, all)| format!("{survived} of {all} attacks survived"));
+    tallies.chain(measured.chain(attacks).map(|text| Tone::Plain.word(text))).collect()
 }
 
 fn tuned_links(cluster: &Cluster) -> Vec<(u16, u16, String)> {

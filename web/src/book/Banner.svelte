@@ -1,12 +1,15 @@
 <script lang="ts">
-  // The top of each page of the book.
+  // The header of the site.
   import Search from './Search.svelte';
+
+  const { root = '../' }: { root?: string } = $props();
 </script>
 
 <header class="banner">
-  <a class="name" href="../book/"><b>kv</b> <span>How distributed stores work</span></a>
-  <Search root="../" />
-  <a href="../book/#index">Index</a>
-  <a href="../#lab">Lab</a>
-  <button class="theme">Theme</button>
+  <a class="name" href={root}>kv</a>
+  <a href="{root}book/">Book</a>
+  <a href="#lab">Lab</a>
+  <a href="{root}book/#challenges">Challenges</a>
+  <Search {root} />
+  <button class="theme" aria-label="Theme" title="Light or dark"></button>
 </header>

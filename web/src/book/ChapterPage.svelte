@@ -1,7 +1,7 @@
 <script lang="ts">
   // The page of a chapter: its sections, its challenges, and the ways to its neighbours.
   import Sources from '../lessons/Sources.svelte';
-  import { addressOf, CHAPTERS, COURSE } from '../state/course-and-progress';
+  import { CHAPTERS, CHALLENGES } from '../state/course';
   import Banner from './Banner.svelte';
   import type { Chapter } from './outline';
   import { inline, paragraphs } from './prose';
@@ -9,27 +9,33 @@
 
   const { chapter }: { chapter: Chapter } = $props();
   const { number, title, summary, parts } = $derived(chapter);
-  const challenges = $derived(COURSE.filter((it) => it.kind === 'challenge' && it.chapter === number - 1));
+  const challenges = $derived(CHALLENGES.filter((it) => it.chapter === number - 1));
   const [previous, next] = $derived([CHAPTERS[number - 2], CHAPTERS[number]]);
 </script>
 
+{#snippet sections()}<nav class="sections" aria-label="Sections">
+    {#each parts as { entry } (entry.name)}<a href="#{entry.name}">{entry.terms[0] ?? entry.title}</a>{/each}
+  </nav>{/snippet}
+
 <Banner />
-<main>
+<main class="reader">
   <p class="kicker">Chapter {number}</p>
   <h1>{title}</h1>
   <p class="summary">{summary}</p>
-  <nav class="sections" aria-label="Sections">
-    {#each parts as { entry } (entry.name)}<a href="#{entry.name}">{entry.terms[0] ?? entry.title}</a>{/each}
-  </nav>
-  {#each parts as { before, inside, entry, played: { steps, references }, anchors, figure } (entry.name)}
+  {#if parts[0]?.played.references}{@render sections()}{/if}
+  {#each parts as { before, hasGuess, entry, played: { steps, references }, anchors, figure } (entry.name)}
     {@html paragraphs(before)}
     <section id={entry.name}>
       {#each anchors as id (id)}<span {id} class="anchor"></span>{/each}
       <h2><a href="#{entry.name}">{entry.terms[0] ?? entry.title}</a></h2>
       {#if references}<p class="question">{entry.title}</p>{/if}
       {#each references?.about ?? [] as paragraph, index (index)}<p>{@html inline(paragraph)}</p>{/each}
-      {@html paragraphs(inside)}
-      {#each steps as step, index (index)}<StepText {entry} {step} number="{number}.{figure + index}" />{/each}
+
+      {#each steps as step, index (index)}<StepText
+          name={entry.name}
+          hasGuess={hasGuess && index === 0}
+          {step}
+          number="{number}.{figure + index}" />{/each}
       {#if references}
         <div class="notes">
           {#if references.unlike}<p><b>Where kv differs.</b> {@html inline(references.unlike)}</p>{/if}
@@ -37,14 +43,14 @@
         </div>
       {/if}
     </section>
-  {/each}
+    {#if !references}{@render sections()}{/if}{/each}
   {#if challenges.length > 0}
     <section id="challenges">
       <h2><a href="#challenges">Challenges</a></h2>
       <p>Now you make the moves, and the checkers decide.</p>
       <ul class="challenges">
         {#each challenges as entry (entry.name)}<li>
-            <a class="link" href="../{addressOf(entry)}">{entry.title}</a>
+            <a class="link" href="#challenge/{entry.name}">{entry.title}</a>
           </li>{/each}
       </ul>
     </section>

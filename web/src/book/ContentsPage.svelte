@@ -1,5 +1,6 @@
 <script lang="ts">
   // The first page of the book: its chapters, and the index of all terms with their sources.
+  import { CHALLENGES } from '../state/course';
   import Banner from './Banner.svelte';
   import type { Chapter } from './outline';
   import { TOPICS } from './search';
@@ -16,12 +17,12 @@
 </script>
 
 <Banner />
-<main>
+<main class="reader">
   <h1>{title}</h1>
   <p class="summary">{summary}</p>
   <p>
-    Read it in order, or look up <a class="link" href="#index">a term</a>. The same material is also
-    <a class="link" href="../">a guided course</a>, in which you guess first.
+    Read it in order, or look up <a class="link" href="#index">a term</a>. Any figure can be enlarged, and the arrow
+    keys then walk through the book as slides.
   </p>
   {#each chapters as { number, folder, title, summary, parts } (folder)}
     <section class="chapter">
@@ -34,6 +35,13 @@
       </nav>
     </section>
   {/each}
+  <section class="chapter" id="challenges">
+    <h2><a href="#challenges">Challenges</a></h2>
+    <p>You make the moves, and the checkers decide.</p>
+    <nav class="sections" aria-label="Challenges">
+      {#each CHALLENGES as { name, title } (name)}<a href="#challenge/{name}">{title}</a>{/each}
+    </nav>
+  </section>
   <section id="index">
     <h2><a href="#index">Index</a></h2>
     <p>

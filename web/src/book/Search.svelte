@@ -56,6 +56,9 @@
     font-size: 16px;
     font-weight: 450;
   }
+  input:placeholder-shown::-webkit-search-cancel-button {
+    display: none;
+  }
   .results {
     position: absolute;
     z-index: 5;

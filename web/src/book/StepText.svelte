@@ -1,43 +1,30 @@
 <script lang="ts">
-  // One step of a lesson in the book: its situation, an optional guess, its figure, and what to remember.
-  import { untrack } from 'svelte';
-  import { addressOf, type Entry } from '../state/course-and-progress';
-  import { Page } from '../state/page.svelte';
-  import Figure from './Figure.svelte';
+  // One step of a lesson in the book: its situation, its question, its figure, and what to remember.
   import type { Step } from './play';
   import { inline } from './prose';
+  import Still from './Still.svelte';
 
-  const { entry, step, number }: { entry: Entry; step: Step; number: string } = $props();
-  const { text, picture, tones } = untrack(() => step);
-  const { scene } = picture;
-
-  const page = new Page('figure');
-  page.run.view = scene.text.view?.[0] ?? null;
-  page.run.show(picture);
+  const { name, step, number, hasGuess }: { name: string; step: Step; number: string; hasGuess: boolean } = $props();
+  const { text, last, tones } = $derived(step);
 </script>
 
+{#if text.step > 0}<div id="{name}-{text.step + 1}"></div>{/if}
 {#each text.introduction as paragraph, index (index)}<p>{@html inline(paragraph, tones)}</p>{/each}
-{#if text.question}
+{#if hasGuess}
   <fieldset class="guess">
     <legend>{@html inline(text.question, tones)}</legend>
     {#each text.choices as choice, index (index)}
       <label class:right={index === text.happened}>
         <input type="radio" name="guess-{number}" />
-        {choice} <span>{index === text.happened ? '✓ Yes' : '✕ No'}</span>
+        {choice}
+        <span>{index === text.happened ? '✓ Right' : '✕ Wrong'}</span>
       </label>
     {/each}
   </fieldset>
-{/if}
-<figure class="figure" class:double={scene.twin || picture.diagram} class:free={text.phase === 'free'}>
-  <figcaption>
-    <span><b>Figure {number}</b> {text.button || text.title}</span>
-    <a class="link" href="../{addressOf(entry, text.step + 1)}">
-      {text.phase === 'free' ? 'Start anew in the Lab' : 'Open as a lesson'}
-    </a>
-  </figcaption>
-  <div class="window" data-lesson={entry.name} data-step={text.step}>
-    <div class="still" role="img" aria-label="How it ends: {scene.sentence}"><div inert><Figure {page} /></div></div>
-  </div>
+{:else if text.question}<p>{@html inline(text.question, tones)}</p>{/if}
+<figure class="figure" class:double={last.scene.twin || last.diagram}>
+  <figcaption>Figure {number}<span>{text.button && `: ${text.button}`}</span></figcaption>
+  <Still {name} {step} />
 </figure>
 {#each text.explanation as paragraph, index (index)}<p>{@html inline(paragraph, tones)}</p>{/each}
 {#if text.takeaway}<p class="conclusion">{@html inline(text.takeaway, tones)}</p>{/if}

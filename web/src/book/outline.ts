@@ -1,5 +1,5 @@
 /** Reads the file of a chapter: Markdown, in which a line such as `@lesson election` stands for a section. */
-import { anchorOf, ENTRIES, type Entry } from '../state/course-and-progress';
+import { anchorOf, ENTRIES, type Entry } from '../state/course';
 import type { Played } from './play';
 
 export interface Chapter {
@@ -12,10 +12,11 @@ export interface Chapter {
   parts: Part[];
 }
 
-/** A section, and the Markdown before it. A playground has its Markdown inside. */
+/** A section, and the Markdown before it.  */
 export interface Part {
   before: string;
-  inside: string;
+  /** Whether its first question has answers to choose from, as `@guess` asks for. */
+  hasGuess: boolean;
   entry: Entry;
   played: Played;
   /** The anchors of its terms, other than its name. */
@@ -43,8 +44,8 @@ export function outline(path: string, text: string, played: Map<string, Played>)
       throw new Error(`web/lessons/${path}: line ${at}: no lesson with a \`term\` has this name`);
     }
     const anchors = entry.terms.map(anchorOf).filter((anchor) => !names.includes(anchor));
-    parts.push({ before, inside: isPlayground ? after : '', entry, played: script, anchors, figure });
-    [before, figure] = [isPlayground ? '' : after, figure + script.steps.length];
+    parts.push({ before, hasGuess: line.startsWith('@guess '), entry, played: script, anchors, figure });
+    [before, figure] = [after, figure + script.steps.length];
   }
   return { number: Number(number), folder, title, summary, parts };
 }

@@ -7,8 +7,9 @@ export type Core = typeof import('kv-wasm');
 export interface Step {
   /** The texts before and after the question. */
   text: Text;
-  /** How it ends. */
-  picture: Snapshot;
+  /** How it begins, and how it ends. */
+  first: Snapshot;
+  last: Snapshot;
   /** The colour that each value has there. */
   tones: Map<string, Tone>;
 }
@@ -37,24 +38,23 @@ export function play(core: Core, path: string, source: string): Played {
 }
 
 function playStep(simulation: InstanceType<Core['Simulation']>, step: number): Step {
+  const look = (): Snapshot => {
+    const scene = simulation.scene('hidden');
+    const [view, node = 0] = scene.text.view ?? [];
+    return { scene, overview: simulation.overview(), diagram: view && simulation.diagram({ view, node }) };
+  };
   simulation.open(step);
-  const first = simulation.scene('hidden');
+  const first = look();
   simulation.act('go');
   while (simulation.scene('hidden').text.phase === 'playing') simulation.play(1_000, Infinity);
-  const scene = simulation.scene('hidden');
-  const [view, node = 0] = scene.text.view ?? [];
-  const diagram = view && simulation.diagram({ view, node });
+  const last = look();
+  // The roles of the servers may have changed since the question.
+  const { introduction, question, choices, button } = first.scene.text;
   return {
-    // The roles of the servers may have changed since the question.
-    text: {
-      ...scene.text,
-      introduction: first.text.introduction,
-      question: first.text.question,
-      choices: first.text.choices,
-      button: first.text.button,
-    },
-    picture: { scene, overview: simulation.overview(), diagram, details: undefined },
-    tones: tonesOf(first, scene),
+    text: { ...last.scene.text, introduction, question, choices, button },
+    first,
+    last,
+    tones: tonesOf(first.scene, last.scene),
   };
 }
 

@@ -2,8 +2,9 @@
 import { render } from 'svelte/server';
 import shell from '../../index.html?raw';
 import { escapeHtml } from '../state/address';
-import { COURSE } from '../state/course-and-progress';
+import { ENTRIES, entryNamed, HOME } from '../state/course';
 import ChapterPage from './ChapterPage.svelte';
+import HomePage from './HomePage.svelte';
 import ContentsPage from './ContentsPage.svelte';
 import { outline } from './outline';
 import { play, type Core } from './play';
@@ -34,23 +35,33 @@ export function renderBook({ core, scripts, chapters: texts }: Sources, assets: 
   const played = new Map([...scripts].map(([path, text]) => [path, play(core, path, text)]));
   const chapters = [...texts].map(([path, text]) => outline(path, text, played));
   const sections = chapters.flatMap(({ parts }) => parts.map(({ entry }) => entry));
-  const forgotten = COURSE.find((entry) => entry.kind === 'lesson' && !sections.includes(entry));
+  const forgotten = ENTRIES.find(
+    (entry) => entry.kind === 'lesson' && entry.name !== HOME && !sections.includes(entry),
+  );
   if (forgotten) throw new Error(`no file in web/lessons/chapters has the line \`@lesson ${forgotten.name}\`; add it`);
   const pages = chapters.map((chapter) => ({ ...chapter, body: render(ChapterPage, { props: { chapter } }).body }));
   const contents = { ...BOOK, folder: 'book', body: render(ContentsPage, { props: { ...BOOK, chapters } }).body };
-  return new Map([contents, ...pages].map((page) => [page.folder, document(page, assets)]));
+  const step = played.get(entryNamed(HOME).path.slice(2))!.steps[0]!;
+  const home = {
+    ...BOOK,
+    title: step.text.title,
+    folder: '',
+    body: render(HomePage, { props: { step, chapters } }).body,
+  };
+  return new Map([contents, home, ...pages].map((page) => [page.folder, document(page, assets)]));
 }
 
 function document(page: { folder: string; title: string; summary: string; body: string }, assets: Assets): string {
+  const root = page.folder ? '../' : './';
   const [title, summary] = [page.title, page.summary].map(escapeHtml);
-  // The icon, and the script that sets the theme.
+  // The icon, and the first script.
   const shared = shell.match(/<link\s+rel="icon"[^>]*>|<script>[^]*?<\/script>/g)?.join('\n');
   // Nothing is hydrated, so the comments that mark blocks are not needed.
   const body = page.body.replace(/<!--.*?-->/g, '');
   const preload =
     page.folder === 'book'
       ? ''
-      : `<link rel="preload" href="../${assets.core}" as="fetch" crossorigin fetchpriority="low">`;
+      : `<link rel="preload" href="${root}${assets.core}" as="fetch" crossorigin fetchpriority="low">`;
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -61,13 +72,13 @@ function document(page: { folder: string; title: string; summary: string; body: 
 <meta name="description" content="${summary}">
 <meta property="og:title" content="${title}">
 <meta property="og:description" content="${summary}">
-<meta property="og:image" content="${escapeHtml(assets.site?.replace(/\/?$/, '/') ?? '../')}previews/${page.folder}.png">
+<meta property="og:image" content="${escapeHtml(assets.site?.replace(/\/?$/, '/') ?? root)}previews/${page.folder || 'book'}.png">
 <meta name="twitter:card" content="summary_large_image">
 ${shared}
-<link rel="stylesheet" crossorigin href="../${assets.styles}">
-<script type="module" crossorigin src="../${assets.script}"></script>
+<link rel="stylesheet" crossorigin href="${root}${assets.styles}">
+<script type="module" crossorigin src="${root}${assets.script}"></script>
 </head>
-<body class="app book">
+<body class="app book" data-root="${root}">
 ${body}
 ${preload}
 </body>

@@ -1,7 +1,7 @@
 /** Tests that a student who knows only a term finds its section. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { anchorOf } from '../state/course-and-progress';
+import { anchorOf } from '../state/course';
 import { search, TOPICS } from './search';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');

@@ -1,6 +1,7 @@
 /** Finds topics of the book by their terms and titles. */
 import MiniSearch from 'minisearch';
-import { anchorOf, CHAPTERS, ENTRIES, sectionOf, type Entry } from '../state/course-and-progress';
+import { anchorOf, CHAPTERS, ENTRIES, sectionOf, type Entry } from '../state/course';
+import { capitalized } from '../state/format';
 
 export interface Topic {
   term: string;
@@ -12,9 +13,6 @@ export interface Topic {
 }
 
 const RESULTS_MAX = 7;
-
-/** Names such as nextIndex stay as they are. */
-const capitalized = (term: string) => term.replace(/^[a-z](?![a-z]*[A-Z])/, (it) => it.toUpperCase());
 
 /** All chapters, and all terms of their sections. */
 export const TOPICS: Topic[] = [

@@ -1,17 +1,19 @@
 <script lang="ts">
   // The panel of a challenge. The goal and the buttons at the bottom stay in view, and all between them scrolls.
   import type { Text } from 'kv-wasm';
-  import { onMount, tick } from 'svelte';
+  import { tick } from 'svelte';
   import Rich from '../lessons/Rich.svelte';
-  import Slider from '../screen/Slider.svelte';
+  import Slider from '../figure/Slider.svelte';
   import { count } from '../state/format';
-  import type { Page } from '../state/page.svelte';
+  import type { Figure } from '../figure/state.svelte';
   import type { Game } from './game.svelte';
-  import HandIn from './HandIn.svelte';
+  import { play } from '../figure/open';
+  import { turnTo } from '../state/address';
+  import { CHALLENGES } from '../state/course';
   import Homework from './Homework.svelte';
   import Moves from './Moves.svelte';
 
-  const { page, game, text }: { page: Page; game: Game; text: Text } = $props();
+  const { figure, game, text }: { figure: Figure; game: Game; text: Text } = $props();
   const { goal, parts, rule, par, hints, made, sliders, attacks, status, verdict, takeaway } = $derived(game.board);
   const isReplay = $derived(game.core === 'correct');
   const isOver = $derived(status === 'solved' || isReplay);
@@ -23,15 +25,15 @@
       : verdict || 'With the rule back, the same moves fail.',
   );
 
-  let heading: HTMLElement;
+  const next = $derived(figure.entry && CHALLENGES[CHALLENGES.indexOf(figure.entry) + 1]);
   let body: HTMLElement;
 
-  onMount(() => void (page.mode === 'page' && heading.focus()));
   $effect(() => {
     if (!isOver) return;
     body.scrollTo(0, 0);
+    body.previousElementSibling?.scrollIntoView({ block: 'nearest' });
     // The button that had the focus is gone.
-    if (page.mode === 'page') (body.querySelector<HTMLElement>('.main') ?? body).focus({ preventScroll: true });
+    if (document.hasFocus()) (body.querySelector<HTMLElement>('.main') ?? body).focus({ preventScroll: true });
   });
 
   async function hint() {
@@ -42,7 +44,7 @@
 </script>
 
 <article data-status={status} aria-busy={game.pending > 0}>
-  <h1 tabindex="-1" bind:this={heading}>{text.title}</h1>
+  <h1>{text.title}</h1>
   <div class="goal {status}">
     <p>
       <b>{status === 'solved' ? '✓ Solved:' : 'Goal:'}</b>
@@ -62,7 +64,7 @@
   </div>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
   <div class="body scrolls" tabindex="0" role="group" aria-label="The challenge" bind:this={body}>
-    <Homework {page} student={game.solution.student} />
+    <Homework {figure} student={game.solution.student} />
     {#if !isOver}
       {#each text.introduction as paragraph, index (index)}<p><Rich text={paragraph} /></p>{/each}
     {:else if takeaway && !(isReplay && status === 'solved')}
@@ -77,23 +79,27 @@
     {#if isOver}
       <div class="onward">
         {#if rule && !isReplay}
-          <button class="main" onclick={() => page.playAgainst('correct')}>Replay against the correct core</button>
-        {:else if page.following}
-          <a class="main" href={page.following.fragment}>{page.following.label}</a>
-        {/if}
+          <button class="main" onclick={() => play(figure, game.solution, 'correct')}>
+            Replay against the correct core
+          </button>
+        {:else if next}<button class="main" onclick={() => turnTo(`#challenge/${next.name}`)}>
+            Next: {next.title}
+          </button>{/if}
       </div>
     {:else if attacks[1] === 0}
       <Moves {game} />
     {/if}
     {#if attacks[1] > 0}
       <div class="sliders">
-        {#each sliders as slider (slider.name)}<Slider {page} {slider} isListed />{/each}
+        {#each sliders as slider (slider.name)}<Slider {figure} {slider} />{/each}
       </div>
     {:else if made.length > 0}
       <ol aria-label="Your moves">
         {#each made as { description, effects }, index (index)}
           <li>
-            {description}{#each effects as { text, tone }, index (index)}<span class={tone}>{` → ${text}`}</span>{/each}
+            <b>{description}.</b>{#each effects as { text, tone }, index (index)}<span class:harm={tone === 'old'}>
+                {` ${text}`}
+              </span>{/each}
           </li>
         {/each}
       </ol>
@@ -113,19 +119,17 @@
   {/if}
   <div class="bar">
     {#if isReplay}
-      <button class="plain-button" onclick={() => page.playAgainst('as_written')}>Switch the rule off again</button>
+      <button class="plain-button" onclick={() => play(figure, game.solution, 'as_written')}>
+        Switch the rule off again
+      </button>
     {:else}
       <button class="plain-button" aria-disabled={made.length === 0} onclick={() => game.undo(1)}>Undo</button>
-      <button class="plain-button" aria-disabled={made.length === 0} onclick={() => game.undo(1_000)}>
-        Start over
-      </button>
     {/if}
     {#if hints.length > 0 && !isOver}
       <button class="plain-button" onclick={hint}>
         Hint {Math.min(game.hints + 1, hints.length)} of {hints.length}
       </button>
     {/if}
-    <HandIn {game} title={text.title} />
   </div>
 </article>
 
@@ -136,15 +140,9 @@
     flex-direction: column;
     gap: var(--gap);
     min-height: 0;
-    padding: 4px 8px 6px var(--edge);
-    font-size: 0.92em;
+    flex: auto;
+    font-size: max(14px, 0.78em);
     line-height: 1.4;
-  }
-  /* A class must see the moves that it chooses from. */
-  :global(.present) article {
-    --gap: 0.45em;
-    font-size: 0.6em;
-    line-height: 1.3;
   }
   h1 {
     font-size: calc(0.8 * var(--heading));
@@ -185,7 +183,7 @@
   }
   .body {
     display: grid;
-    flex: 1;
+    flex: auto;
     align-content: start;
     gap: var(--gap);
     margin: -4px -5px;
@@ -227,10 +225,6 @@
     font-size: 0.9em;
     list-style: decimal;
   }
-  li span {
-    color: var(--tone);
-    font-weight: 620;
-  }
   .bar {
     display: flex;
     flex-wrap: wrap;
@@ -248,29 +242,5 @@
   }
   [aria-disabled='true'] {
     opacity: 0.45;
-  }
-  @media (max-width: 760px), (max-height: 480px) {
-    article {
-      --gap: 0.45em;
-      padding: 6px var(--edge);
-      line-height: 1.3;
-    }
-    .goal {
-      padding: 0.3em 0.6em;
-    }
-    .sliders {
-      display: flex;
-      gap: 16px;
-    }
-    .sliders > :global(label) {
-      flex: 1;
-    }
-  }
-  /* Unlike a grid, a column lets the waiting messages stick to its bottom. */
-  @media (max-width: 760px) and (orientation: portrait) {
-    .body {
-      display: flex;
-      flex-direction: column;
-    }
   }
 </style>

@@ -1,7 +1,7 @@
 <script lang="ts">
   // Where a teacher grades the links that students have handed in. Nothing leaves the browser.
   import { onDestroy, untrack } from 'svelte';
-  import { COURSE, textOf } from '../state/course-and-progress';
+  import { CHALLENGES, textOf } from '../state/course';
   import { download } from '../state/export-files';
   import { count, messageOf } from '../state/format';
   import { submissions, tabulate, toCsv, type Row } from './grade-table';
@@ -30,7 +30,7 @@
 
   async function grade() {
     try {
-      const builtIn = await Promise.all(COURSE.filter(({ kind }) => kind === 'challenge').map(textOf));
+      const builtIn = await Promise.all(CHALLENGES.map(textOf));
       const all = submissions(links);
       forget();
       const current = (grading = new Grading(own, builtIn, needsVariants));

@@ -1,10 +1,11 @@
 <script lang="ts">
   // Asks a student for the name that chooses their variant of a challenge, and then shows it.
+  import { playAs } from '../figure/open';
   import { isHomework } from '../state/address';
-  import type { Page } from '../state/page.svelte';
+  import type { Figure } from '../figure/state.svelte';
   import { STUDENT_MAX } from './solution';
 
-  const { page, student }: { page: Page; student: string } = $props();
+  const { figure, student }: { figure: Figure; student: string } = $props();
   let name = $state('');
   /** A solution without a name would not count, so the dialog stays until there is one. */
   let isNamed = false;
@@ -21,7 +22,7 @@
     {@attach (dialog) => dialog.showModal()}>
     <h2 id="homework">Homework</h2>
     <p>You get your own variant of this challenge. Your solution counts only for the name that you enter here.</p>
-    <form method="dialog" onsubmit={() => ((isNamed = true), page.playAs(name.trim()))}>
+    <form method="dialog" onsubmit={() => ((isNamed = true), playAs(figure, name.trim()))}>
       <label>
         Your name, or the code from your teacher
         <input required pattern=".*\S.*" maxlength={STUDENT_MAX} autocomplete="name" bind:value={name} />

@@ -1,9 +1,14 @@
 <script lang="ts">
-  // The moves to choose from: a row of buttons for each client, each kind of fault, and each waiting message.
+  // The moves that have no place on the stage: waiting, deleting, and what becomes of each waiting message.
+  import { ACTS } from '../stage/acts';
   import type { Game } from './game.svelte';
 
   const { game }: { game: Game } = $props();
-  const { offered, stops_messages } = $derived(game.board);
+  const { stops_messages } = $derived(game.board);
+  const offered = $derived(
+    game.board.offered.filter(({ command }) => /^(wait|delete|deliver|hold|drop)\b/.test(command)),
+  );
+  const inside = $derived((['freeze', 'wipe'] as const).filter((verb) => game.offers(`${verb} n1`)));
   const rows = $derived(
     [...new Set(offered.map(({ subject }) => subject))].map((subject) => {
       const moves = offered.filter((move) => move.subject === subject);
@@ -30,11 +35,10 @@
   <div class="row" class:message={isMessage}>
     <span>{subject}</span>
     <div>
-      <!-- A button keeps its place, and so the focus, when Crash becomes Start. -->
       {#each moves as { command, label, description, obstacle }, index (index)}
         <button
           class="plain-button"
-          class:active={/^(Start|Wake|Repair|Held)/.test(label)}
+          class:active={label === 'Held'}
           aria-label={description}
           aria-disabled={obstacle !== ''}
           data-move={command}
@@ -55,6 +59,10 @@
 {/snippet}
 
 <div class="moves" role="group" aria-label="Moves" bind:this={list}>
+  <small>
+    Make your moves in the picture.{#each inside as verb (verb)}{' '}The dots of a server have {ACTS[verb]
+        .label}.{/each}
+  </small>
   {#each rows.filter(({ isMessage }) => !isMessage) as it (it.subject)}{@render row(it)}{/each}
   {#if messages > 0}
     <div class="messages">
@@ -103,21 +111,5 @@
   }
   [aria-disabled='true']:not(.active) {
     opacity: 0.45;
-  }
-  /* On a phone, the waiting messages stay in view while the text scrolls. */
-  @media (max-width: 760px) and (orientation: portrait) {
-    .moves {
-      display: contents;
-    }
-    .messages {
-      position: sticky;
-      flex: none;
-      bottom: -4px;
-      max-height: 72px;
-      padding-block: 3px;
-      overflow-y: auto;
-      border-top: 1px solid var(--line);
-      background: var(--ground);
-    }
   }
 </style>

@@ -3,7 +3,7 @@ import type { Board, Core } from 'kv-wasm';
 import type { Simulated } from '../source/simulated';
 import { Crashed } from '../source/source';
 import { messageOf } from '../state/format';
-import type { Playback } from '../state/playback.svelte';
+import type { Playback } from '../figure/playback.svelte';
 import { hintsRead, rememberHints, type Submitted } from './solution';
 
 /** Moves are shown faster than the steps of a lesson, because the player knows what to expect. */
@@ -42,12 +42,13 @@ export class Game {
     return { ...this.opened, hints: this.hints, moves: this.board.made.map(({ command }) => command) };
   }
 
-  /** Makes the first of these moves that is on offer. If none is, the player is told why. */
-  make(...commands: [string, ...string[]]): void {
+  offers(move: string): boolean {
+    return this.board.offered.some(({ command }) => command === move);
+  }
+
+  /** Makes a move. If that is not possible, the player is told why. */
+  make(command: string): void {
     if (this.core === 'correct') return this.run.refuse('This is a replay of your moves. Go back to change them.');
-    if (this.board.attacks[1] > 0 && !commands[0].startsWith('set '))
-      return this.run.refuse('In this challenge, you only choose the settings. The attacks do the rest.');
-    const command = commands.find((it) => this.board.offered.some(({ command }) => command === it)) ?? commands[0];
     this.isAttacking = false;
     void this.show(this.source.call('make', command));
   }
@@ -76,7 +77,7 @@ export class Game {
   /** Plays all moves, or the latest attack, from the beginning. */
   rewind(): void {
     this.run.seek(0);
-    [this.run.isPaused, this.run.speed] = [false, SPEED];
+    [this.run.halt, this.run.speed] = [null, SPEED];
   }
 
   private async show(call: Promise<Board>): Promise<boolean> {

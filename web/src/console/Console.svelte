@@ -4,7 +4,9 @@
   import Stage from '../stage/Stage.svelte';
   import { Cluster } from './cluster.svelte';
   import Events from './Events.svelte';
-  import Faults from './Faults.svelte';
+  import { Attempt } from './attempt.svelte';
+  import AttemptError from './AttemptError.svelte';
+  import { handOf } from './hand';
   import { timeOf } from './format';
   import Header from './Header.svelte';
   import RecordingCharts from './RecordingCharts.svelte';
@@ -28,13 +30,15 @@
   let panel: HTMLElement | undefined = $state();
 
   const { shown, latest, isLive, isOld } = $derived(cluster);
-  const tabs = $derived([
-    ...(isLive && cluster.playground ? ['Break'] : []),
-    ...(isLive ? ['Keys', 'Settings'] : []),
-    'Events',
-    'Inspector',
-  ]);
+  const tabs = $derived([...(isLive ? ['Keys', 'Settings'] : []), 'Events', 'Inspector']);
   const tab = $derived(tabs.includes(chosen) ? chosen : tabs[0]);
+
+  const attempt = new Attempt();
+  const hand = handOf(
+    cluster,
+    attempt,
+    (it) => 'message' in it || select(...('server' in it ? [it.server] : it.cable)),
+  );
 
   function select(...members: number[]) {
     [selected, chosen] = [members.map((member) => shown!.topology.members[member]!.name), 'Inspector'];
@@ -64,11 +68,19 @@
           <Findings {findings} isHeaded={findings.some(({ summary }) => headline.startsWith(summary))} />
         </div>
         <div class="cluster" class:large={members.length > 12}>
-          <div class="stage">
-            <Stage
-              showsRoute
-              picture={pictureOf(shown, isLive ? cluster : null)}
-              gestures={{ server: select, cable: select, selects: true }} />
+          <div class="drawing">
+            <Stage picture={pictureOf(shown, isLive ? cluster : null)} {hand} />
+            <AttemptError {attempt} />
+            {#if isLive && cluster.playground}{@const { traffic } = cluster.playground}
+              <div class="row hint">
+                <span class="grow">These are real processes. Click one, or a cable, to break it.</span>
+                <label>
+                  <input
+                    type="checkbox"
+                    checked={traffic}
+                    onchange={() => attempt.run(() => cluster.play({ traffic: !traffic }))} /> Send 20 requests per second
+                </label>
+              </div>{/if}
             <Partitions moment={shown} />
           </div>
           <Members moment={shown} {select} add={isLive ? () => (change = { kind: 'add', name: '' }) : undefined} />
@@ -88,10 +100,9 @@
         {#if tab !== 'Keys'}
           <!-- svelte-ignore a11y_no_noninteractive_tabindex (the keyboard must be able to scroll it) -->
           <section class="stack" aria-label={tab} tabindex="0">
-            {#if tab === 'Break'}<Faults {cluster} />
-            {:else if tab === 'Settings'}<Settings {latest} />
+            {#if tab === 'Settings'}<Settings {latest} />
             {:else if tab === 'Events'}<Events moments={cluster.moments} until={shown.at_ms} />
-            {:else}<Inspector {cluster} moment={shown} {selected} propose={(next) => (change = next)} />{/if}
+            {:else}<Inspector {cluster} {hand} moment={shown} {selected} propose={(next) => (change = next)} />{/if}
           </section>
         {/if}
       </aside>
@@ -138,13 +149,16 @@
     gap: 20px;
     min-height: 300px;
   }
-  .stage {
+  .drawing {
     display: flex;
     flex-direction: column;
     gap: 8px;
-    --stage-small: 20px;
   }
-  .large .stage {
+  /* The steps of a request stand on the cables, which must stay within reach. */
+  .drawing :global(.message) {
+    pointer-events: none;
+  }
+  .large .drawing {
     order: 1;
   }
   aside {
@@ -192,9 +206,8 @@
       grid-template: none / minmax(0, 1fr);
       height: auto;
     }
-    .stage {
+    .drawing {
       height: 320px;
-      --stage-small: 23px;
     }
   }
 </style>

@@ -40,8 +40,9 @@
 </script>
 
 <header class="row">
-  <b class="name">kv</b>
-  {#if page}<a href={page}>Lessons</a> <a href="{page}#lab">Lab</a>{/if}
+  <a class="name" href={page || undefined}><b>kv</b></a>
+  {#if page}<a href="{page}book/">Book</a> <a href="{page}#lab">Lab</a>
+    <a href="{page}book/#challenges">Challenges</a>{/if}
   <b class="kind">{file ? 'Saved report' : 'Real cluster'}</b>
   <span class="source">
     {#if shown && latest}

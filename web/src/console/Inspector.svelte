@@ -1,6 +1,7 @@
 <script lang="ts">
   // The member or the link that the user has selected.
   import Findings from '../health/Findings.svelte';
+  import type { Hand } from '../stage/acts';
   import type { Cluster } from './cluster.svelte';
   import Command from './Command.svelte';
   import Faults from './Faults.svelte';
@@ -10,10 +11,11 @@
 
   const {
     cluster,
+    hand,
     moment,
     selected,
     propose,
-  }: { cluster: Cluster; moment: Moment; selected: string[]; propose: (change: Change) => void } = $props();
+  }: { cluster: Cluster; hand: Hand; moment: Moment; selected: string[]; propose: (change: Change) => void } = $props();
   const { topology, diagnosis } = $derived(moment);
   const places = $derived(selected.map((name) => topology.members.findIndex((it) => it.name === name)));
 
@@ -38,12 +40,12 @@
 </script>
 
 {#if places.length === 0 || places.includes(-1)}
-  <p class="hint">Select a member or a link. That changes nothing.</p>
+  <p class="hint">The dots of a member open it here.</p>
 {:else}
   {@const name = selected[0]!}
-  <h2>{selected.length > 1 ? `The link between ${selected.join(' and ')}` : name}</h2>
+  <h2>{selected.length > 1 ? `The cable between ${selected.join(' and ')}` : name}</h2>
   <Findings findings={diagnosis.findings} about={places} />
-  {#if cluster.isLive}<Faults {cluster} only={selected} />{/if}
+  {#if cluster.isLive}<Faults {cluster} {hand} {name} />{/if}
   {#if selected.length === 1}
     <table>
       <tbody>

@@ -3,7 +3,8 @@
   import { call } from './api';
   import { Attempt } from './attempt.svelte';
   import type { Cluster } from './cluster.svelte';
-  import Faults from './Faults.svelte';
+  import { ACTS } from '../stage/acts';
+  import { handOf } from './hand';
   import AttemptError from './AttemptError.svelte';
 
   const { cluster }: { cluster: Cluster } = $props();
@@ -56,7 +57,15 @@
   {#if cluster.failure && cluster.source !== 'none' && !attempt.error}<p class="problem" role="alert">
       {cluster.failure}
     </p>{/if}
-  {#if cluster.playground && cluster.failure && cluster.source !== 'login'}<Faults {cluster} />{/if}
+  {#if cluster.playground && cluster.failure && cluster.source !== 'login'}<div class="row">
+      {#each Object.entries(cluster.playground.nodes).filter(([, state]) => state !== 'running') as [name, state] (name)}{@const verb =
+          state === 'paused' ? 'wake' : 'start'}<button
+          class="plain-button"
+          onclick={() => handOf(cluster, attempt, () => {}).make(verb, name)}>
+          {ACTS[verb].label}
+          {name}
+        </button>{/each}
+    </div>{/if}
 </main>
 
 <style>

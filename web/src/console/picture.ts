@@ -22,6 +22,9 @@ const BADGES: Partial<Record<Problem, string>> = {
   unconfirmed: 'no report',
 };
 
+/** In `kv play`, the stage shows a fault at once, before the other members notice it. */
+const PROCESSES = { running: null, paused: 'frozen', stopped: 'down' } as const;
+
 /** What is wrong with a member, in a word or two each. */
 export function badgesOf({ diagnosis }: Moment, member: number): string[] {
   return diagnosis.findings.flatMap(({ problem, members }) =>
@@ -46,7 +49,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
     return {
       name,
       zone: zone.length > 16 ? `${zone.slice(0, 15)}…` : zone,
-      state: presence === 'silent' ? 'silent' : 'up',
+      state: PROCESSES[live?.playground?.nodes[name] ?? 'running'] ?? (presence === 'silent' ? 'silent' : 'up'),
       owns: starring.includes(index),
       chips: [],
       note: leaving ? 'leaving' : role,
@@ -63,6 +66,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
     progress: 500,
     lost: false,
   }));
+  const cuts = live?.playground?.links.filter(({ fault }) => fault.cut).map(({ between }) => between.map(place));
   const delayed = live?.playground?.links.filter(({ fault }) => fault.delay_ms > 0) ?? [];
   return {
     servers,
@@ -81,7 +85,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
         ]
       : [],
     messages: messages.filter(({ from, to }) => from !== to && from >= 0 && to >= 0),
-    cuts: diagnosis.cuts.flatMap(([a = 0, b = 0]): Picture['cuts'] => [
+    cuts: (cuts ?? diagnosis.cuts).flatMap(([a = 0, b = 0]): Picture['cuts'] => [
       [a, b],
       [b, a],
     ]),

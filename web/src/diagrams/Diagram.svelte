@@ -3,7 +3,7 @@
   import type { Diagram, Focus, Scene } from 'kv-wasm';
   import { VIEWS } from '../state/demo';
   import { quoted } from '../state/format';
-  import type { Page } from '../state/page.svelte';
+  import type { Figure } from '../figure/state.svelte';
   import Gossip from './Gossip.svelte';
   import Merkle from './Merkle.svelte';
   import RaftLog from './RaftLog.svelte';
@@ -12,8 +12,8 @@
   import Storage from './Storage.svelte';
   import Versions from './Versions.svelte';
 
-  const { page, scene, diagram }: { page: Page; scene: Scene; diagram: Diagram } = $props();
-  const run = $derived(page.run);
+  const { figure, scene, diagram }: { figure: Figure; scene: Scene; diagram: Diagram } = $props();
+  const run = $derived(figure.run);
 
   // These change with every frame, but their texts do not.
   const serverNames = $derived(scene.picture.servers.map(({ name }) => name).join('\n'));
@@ -25,20 +25,17 @@
     ['storage', 'merkle'].includes(diagram.kind) || (diagram.kind === 'gossip' && names.length > 9),
   );
 
-  function focus(part: Omit<Focus, 'view'>) {
-    run.part = part;
-    run.refresh();
-  }
+  const focus = (part: Omit<Focus, 'view'>) => run.focus(run.view, part);
 
   /** Divides the causal keyspace into one more shard or, if there are too few nodes for that, into one. */
   function reshard(shards: number, members: number) {
     const wanted = keyspace !== 'causal' ? 2 : 2 * (shards + 1) <= members ? shards + 1 : 1;
-    page.press(...(keyspace === 'causal' ? [] : [`show causal ${quoted(key)}`]), `reshard ${wanted}`);
+    figure.give(...(keyspace === 'causal' ? [] : [`show causal ${quoted(key)}`]), `reshard ${wanted}`);
   }
 </script>
 
 {#snippet button(label: string, command: string)}
-  <button class="plain-button" onclick={() => page.press(command)}>{label}</button>
+  <button class="plain-button" onclick={() => figure.give(command)}>{label}</button>
 {/snippet}
 
 {#snippet chooser(label: string, nodes: number[], chosen: number, choose: (node: number) => void)}
@@ -57,8 +54,7 @@
         diagram={diagram.data}
         {names}
         clients={clientNames ? clientNames.split('\n') : []}
-        lit={run.reason}
-        title={page.title} />
+        title={figure.heading} />
     {:else if diagram.kind === 'versions'}
       <Versions versions={diagram.data} />
     {:else if diagram.kind === 'storage'}
@@ -66,7 +62,7 @@
         storage={diagram.data}
         name={names[diagram.data.node] ?? ''}
         {key}
-        showsFilter={page.isFree || scene.text.filters} />
+        showsFilter={figure.hasDrawer || scene.text.filters} />
     {:else if diagram.kind === 'ring'}
       <Ring ring={diagram.data} {names} {key} {keyspace} />
     {:else if diagram.kind === 'merkle' && keyspace !== 'eventual'}
@@ -92,18 +88,16 @@
         focus({ node: run.part.node, peer }),
       )}
     {/if}
-    {#if page.isLab && diagram.kind === 'log' && keyspace !== 'strong'}
-      {@render button('Show a strong key', `show strong ${quoted(key)}`)}
-    {:else if page.isLab && diagram.kind === 'storage'}
-      {@render button('Write 250 keys', `load ${names[diagram.data.node]} 250`)}
-    {:else if page.isLab && diagram.kind === 'ring'}
+    {#if figure.hasDrawer && diagram.kind === 'storage'}
+      {@render button('Save 250 keys', `load ${names[diagram.data.node]} 250`)}
+    {:else if figure.hasDrawer && diagram.kind === 'ring'}
       {@const { members, arcs } = diagram.data}
-      {@render button('Add node', 'add')}
-      {#if members.length > 1}{@render button('Remove node', `dismiss ${names[members.at(-1)!]}`)}{/if}
+      {@render button('Add a server', 'add')}
+      {#if members.length > 1}{@render button('Remove a server', `dismiss ${names[members.at(-1)!]}`)}{/if}
       {#if members.length > 3}<button class="plain-button" onclick={() => reshard(arcs.length, members.length)}>
           Reshard
         </button>{/if}
-      {@render button('Write 250 keys', 'load any 250')}
+      {@render button('Save 250 keys', 'load any 250')}
     {/if}
   </div>
 </section>
@@ -111,15 +105,13 @@
 <style>
   section {
     display: flex;
+    flex: 1;
     flex-direction: column;
     justify-content: center;
     gap: 6px;
     min-height: 0;
     padding-top: 4px;
     font-size: var(--small);
-  }
-  :global(.present) section {
-    font-size: 0.6em;
   }
   .drawing {
     display: flex;

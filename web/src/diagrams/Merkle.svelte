@@ -1,7 +1,7 @@
 <script lang="ts">
   // The Merkle trees of two nodes, side by side. Both are open along the same path, and a click opens another.
   import type { Focus, Merkle } from 'kv-wasm';
-  import { pressable } from '../stage/pressable';
+  import { pressable } from './pressable';
 
   interface Props {
     trees: Merkle;

@@ -74,6 +74,9 @@
                 </div>
               {:else if index <= row.snapshot}
                 <div class="folded" title="In a snapshot"></div>
+              {:else if index === log.first && row.last > 0 && row.last < index}<small class="end">
+                  ends at {row.last}
+                </small>
               {/if}
               {@render marks(row, index)}
             </td>
@@ -136,6 +139,10 @@
     display: block;
     color: var(--soft);
     font-size: 0.85em;
+  }
+  .end {
+    line-height: var(--height);
+    white-space: nowrap;
   }
   .leads small {
     color: var(--ink);

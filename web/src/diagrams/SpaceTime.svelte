@@ -1,6 +1,6 @@
 <script lang="ts">
-  // A space-time diagram: requests are bars, messages are arrows, and faults are bands. "Why?" highlights its chain.
-  import type { Reason, SpaceTime } from 'kv-wasm';
+  // A space-time diagram: requests are bars, messages are arrows, and faults are bands.
+  import type { SpaceTime } from 'kv-wasm';
   import { download, standaloneSvg } from '../state/export-files';
   import { layOut, WIDTH, type Line } from './space-time';
 
@@ -8,10 +8,10 @@
     diagram: SpaceTime;
     names: string[];
     clients: string[];
-    lit: Reason | null;
+
     title: string;
   }
-  const { diagram, names, clients, lit, title }: Props = $props();
+  const { diagram, names, clients, title }: Props = $props();
 
   /** The height of the names above the lanes. */
   const HEAD = 24;
@@ -24,13 +24,6 @@
   const start = $derived(layout.times[0]?.at ?? 0);
 
   $effect(() => void (height && scroller?.scrollTo(0, scroller.scrollHeight)));
-
-  function isDim({ at, nodes }: Line): boolean {
-    return (
-      lit !== null
-      && (at < lit.period_us[0] || at > lit.period_us[1] || !nodes.every((node) => lit.nodes.includes(node)))
-    );
-  }
 
   const angle = ({ x1, y1, x2, y2 }: Line) => (Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI;
   /** Messages that set out together in one direction with the same words share the label of the first. */
@@ -82,7 +75,7 @@
         <rect class="bar {word?.tone ?? 'plain'}" x={x - 4} y={y1} width="8" height={y2 - y1} rx="3" />
       {/each}
       {#each layout.lines as line, index (index)}
-        <g class={line.lost ? 'failed' : line.word.tone} opacity={isDim(line) ? 0.2 : 1}>
+        <g class={line.lost ? 'failed' : line.word.tone}>
           <path d="M{line.x1} {line.y1}L{line.x2} {line.y2}" />
           <path
             d={line.lost ? 'M-5-5L5 5M-5 5L5-5' : 'M-8-4L0 0-8 4'}

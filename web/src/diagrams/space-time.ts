@@ -15,9 +15,6 @@ export interface Line {
   y2: number;
   word: Word;
   lost: boolean;
-  /** When it was sent, in microseconds. */
-  at: number;
-  nodes: [number, number];
 }
 
 export interface Layout {
@@ -69,16 +66,13 @@ export function layOut({ nodes, bars, arrows, bands, now }: SpaceTime, clients: 
       y2: y1 + (y2 - y1) * reach,
       word,
       lost,
-      at: from[1],
-      nodes: [from[0], to[0]],
     };
   });
   for (const { client, node, request, answer } of bars) {
-    const [start, common] = [asked(request[0]), { lost: false, nodes: [node, node] as [number, number] }];
-    lines.push({ ...between([lanes[client]!, start], [x(node), start]), word: request[1], at: request[0], ...common });
+    const start = asked(request[0]);
+    lines.push({ ...between([lanes[client]!, start], [x(node), start]), word: request[1], lost: false });
     const end = answer && answered(request[0], answer[0]);
-    if (answer)
-      lines.push({ ...between([x(node), end!], [lanes[client]!, end!]), word: answer[1], at: answer[0], ...common });
+    if (answer) lines.push({ ...between([x(node), end!], [lanes[client]!, end!]), word: answer[1], lost: false });
   }
   const millisecond = (moment = -1e3) => Math.floor(moment / 1_000);
   return {

@@ -1,31 +1,40 @@
 <script lang="ts">
   // The verdicts of the checkers on this run, and two ways to look for a run that breaks a guarantee.
   import type { Scene } from 'kv-wasm';
-  import { onDestroy } from 'svelte';
+  import { onMount } from 'svelte';
+  import Verdict from '../health/Verdict.svelte';
   import { Simulated } from '../source/simulated';
   import { count, messageOf } from '../state/format';
-  import type { Page } from '../state/page.svelte';
+  import type { Figure } from '../figure/state.svelte';
   import { PROPERTIES, violationTitle } from './properties';
   import { Search, type Progress } from './seed-search';
 
-  const { page, scene }: { page: Page; scene: Scene } = $props();
-  const run = $derived(page.run);
+  const { figure, scene }: { figure: Figure; scene: Scene } = $props();
+  const run = $derived(figure.run);
 
   const RESULTS = { holds: '✓', broken: '✕ broken:', undecided: '? undecided:' };
   /** How many times faults are injected or repaired in each run of a search, and the most nodes that it has. */
   const [ROUNDS, NODES_MAX] = [20, 9];
   /** The topics whose sliders are not settings of the nodes. */
-  const NO_SETTINGS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants'];
+  const NO_SETTINGS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants', 'Rules', 'Lesson'];
 
   let search: Search | null = null;
   let progress = $state.raw<Progress | null>(null);
-  const checks = $derived(run.details?.kind === 'checks' ? run.details.data : []);
+  const checks = $derived(run.details?.checks ?? []);
   const isSearching = $derived(progress?.phase === 'trying' || progress?.phase === 'shrinking');
-  onDestroy(() => search?.stop());
+  onMount(() => {
+    const { run } = figure;
+    run.wantsDetails = true;
+    void run.update();
+    return () => {
+      run.wantsDetails = false;
+      search?.stop();
+    };
+  });
 
   function attack(...commands: string[]) {
     run.resume();
-    page.press(...commands, 'attack runs=40');
+    figure.give(...commands, 'attack runs=40');
   }
 
   function startSearch() {
@@ -39,7 +48,7 @@
     };
     // A repeated search continues with new seeds.
     const tried = JSON.stringify(wanted) === JSON.stringify(search?.attack) ? progress?.runs : 0;
-    run.isPaused = true;
+    run.pause('waiting');
     search = new Search(
       wanted,
       () => new Simulated(),
@@ -53,13 +62,6 @@
 
 {#if scene.twin}<p class="hint">These checks are about the first cluster: <b>{scene.twin.settings[0]}</b>.</p>{/if}
 <ul>
-  {#each scene.picture.figures as { text, tone }, index (index)}
-    {@const result = tone === 'new' ? 'holds' : 'broken'}
-    <li>
-      <b class={result}>{RESULTS[result]} Clients get what they need</b>
-      <p class="hint">{messageOf(text)}</p>
-    </li>
-  {/each}
   {#each checks as { property, guaranteed, result, violation, description, checked } (property)}
     <li>
       <b class={result}>{RESULTS[result]} {PROPERTIES[property]}</b>
@@ -72,8 +74,10 @@
     </li>
   {/each}
 </ul>
+{#if run.details?.health}<h3>What {run.details.health[0]} would tell an operator</h3>
+  <Verdict diagnosis={run.details.health[1]} />{/if}
 <h3>Break it for me</h3>
-<p class="hint">A program pulls plugs and cuts cables until a read is stale, and shows you the shortest way.</p>
+<p class="hint">A program crashes servers and cuts cables until a read is stale, and shows you the shortest way.</p>
 <div class="buttons">
   <button class="plain-button" onclick={() => attack()}>With these settings</button>
   {#if run.overview?.keyspace === 'eventual'}

@@ -3,13 +3,12 @@
   import { onMount, untrack } from 'svelte';
   import { forPlayers, isChallenge } from '../challenges/solution';
   import Stage from '../stage/Stage.svelte';
-  import { entryNamed, textOf } from '../state/course-and-progress';
+  import { entryNamed, textOf } from '../state/course';
   import { pack } from '../state/link-encoding';
-  import type { Page } from '../state/page.svelte';
   import { Preview } from './preview.svelte';
   import Rich from './Rich.svelte';
 
-  const { page }: { page: Page } = $props();
+  const { script }: { script: string } = $props();
 
   /** How long after the last keystroke the text is saved and checked. Browsers limit how often an address may change. */
   const SAVE_MS = 400;
@@ -44,7 +43,7 @@
   };
 
   const preview = new Preview();
-  let source = $state(untrack(() => page.script));
+  let source = $state(untrack(() => script));
   let field: HTMLTextAreaElement;
   let timer: number | undefined;
   const noun = $derived(isChallenge(source) ? 'challenge' : 'lesson');
@@ -60,7 +59,7 @@
   async function save(): Promise<string> {
     clearTimeout(timer);
     const packed = await pack(source);
-    history.replaceState(null, '', `#write=${packed}`);
+    history.replaceState(history.state, '', `#write=${packed}`);
     return packed;
   }
 
@@ -77,7 +76,7 @@
   async function play() {
     const packed = await save();
     if (preview.verdict || (await preview.check(source, 0)))
-      return page.navigate(noun === 'lesson' ? `#own=${packed}/1` : `#challenge=${await pack(forPlayers(source))}`);
+      return location.assign(noun === 'lesson' ? `#own=${packed}/1` : `#challenge=${await pack(forPlayers(source))}`);
     const lines = source.split('\n').slice(0, preview.line);
     const end = lines.join('\n').length;
     field.setSelectionRange(end - (lines.at(-1)?.length ?? 0), end);
@@ -87,7 +86,7 @@
   /** Opens another text at a new address, so that Back returns to this one. */
   async function leaveFor(desk: 'write' | 'grade', text: string) {
     await save();
-    page.navigate(`#${desk}=${await pack(text)}`);
+    location.assign(`#${desk}=${await pack(text)}`);
   }
 </script>
 

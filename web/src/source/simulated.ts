@@ -1,22 +1,11 @@
 /** A simulated cluster in a worker of its own. */
-import type { Subject } from 'kv-wasm';
 import { loadCore } from './load-wasm';
-import { Crashed, type Source, type Tape, type Wanted } from './source';
+import { Crashed } from './source';
 import type { Answer, Calls } from './worker';
 // Inline, so that the page also works as a single file.
 import CoreWorker from './worker.ts?worker&inline';
 
-export class Simulated implements Source {
-  readonly tape: Tape = {
-    open: (step) => this.call('open', step),
-    play: (frames) => this.call('play', frames),
-    seek: (frame) => this.call('seek', frame),
-    nextMessage: (current, last) => this.call('nextMessage', current, last),
-    switchTo: (branch) => this.call('switchTo', branch),
-    pin: (slider, value) => this.call('pin', slider, value),
-    setTwin: (slider, value) => this.call('setTwin', slider, value),
-  };
-
+export class Simulated {
   private readonly worker = new CoreWorker();
   private readonly pending: ((answer: Answer) => void)[] = [];
   private readonly started: Promise<void>;
@@ -38,18 +27,7 @@ export class Simulated implements Source {
     return this.pending.length > 0;
   }
 
-  look(wanted: Wanted) {
-    return this.call('look', wanted);
-  }
-
-  act(command: string) {
-    return this.call('act', command);
-  }
-
-  why(subject: Subject) {
-    return this.call('why', subject);
-  }
-
+  /** Calls take effect in the order in which they are made. */
   async call<Name extends keyof Calls>(name: Name, ...parameters: Parameters<Calls[Name]>) {
     void this.started.then(() => this.failure ?? this.worker.postMessage([name, parameters]));
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
@@ -57,6 +35,7 @@ export class Simulated implements Source {
     return answer.value as ReturnType<Calls[Name]>;
   }
 
+  /** Stops the worker, whatever it is doing. Pending calls are never answered. */
   close(): void {
     this.worker.terminate();
   }

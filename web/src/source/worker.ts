@@ -22,28 +22,37 @@ const calls = {
   act: (command: string) => current().act(command),
   play: (frames: number) => current().play(frames, PLAY_MS),
   seek: (frame: number) => current().seek(frame),
-  nextMessage: (after: number | undefined, last: number) => current().next_message(after, last),
+  nextMessage: (after: number | undefined) => current().next_message(after, 2 ** 32 - 1),
   switchTo: (branch: number) => current().switch(branch),
   pin: (slider: string, value: number) => current().pin(slider, value),
   setTwin: (slider: string | undefined, value: number) => current().set_twin(slider, value),
-  why: (subject: core.Subject) => current().why(subject),
-  look({ traffic, overview, focus, panel, inspected }: Wanted): Snapshot | number {
+  playScript: () => current().play_script(),
+  look({ traffic, overview, focus, details, inspected }: Wanted): Snapshot | number {
     const running = current();
     if (running.work(WORK_MS)) return running.frame();
     return {
       scene: running.scene(traffic),
       overview: overview ? running.overview() : undefined,
       diagram: focus && running.diagram(focus),
-      details: panel && running.details(panel),
+      details: details ? running.details() : undefined,
       inspection: inspected && running.inspect(inspected),
     };
   },
-  recording: () => current().recording(),
+  /** The recording, and where the tape stands in it. */
+  moment() {
+    current().work(Infinity);
+    const { frame, hash } = current().scene('hidden');
+    return { recording: current().recording(), from: frame, hash, build: core.build() };
+  },
   asLesson: () => current().draft(),
-  link: () => ({ run: current().link(), build: core.build() }),
+  link: () => current().link(),
   lab: (nodes: number, seed: string) => core.lab_script(nodes, seed),
-  draft: (run: string) => core.draft_lesson(run),
-  origin: (run: string, build: string) => ({ ...core.read_link(run), ...(build && { build }), ownBuild: core.build() }),
+  origin: (run: string) => core.read_link(run),
+  /** Makes a recording of the run in a link of `kv replay`. */
+  record(run: string): { recording: core.Recording; from: number } {
+    calls.check(core.draft_lesson(run));
+    return calls.moment();
+  },
   /** Plays all steps of a lesson, and fails at its first mistake. */
   check(script: string): void {
     calls.start(script, 0);

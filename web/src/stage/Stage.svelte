@@ -1,433 +1,349 @@
-<script lang="ts" module>
-  // Draws a picture: servers, cables, clients and messages. It knows nothing of where the picture comes from.
-
-  /** What a reader can do on the stage. */
-  export interface Gestures {
-    server(node: number): void;
-    cable(a: number, b: number): void;
-    client?(name: string): void;
-    message?(number: number): void;
-    /** A line was drawn between these servers and all others. */
-    split?(side: number[]): void;
-    /** Whether a click only selects a server or a cable. */
-    selects?: boolean;
-    /** Whether no cable can be cut or repaired. */
-    hasFixedCables?: boolean;
-  }
-</script>
-
 <script lang="ts">
-  import type { Flight, Inspected, Picture, Reason } from 'kv-wasm';
+  // Draws a picture: servers, cables, clients and messages. It knows nothing of where the picture comes from.
+  import type { Flight, Inspected, Picture } from 'kv-wasm';
   import { MediaQuery } from 'svelte/reactivity';
-  import { arrange, castOf, sideOf } from './crowd-layout';
-  import Figures from './Figures.svelte';
-  import { between, CLIENT_RADIUS, distance, WORDS_OFFSET, type Point } from './layout';
-  import Pill from './Pill.svelte';
-  import { pressable } from './pressable';
-  import ServerDisc from './ServerDisc.svelte';
-  import { describe } from './words';
+  import { ACTS, type Hand } from './acts';
+  import Client from './Client.svelte';
+  import { between, castOf, ring, seats, sideOf, type Point } from './layout';
+  import Server from './Server.svelte';
 
   interface Props {
     picture: Picture;
+    hand?: Hand | undefined;
     label?: string;
-    /** The nodes and links to highlight. All others are dimmed, and messages are hidden. */
-    lit?: Pick<Reason, 'nodes' | 'links'> | null;
-    /** The server that invites a click. */
-    target?: number | undefined;
-    /** The server that is selected, or the ends of the cable that is. */
-    selected?: number[] | null;
-    zoom?: number;
-    /** Whether the cables with messages are highlighted. */
-    showsRoute?: boolean;
-    /** The server or the message that the inspector shows. */
-    inspected?: Inspected | null;
-    gestures?: Gestures;
+    /** What a client would save next. */
+    value?: string | undefined;
+    /** The server or the message that stands out. */
+    marked?: Inspected | null;
   }
-  const {
-    picture,
-    label = 'The cluster',
-    lit = null,
-    target,
-    selected = null,
-    zoom = 1,
-    showsRoute = false,
-    inspected = null,
-    gestures,
-  }: Props = $props();
+  const { picture, hand, label = 'The cluster', value, marked = null }: Props = $props();
 
-  const SIGNS = { plain: '', new: ' ✓', old: ' ✕', failed: '' };
-  /** A drag that is shorter than this is not a line. */
-  const LINE_MIN = 120;
+  /** A drag of fewer pixels is not a line. */
+  const LINE_MIN = 60;
   const reducedMotion = new MediaQuery('prefers-reduced-motion: reduce');
-
-  let width = $state(0);
-  let height = $state(0);
+  let ground: HTMLElement;
+  /** In pixels. */
   let line = $state.raw<[Point, Point] | null>(null);
-  // Every frame brings new arrays. A number and a text change only if the layout has to.
-  const count = $derived(picture.servers.length);
-  const homes = $derived(picture.clients.map(({ node }) => node).join());
-  const starring = $derived(castOf(picture).join());
-  const numbers = (text: string) => (text ? text.split(',').map(Number) : []);
-  const cast = $derived(numbers(starring));
-  const layout = $derived(arrange({ x: width || 520, y: height || 340 }, count, cast, numbers(homes), zoom));
-  const { radius, margin } = $derived(layout);
-  const cables = $derived(cast.flatMap((b, index) => cast.slice(0, index).map((a) => cable(a, b))));
-  const crowd = $derived([...layout.servers.keys()].filter((node) => !cast.includes(node)));
+
+  // Every frame brings new arrays. A text changes only if the layout has to.
+  const starring = $derived(JSON.stringify([castOf(picture), picture.clients.map(({ node }) => node)]));
+  const [cast, homes] = $derived<[number[], number[]]>(JSON.parse(starring));
+  const places = $derived(ring(cast.length, homes.length > 0));
+  const place = (node: number) => places[cast.indexOf(node)] ?? { x: 50, y: 100 };
+  const seated = $derived(seats(homes.map(place)));
+  const cables = $derived(cast.flatMap((b, index) => cast.slice(0, index).map((a) => [a, b] as const)));
   const regions = $derived([...new Set(picture.distances.flatMap(([a, b]) => [a, b]))]);
-  const dots = $derived(
-    (lit || reducedMotion.current ? [] : picture.traffic)
-      .map(([from, to, progress]) =>
-        between(place(from), place(from).radius, place(to), place(to).radius, progress / 1_000),
-      )
-      .map(({ x, y }) => `M${x.toFixed(1)} ${y.toFixed(1)}h0`)
-      .join(''),
-  );
 
-  const name = (node: number) => picture.servers[node]?.name;
-  const place = (node: number) => layout.servers[node]!;
+  const name = (node: number) => picture.servers[node]?.name ?? '';
   const joins = (a: number, b: number) => (link: readonly unknown[]) =>
-    [a, b].every((node) => link[0] === node || link[1] === node);
+    [a, b].every((it) => link[0] === it || link[1] === it);
   const isCut = (a: number, b: number) => picture.cuts.some(joins(a, b));
-  const isDim = (node: number) => lit?.nodes.includes(node) === false;
-  const hull = (nodes: number[]) => `M${nodes.map((node) => `${place(node).x} ${place(node).y}`).join('L')}z`;
+  const at = ({ x, y }: Point) => `--x:${x.toFixed(1)};--y:${y.toFixed(1)}`;
+  const path = (...points: Point[]) => points.map(({ x, y }, index) => `${index ? 'L' : 'M'}${x} ${y}`).join('');
+  const hull = (nodes: number[]) => path(...[...nodes, ...nodes.slice(0, 1)].map(place));
   /** With reduced motion, a message stands near its sender and then near its receiver. */
-  const share = (progress: number) => (reducedMotion.current ? (progress < 500 ? 0.25 : 0.75) : progress / 1_000);
+  const share = (progress: number) =>
+    0.22 + 0.56 * (reducedMotion.current ? Math.round(progress / 1_000) : progress / 1_000);
 
-  function cable(a: number, b: number) {
-    const [from, to] = [place(a), place(b)];
-    const angle = (Math.atan2(to.y - from.y, to.x - from.x) * 180) / Math.PI;
-    const middle = between(from, 0, to, 0, 0.5);
-    return {
-      a,
-      b,
-      middle,
-      half: distance(from, to) / 2 - radius,
-      transform: `translate(${middle.x} ${middle.y}) rotate(${angle})`,
-    };
+  function verbOf(a: number, b: number) {
+    const verb = isCut(a, b) ? 'repair' : 'cut';
+    return hand?.can(verb, name(a), name(b)) ? verb : null;
+  }
+
+  function pressCable(a: number, b: number) {
+    const verb = verbOf(a, b);
+    if (verb) hand?.make(verb, name(a), name(b));
+    else hand?.inspect({ cable: [a, b] });
   }
 
   /** What is special about a cable, other than being cut in both directions. */
   function remark(a: number, b: number): string | undefined {
     const [only, other] = picture.cuts.filter(joins(a, b));
-    return only && !other ? `${name(only[0])} to ${name(only[1])} cut` : picture.tuned.find(joins(a, b))?.[2];
+    return only && !other ? `${name(only[0])} to ${name(only[1])}` : picture.tuned.find(joins(a, b))?.[2];
   }
 
-  /** How far a long answer must move sideways to stay on the stage. */
-  function inward({ x }: Point, text: string): number {
-    const half = Math.min(6.6 * (text.length + 3), layout.width / 2);
-    return Math.max(0, half - x) - Math.max(0, x + half - layout.width);
+  /** Messages on one cable keep apart, and those on a cut one get no further than the cut. */
+  function position({ number, from, to, progress, lost }: Flight) {
+    const { x, y } = between(place(from), place(to), share(progress * (lost && isCut(from, to) ? 0.4 : 1)));
+    const ahead = picture.messages.filter((it) => joins(from, to)([it.from, it.to]) && it.number < number);
+    return `${at({ x, y })};margin-top:${1.6 * ahead.length}em`;
   }
 
-  function quorums(node: number): string {
-    return (['written', 'read'] as const).filter((quorum) => picture[quorum].includes(node)).join(' + ');
-  }
-
-  /** Messages keep to their side of a cable, and those on a cut one get no further than the cut. */
-  function position(flight: Flight) {
-    const [from, to] = [place(flight.from), place(flight.to)];
-    const reach = flight.lost && isCut(flight.from, flight.to) ? 0.4 : 1;
-    const { x, y } = between(from, from.radius + 12, to, to.radius + 12, share(flight.progress) * reach);
-    const ahead = picture.messages.filter(
-      (it) => it.from === flight.from && it.to === flight.to && it.number < flight.number,
+  function drag({ type, target, pointerId, clientX, clientY }: PointerEvent) {
+    if (type === 'pointerdown' ? !hand?.can('split') || (target as Element).closest('.seat') : !line) return;
+    const frame = ground.getBoundingClientRect();
+    const to = { x: clientX - frame.x, y: clientY - frame.y };
+    const from = (type !== 'pointerdown' && line?.[0]) || to;
+    line = type === 'pointerdown' || type === 'pointermove' ? [from, to] : null;
+    if (Math.hypot(to.x - from.x, to.y - from.y) < LINE_MIN) return;
+    if (line) return ground.setPointerCapture(pointerId);
+    const boxes = [...ground.querySelectorAll('.server')].map((it) => it.getBoundingClientRect());
+    const side = sideOf(
+      boxes.map((it) => ({ x: it.x + it.width / 2 - frame.x, y: it.y + it.height / 2 - frame.y })),
+      from,
+      to,
     );
-    const aside = 14 / distance(from, to);
-    return { x: x - (to.y - from.y) * aside, y: y + (to.x - from.x) * aside + 34 * ahead.length };
-  }
-
-  function drag(event: PointerEvent & { currentTarget: SVGSVGElement }) {
-    const { type, currentTarget: svg, clientX, clientY } = event;
-    if (type === 'pointerdown' ? !gestures?.split || (event.target as Element).closest('[role=button]') : !line) return;
-    const point = new DOMPoint(clientX, clientY).matrixTransform(svg.getScreenCTM()?.inverse());
-    if (type === 'pointerdown') svg.setPointerCapture(event.pointerId);
-    const from = line?.[0] ?? point;
-    line = type === 'pointerdown' || type === 'pointermove' ? [from, point] : null;
-    const side = type === 'pointerup' && distance(from, point) > LINE_MIN && sideOf(layout.servers, from, point);
-    if (side) gestures?.split?.(side);
+    if (type === 'pointerup' && side.length > 0) hand?.make('split', side.map((it) => name(cast[it]!)).join('-'));
   }
 </script>
 
-<Figures figures={picture.figures} distances={picture.distances} />
-<div class="frame" bind:clientWidth={width} bind:clientHeight={height}>
-  <svg
-    viewBox="{-margin} {-margin} {layout.width + 2 * margin} {layout.height + 2 * margin}"
-    role="group"
-    class:splits={gestures?.split}
-    aria-label={label}
-    onpointerdown={drag}
-    onpointermove={drag}
-    onpointerup={drag}
-    onpointercancel={drag}>
-    {#each regions.filter((it) => cast.some((node) => picture.servers[node]?.zone === it)) as region (region)}
-      <path
-        class="region"
-        d={hull(cast.filter((node) => picture.servers[node]?.zone === region))}
-        stroke-width={2 * radius + 64} />
-    {/each}
-    {#if picture.read.length > 0}
-      <path d={hull(picture.read)} fill="none" stroke="var(--soft)" stroke-width={2 * radius + 48} />
-      <path d={hull(picture.read)} fill="var(--ground)" stroke="var(--ground)" stroke-width={2 * radius + 44} />
-    {/if}
-    {#if picture.written.length > 0}
-      <path
-        d={hull(picture.written)}
-        fill="var(--new)"
-        stroke="var(--new)"
-        opacity="0.16"
-        stroke-width={2 * radius + 30} />
-    {/if}
-
-    {#each cables as { a, b, half, transform } (`${a}-${b}`)}
-      {@const cut = isCut(a, b)}
-      {@const isLit = lit?.links.some(joins(a, b))}
-      <g
-        class:cut
-        class:broken={cut || [a, b].some((node) => picture.servers[node]?.state !== 'up')}
-        class:lit={isLit
-          || (selected && joins(a, b)(selected))
-          || (showsRoute && picture.messages.some(({ from, to }) => joins(a, b)([from, to])))}
-        class:unknown={[a, b].some((node) => picture.servers[node]?.state === 'silent')}
-        class:dim={lit && !isLit}
-        {transform}>
-        <path class="wire" d={cut ? `M-14 0H${-half}M14 0H${half}` : `M${-half} 0H${half}`} />
-        {#if cut}<path class="bars" d="M-7-16v32M7-16v32" />{/if}
-      </g>
-    {/each}
-    <path class="dots" d={dots} />
-
-    {#each picture.clients as client, index (client.name)}
-      {@const seat = layout.clients[index]!}
-      {@const told = client.told}
-      {@const words = [
-        client.name,
-        `at ${name(client.node)}`,
-        told && `was told ${told.text}`,
-        client.frozen && 'frozen',
-        client.cut_off && 'cut off',
-      ]
-        .filter(Boolean)
-        .join(', ')}
-      {@const ends = [0, 1].map((end) => between(seat, CLIENT_RADIUS, place(client.node), radius, end))}
-      <polyline
-        class="wire"
-        class:severed={client.cut_off}
-        class:dim={isDim(client.node)}
-        points={ends.map(({ x, y }) => `${x},${y}`).join(' ')} />
-      <g class="client" class:dim={isDim(client.node)} transform="translate({seat.x} {seat.y})">
-        <circle
-          class="halo"
-          r={CLIENT_RADIUS + 7}
-          {...pressable(words, 'Read now', gestures?.client && (() => gestures.client?.(client.name)))}>
-          {#if gestures?.client}<title>Read now</title>{/if}
-        </circle>
-        <g pointer-events="none" aria-hidden="true">
-          <circle r={CLIENT_RADIUS} fill={client.frozen ? 'var(--muted)' : 'var(--ink)'} />
-          <text fill="var(--ground)" font-size={Math.min(zoom > 1 ? 24.5 : 21, 147 / client.name.length)}>
-            {client.name}
-          </text>
+<div class="stage" role="group" aria-label={label} inert={!hand}>
+  {#if picture.figures.length > 0}
+    <p class="figures">
+      {#each picture.figures as { text, tone }, index (index)}<b class:harm={tone === 'old'}>{text}</b>{/each}
+    </p>
+  {/if}
+  <div class="frame">
+    <!-- svelte-ignore a11y_no_static_element_interactions (for the keyboard, each server has Cut off) -->
+    <div
+      class="ground"
+      class:dense={cast.length > 5}
+      bind:this={ground}
+      onpointerdown={drag}
+      onpointermove={drag}
+      onpointerup={drag}
+      onpointercancel={drag}
+      onpointerleave={drag}>
+      <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
+        <g>
+          {#each regions as region (region)}<path
+              class="hull"
+              d={hull(cast.filter((it) => picture.servers[it]?.zone === region))} />{/each}
+          <path class="hull" d={hull(picture.read)} />
+          <path class="hull written" d={hull(picture.written)} />
+          {#each cables as [a, b] (`${a}-${b}`)}
+            <path class:cut={isCut(a, b)} d={path(place(a), place(b))} />
+            <!-- svelte-ignore a11y_click_events_have_key_events (its knob is a button) -->
+            <path class="grip" d={path(place(a), place(b))} onclick={() => pressCable(a, b)} />
+          {/each}
+          {#each picture.clients as client, index (client.name)}<path
+              class:cut={client.cut_off}
+              d={path(seated[index]!, place(client.node))} />{/each}
+          <path
+            class="dots"
+            d={picture.traffic
+              .map(([from, to, progress]) => `${path(between(place(from), place(to), share(progress)))}h0`)
+              .join('')} />
         </g>
-        <g class="words" transform="translate(0 {seat.side * WORDS_OFFSET})">
-          {#if told}<text class="told {told.tone}" x={inward(seat, told.text)} y="-14">
-              “{told.text}”{SIGNS[told.tone]}
-            </text>{/if}
-          <text class="note" y={told ? 15 : -seat.side * 14}>{client.note}</text>
-        </g>
-      </g>
-    {/each}
-
-    {#each cast as node (node)}
-      {@const server = picture.servers[node]!}
-      <g class:dim={isDim(node)} transform="translate({place(node).x} {place(node).y})">
-        {#if selected?.length === 1 && selected[0] === node}<circle class="selected" r={radius + 16} />{/if}
-        <ServerDisc
-          {server}
-          {radius}
-          note={server.note || quorums(node)}
-          isTarget={inspected ? 'server' in inspected && inspected.server === node : node === target}
-          selects={gestures?.selects}
-          press={gestures && (() => gestures.server(node))} />
-      </g>
-    {/each}
-
-    <!-- Cables are drawn below the servers, but the keyboard reaches them afterwards. -->
-    {#each cables as { a, b, half, middle, transform } (`${a}-${b}`)}
-      {@const action = `${gestures?.selects ? 'Select' : isCut(a, b) ? 'Repair' : 'Cut'} the cable between ${name(a)} and ${name(b)}`}
-      {@const text = remark(a, b)}
-      {#if text}<Pill kind="badge" at={{ x: middle.x, y: middle.y + 34 }} word={{ text, tone: 'failed' }} />{/if}
-      {#if gestures && !gestures.hasFixedCables}
-        <rect
-          class="halo"
-          x={-half}
-          y="-16"
-          width={2 * half}
-          height="32"
-          rx="16"
-          {transform}
-          {...pressable('', action, () => gestures.cable(a, b))}>
-          <title>{action}</title>
-        </rect>
-      {/if}
-    {/each}
-
-    {#each crowd as node (node)}
-      {@const server = picture.servers[node]!}
-      {@const { x, y, radius } = place(node)}
-      {@const { label, action } = describe(server, server.note, gestures?.selects)}
-      <g
-        class="extra {server.state}"
-        class:faulty={server.badges.length > 0}
-        class:dim={isDim(node)}
-        transform="translate({x} {y})">
-        <circle r={radius} {...pressable(label, action, gestures && (() => gestures.server(node)))}>
-          <title>{label}</title>
-        </circle>
-        <text font-size={radius * 0.95} aria-hidden="true">{server.name.match(/\d{1,3}$/)?.[0] ?? node + 1}</text>
-      </g>
-    {/each}
-
-    {#each lit ? [] : picture.messages as flight (flight.number)}
-      {@const isLost = flight.lost && flight.progress > 600}
-      <Pill
-        kind="message"
-        at={position(flight)}
-        word={isLost ? { text: 'lost', tone: 'failed' } : flight.word}
-        isMarked={inspected !== null && 'message' in inspected && inspected.message === flight.number}
-        button={gestures?.message
-          && pressable(`“${flight.word.text}” from ${name(flight.from)} to ${name(flight.to)}`, 'Inspect it', () =>
-            gestures.message?.(flight.number),
-          )}
-        opacity={isLost ? Math.min(1, (1_000 - flight.progress) / 150) : 1} />
-    {/each}
-    {#each picture.clients as { message, node }, index (index)}
-      {#if message && !lit}
-        <Pill
-          kind="message"
-          word={message[0]}
-          at={between(layout.clients[index]!, CLIENT_RADIUS + 12, place(node), radius + 12, share(message[1]))} />
-      {/if}
-    {/each}
-    {#if line}<path class="knife" d="M{line[0].x} {line[0].y}L{line[1].x} {line[1].y}" />{/if}
-  </svg>
+      </svg>
+      {#each picture.clients as client, index (client.name)}
+        <div class="at seat" style={at(seated[index]!)}>
+          <Client {client} {hand} {value} isCrowded={seated[index]!.isCrowded} />
+        </div>
+      {/each}
+      {#each cast as node (node)}
+        <div class="at seat" style={at(place(node))}>
+          <Server
+            server={picture.servers[node]!}
+            {node}
+            {hand}
+            quorums={(['written', 'read'] as const).filter((it) => picture[it].includes(node)).join(' + ')}
+            isMarked={marked !== null && 'server' in marked && marked.server === node} />
+        </div>
+      {/each}
+      {#each cables as [a, b] (`${a}-${b}`)}
+        {@const verb = verbOf(a, b)}
+        {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${name(a)} and ${name(b)}`}
+        {@const isDiameter = cast.length > 2 && 2 * (cast.indexOf(b) - cast.indexOf(a)) === cast.length}
+        <button
+          class="at knob"
+          class:cut={isCut(a, b)}
+          style={at(between(place(a), place(b), isDiameter ? 0.37 : 0.5))}
+          aria-label={action}
+          title={action}
+          data-move={verb && `${verb} ${name(a)} ${name(b)}`}
+          onclick={() => pressCable(a, b)}>
+        </button>{#if remark(a, b)}<small class="at" style={at(between(place(a), place(b), 0.5))}>
+            {remark(a, b)}
+          </small>{/if}
+      {/each}
+      {#each picture.messages as flight (flight.number)}
+        {@const { number, word, from, to } = flight}
+        {@const isLost = flight.lost && flight.progress > 600}
+        <button
+          class="at message {isLost ? 'failed' : word.tone}"
+          class:marked={marked && 'message' in marked && marked.message === number}
+          style={position(flight)}
+          tabindex="-1"
+          aria-label="Inspect “{word.text}” from {name(from)} to {name(to)}{isLost ? ', lost' : ''}"
+          onclick={() => hand?.inspect({ message: number })}>
+          {isLost ? 'lost' : word.text}
+        </button>
+      {/each}
+      {#each picture.clients as { message, node }, index (index)}
+        {#if message}<span
+            class="at message {message[0].tone}"
+            style={at(between(seated[index]!, place(node), share(300 + 0.6 * message[1])))}>
+            {message[0].text}
+          </span>{/if}
+      {/each}
+      {#if line}<svg><path class="knife" d={path(...line)} /></svg>{/if}
+    </div>
+  </div>
+  {#if cast.length < picture.servers.length}
+    <div class="crowd">
+      {#each picture.servers as server, node (node)}{#if !cast.includes(node)}<Server
+            {server}
+            {node}
+            {hand}
+            isSmall />{/if}{/each}
+    </div>
+  {/if}
 </div>
 
 <style>
-  .frame {
-    position: relative;
+  .stage {
+    display: flex;
     flex: 1;
+    flex-direction: column;
     min-height: 0;
+    overflow: clip;
+    border-radius: 12px;
+    background: var(--field);
+    line-height: 1.2;
+    user-select: none;
+  }
+  .frame {
+    flex: 1;
+    container-type: size;
+  }
+  .ground {
+    --size: min(1.95cqw, 4.6cqh);
+    position: relative;
+    height: 100cqh;
+    font-size: var(--size);
+    touch-action: pan-y pinch-zoom;
+    isolation: isolate;
+  }
+  .dense {
+    font-size: calc(0.76 * var(--size));
+  }
+  .at {
+    position: absolute;
+    translate: calc(var(--x) * 1cqw - 50%) calc(var(--y) * 1cqh - 50%);
+  }
+  .seat {
+    z-index: 1;
   }
   svg {
     position: absolute;
     width: 100%;
     height: 100%;
-    overflow: visible;
-    font-weight: 620;
-    text-anchor: middle;
-    stroke-linecap: round;
-    stroke-linejoin: round;
-    user-select: none;
-  }
-  .splits {
-    touch-action: pinch-zoom;
-  }
-  svg :global(text) {
-    dominant-baseline: central;
-  }
-  svg :global([role='button']) {
-    cursor: pointer;
-    outline: none;
-    -webkit-tap-highlight-color: transparent;
-  }
-  :where(svg) :global(.halo) {
-    fill: transparent;
-    stroke-width: 4;
-  }
-  @media (hover: hover) {
-    svg :global(.halo:hover) {
-      fill: var(--wire);
-      fill-opacity: 0.25;
-    }
-  }
-  svg :global(.halo:focus-visible) {
-    stroke: var(--new);
-    animation: none;
-  }
-  .wire {
-    stroke: var(--wire);
-    stroke-width: 1.75;
-  }
-  .lit .wire {
-    stroke: var(--new);
-    stroke-width: 4;
-  }
-  .lit.broken .wire {
-    stroke: var(--old);
-    stroke-dasharray: 3 9;
-  }
-  .region {
-    fill: var(--line);
-    stroke: var(--line);
-    opacity: 0.55;
-  }
-  .severed,
-  .unknown .wire,
-  .cut .wire {
-    stroke-dasharray: 3 9;
-  }
-  .bars {
-    stroke: var(--ink);
-    stroke-width: 5;
-  }
-  .dots {
-    stroke: var(--wire);
-    stroke-width: 7;
-    opacity: 0.55;
-  }
-  .selected {
-    fill: var(--new-soft);
-    stroke: var(--new);
-    stroke-width: 4;
-  }
-  .knife {
-    stroke: var(--old);
-    stroke-width: 4;
-    stroke-dasharray: 4 10;
-  }
-  .extra circle {
-    fill: var(--card);
-    stroke: var(--soft);
-    stroke-width: 1.5;
-  }
-  .extra text {
-    fill: var(--soft);
     pointer-events: none;
   }
-  .extra:is(.faulty, :not(.up)) circle {
-    fill: var(--old-soft);
-    stroke: var(--old);
+  path {
+    fill: none;
+    stroke: var(--wire);
+    stroke-width: 1.5;
+    stroke-linecap: round;
+    stroke-linejoin: round;
+    vector-effect: non-scaling-stroke;
   }
-  .extra:not(.up) circle {
-    stroke-dasharray: 2 4;
+  path.cut {
+    stroke-dasharray: 2 7;
   }
-  .extra circle:focus-visible {
+  .grip {
+    stroke: transparent;
+    stroke-width: 14;
+    cursor: pointer;
+    pointer-events: stroke;
+  }
+  .hull {
+    stroke: var(--muted);
+    stroke-width: 8em;
+    opacity: 0.13;
+  }
+  .written {
     stroke: var(--new);
-    stroke-width: 5;
   }
-  .dim {
-    opacity: 0.25;
-  }
-  .words {
-    stroke: var(--ground);
+  .dots {
     stroke-width: 6;
-    paint-order: stroke;
   }
-  .told {
-    fill: var(--tone);
-    font-size: 25px;
-    font-weight: 680;
+  .knife {
+    stroke: var(--ink);
+    stroke-width: 3;
+    stroke-dasharray: 3 8;
   }
-  .note {
-    fill: var(--muted);
-    font-size: var(--stage-small);
-    font-weight: 480;
+  .knob {
+    display: grid;
+    place-items: center;
+    width: max(1.6em, 24px);
+    aspect-ratio: 1;
+    border-radius: 50%;
+  }
+  .knob::before {
+    width: 0.6em;
+    aspect-ratio: 1;
+    border: 1.5px solid var(--wire);
+    border-radius: 50%;
+    background: var(--card);
+    content: '';
+  }
+  .knob:hover::before {
+    border-color: var(--ink);
+    scale: 1.4;
+  }
+  .knob.cut::before {
+    width: 0.3em;
+    aspect-ratio: 0.25;
+    border-width: 0 2px;
+    border-color: var(--ink);
+    border-radius: 0;
+    background: var(--field);
+    rotate: 25deg;
+  }
+  .dense .knob:not(:hover, :focus, .cut)::before {
+    opacity: 0;
+  }
+  small {
+    margin-top: 1.5em;
+    pointer-events: none;
+    background: var(--field);
+    color: var(--old);
+    font-size: 0.88em;
+    white-space: nowrap;
+  }
+  .message {
+    z-index: 2;
+    padding: 0.15em 0.55em;
+    border: 1.5px solid var(--field);
+    border-radius: 1em;
+    background: var(--tone);
+    color: var(--ground);
+    font-size: 0.9em;
+    font-weight: 620;
+    white-space: nowrap;
+  }
+  /* A passing message must not take the click that was meant for a server or a cable. */
+  span.message,
+  :global([data-running='true']) .message {
+    pointer-events: none;
+  }
+  .marked {
+    outline: 2px solid var(--ink);
+  }
+  .figures,
+  .crowd {
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: center;
+    gap: 2px 1em;
+    padding: 6px;
+  }
+  .crowd {
+    gap: 2px;
+    max-height: 35%;
+    overflow-y: auto;
+  }
+  @container (max-aspect-ratio: 8 / 5) {
+    .ground {
+      --size: min(3.45cqw, 3.25cqh);
+    }
+    .at {
+      translate: calc(var(--y) * 1cqw - 50%) calc(var(--x) * 1cqh - 50%);
+    }
+    g {
+      transform: matrix(0, 1, 1, 0, 0, 0);
+    }
   }
 </style>

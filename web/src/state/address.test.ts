@@ -4,14 +4,16 @@ import { embedSnippet, isLocal, parseAddress } from './address';
 import { pack, unpack } from './link-encoding';
 
 test.each([
-  ['', { kind: 'learn', name: '', step: 0 }],
-  ['#learn/cut-off/2', { kind: 'learn', name: 'cut-off', step: 1 }],
+  ['', { kind: 'text' }],
+  ['#write-ahead-log', { kind: 'text' }],
+  ['#challenges', { kind: 'text' }],
+  ['#figure-8', { kind: 'text' }],
+  ['#learn/cut-off/2', { kind: 'figure', name: 'cut-off', step: 1, build: '', packed: '' }],
+  ['#figure/ring/1/12-34.eJw', { kind: 'figure', name: 'ring', step: 0, build: '12-34', packed: 'eJw' }],
   ['#own=a-_b/3', { kind: 'own', packed: 'a-_b', step: 2 }],
-  ['#lab', { kind: 'lab', nodes: 5, seed: '' }],
-  ['#lab/1000/5eed', { kind: 'lab', nodes: 100, seed: '5eed' }],
-  ['#lab=eJw', { kind: 'saved', packed: 'eJw' }],
-  ['#run=AQ', { kind: 'run', run: 'AQ', build: '', packed: '' }],
-  ['#run=AQ&show=12-34.eJw', { kind: 'run', run: 'AQ', build: '12-34', packed: 'eJw' }],
+  ['#lab', { kind: 'lab', scene: '', seed: '' }],
+  ['#lab/9/5eed', { kind: 'lab', scene: '9', seed: '5eed' }],
+  ['#run=AQ&show=12-34.eJw', { kind: 'run', run: 'AQ', build: '12-34' }],
 ])('the fragment "%s" is understood', (fragment, address) => {
   expect(parseAddress(fragment)).toEqual(address);
 });

@@ -1,26 +1,26 @@
 /** The addresses of the page. */
 import { fromBase64 } from './link-encoding';
 
-export type Address =
-  /** An empty name means the first lesson. Steps are counted from 0 here, and from 1 in the URL. */
-  | { kind: 'learn'; name: string; step: number }
+/** Steps are counted from 0 here, and from 1 in the URL. */
+export type RunAddress =
+  /** A step of a built-in script, or with the name `own` of any other. A share link adds its build and its demo. */
+  | { kind: 'figure'; name: string; step: number; build: string; packed: string }
   | { kind: 'own'; packed: string; step: number }
-  | { kind: 'write'; packed: string }
   /** A built-in challenge by its name, or else the text of any other. */
   | { kind: 'challenge'; name: string; packed: string }
   /** A challenge with the moves of a player, and the build in which they were made. */
   | { kind: 'solution'; build: string; packed: string }
-  /** The grading page, with the teacher's text of a challenge if there is one. */
-  | { kind: 'grade'; packed: string }
-  /** A new run. An empty seed means a random one. */
-  | { kind: 'lab'; nodes: number; seed: string }
-  /** A run of the Lab, as the address bar keeps it. */
-  | { kind: 'saved'; packed: string }
-  /** A share link: the run as `kv replay` reads it and, if the page has made the link, its build and the demo. */
-  | { kind: 'run'; run: string; build: string; packed: string };
+  /** The scene is a number of servers, or the name of a script. An empty seed means a random one. */
+  | { kind: 'lab'; scene: string; seed: string }
+  /** A run as `kv replay` reads it. */
+  | { kind: 'run'; run: string; build: string };
 
-/** A figure is one step in a page of the book. It has no address of its own. */
-export type Mode = 'page' | 'embed' | 'present' | 'figure';
+/** The editor and the grading page may have the text of a script. */
+export type Address =
+  RunAddress | { kind: 'write'; packed: string } | { kind: 'grade'; packed: string } | { kind: 'text' };
+
+/** `present` is from release 0.3, whose slides were a mode. */
+export type Mode = 'page' | 'embed' | 'present';
 
 /** The id of the element in which a page that was saved as one file has its address. */
 export const ADDRESS_ID = 'kv-address';
@@ -29,14 +29,14 @@ export const ADDRESS_ID = 'kv-address';
 const MOVED: Record<string, string> = { 'overlap/3': 'coupon/1', 'overlap/4': 'coupon/2', 'attack/3': 'backwards/1' };
 
 export function parseAddress(fragment: string): Address {
-  const [, kind, separator, value = '', rest = ''] = /^#([a-z]+)([=/]?)([^/]*)\/?(.*)/.exec(fragment) ?? [];
+  const [, kind, separator, value = '', rest = ''] = /^#([a-z]+)([=/]|$)([^/]*)\/?(.*)/.exec(fragment) ?? [];
   const step = Math.max(0, Number(/^\d{0,4}/.exec(rest)) - 1);
-  if (kind === 'run') {
-    const [, run = '', build = '', packed = ''] = /^([^&]*)(?:&show=([^.]*)\.?(.*))?/.exec(value) ?? [];
-    return { kind, run, build, packed };
+  if (kind === 'run' && separator) {
+    const [, run = '', build = ''] = /^([^&]*)(?:&show=([^.]*))?/.exec(value) ?? [];
+    return { kind, run, build };
   }
-  if (kind === 'lab' && separator === '=') return { kind: 'saved', packed: value };
-  if (kind === 'lab') return { kind, nodes: Math.min(Math.max(parseInt(value) || 5, 1), 100), seed: rest };
+  if (kind === 'lab' && separator === '=') return { kind: 'figure', name: 'own', step: 0, build: '', packed: value };
+  if (kind === 'lab') return { kind, scene: value, seed: rest };
   if (kind === 'own') return { kind, packed: value, step };
   if (kind === 'write' || kind === 'grade') return { kind, packed: value };
   if (kind === 'challenge')
@@ -45,10 +45,25 @@ export function parseAddress(fragment: string): Address {
     const [, build = '', packed = ''] = /^([\w-]*)\.?([\w-]*)/.exec(value) ?? [];
     return { kind, build, packed };
   }
-  // Anything else may be a topic, for which the search is offered.
-  if (kind !== 'learn') return { kind: 'learn', name: fragment.slice(1), step: 0 };
+  if (kind !== 'learn' && kind !== 'figure') return { kind: 'text' };
+  const [, build = '', packed = ''] = /\/([^.]*)\.?(.*)/.exec(rest) ?? [];
   const moved = MOVED[`${value}/${step + 1}`];
-  return moved ? parseAddress(`#learn/${moved}`) : { kind, name: value, step };
+  return moved ? parseAddress(`#learn/${moved}`) : { kind: 'figure', name: value || 'plug', step, build, packed };
+}
+
+export function figureAddress(name: string, step: number): string {
+  return `#figure/${name}/${step + 1}`;
+}
+
+/** Opens a fragment in place of the current one, so that Back still returns to the text. */
+export function turnTo(fragment: string): void {
+  history.replaceState(history.state, '', fragment);
+  dispatchEvent(new Event('hashchange'));
+}
+
+/** The root of the site, relative to this page. */
+export function root(): string {
+  return document.body.dataset['root'] ?? './';
 }
 
 export function parseMode(search: string): Mode {
@@ -88,19 +103,19 @@ export function escapeHtml(text: string): string {
 /** The HTML that shows a URL in another page. */
 export function embedSnippet(url: string, title: string): string {
   const size = 'width="800" height="480" style="max-width:100%;border:0"';
-  return `<iframe src="${escapeHtml(url)}" title="${escapeHtml(title)}" ${size} loading="lazy"></iframe>`;
+  return `<iframe src="${escapeHtml(url)}" title="${escapeHtml(title)}" ${size} allow="clipboard-write" loading="lazy"></iframe>`;
 }
 
 /** Opens a share link in the release that made it, if this site still has that. Returns whether it does. */
-export async function handOver({ run, build }: { run: string; build: string }, fragment: string): Promise<boolean> {
-  if (location.protocol === 'file:') return false;
+export async function handOver({ run = '', build }: { run?: string; build: string }): Promise<boolean> {
+  if (location.protocol === 'file:' || !(run || build)) return false;
   try {
     // Every format of a run begins with its number and the build of the core. That of a page begins with the latter.
     const [, length = 0, ...rest] = fromBase64(run.slice(0, 96));
     const wanted = build || String.fromCharCode(...rest.slice(0, length));
-    const earlier: string[] = await (await fetch('builds.json', { cache: 'no-cache' })).json();
+    const earlier: string[] = await (await fetch(`${root()}builds.json`, { cache: 'no-cache' })).json();
     const found = wanted && earlier.find((other) => other.startsWith(wanted));
-    if (found) location.replace(`core/${found}/${location.search}${fragment}`);
+    if (found) location.replace(`${root()}core/${found}/${location.search}${location.hash}`);
     return Boolean(found);
   } catch {
     return false;

@@ -7,9 +7,9 @@ const demo = {
   title: 'A stale read',
   from: 10,
   view: 'log',
-  node: 0,
+
   traffic: 'data',
-  sliders: ['read_quorum'],
+
   captions: [
     [20, 'first'],
     [50, 'second'],
@@ -27,9 +27,6 @@ test.each([
   { title: { length: 1 } },
   { from: 101 },
   { view: 'constructor' },
-  { node: -1 },
-  { sliders: 'loss' },
-  { sliders: ['loss', 'loss'] },
   { captions: [[101, 'too late']] },
   { captions: [null] },
 ])('a demo with %j is refused', async (change) => {

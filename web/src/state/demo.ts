@@ -1,19 +1,20 @@
 /** A demo: a recording with the way in which it is shown. It comes from a link, so nothing in it is trusted. */
-import type { Recording, Traffic, View } from 'kv-wasm';
+import type { Focus, Inspected, Recording, Traffic, View } from 'kv-wasm';
 import { FRAMES_PER_SECOND } from '../source/source';
 import { pack, unpack } from './link-encoding';
 
 export interface Demo {
   recording: Recording;
   title: string;
-  /** The frame at which it begins. It ends with the recording. */
+  /** The frame at which it opens, and the hash of the run up to there. */
   from: number;
-  /** The diagram beside the stage, and the node that it is about. */
+  hash: string;
+  hasDrawer: boolean;
+  inspected: Inspected | null;
+  /** The diagram beside the stage, and the part of it that is shown. */
   view: View | null;
-  node: number;
+  part: Omit<Focus, 'view'>;
   traffic: Traffic;
-  /** The names of the sliders that the recipient gets. */
-  sliders: string[];
   /** Each with the frame at which it appears, in order. */
   captions: [number, string][];
 }
@@ -31,8 +32,7 @@ export const VIEWS: Readonly<Record<View, string>> = {
 
 /** The most characters of a title and of a caption. */
 export const [TITLE_MAX, CAPTION_MAX] = [100, 400];
-export const SLIDERS_MAX = 5;
-const CAPTIONS_MAX = 100;
+export const CAPTIONS_MAX = 100;
 /** The longest recording: a day. */
 const FRAMES_MAX = 24 * 3_600 * FRAMES_PER_SECOND;
 
@@ -53,8 +53,8 @@ export async function unpackDemo(packed: string): Promise<Demo> {
   return demo;
 }
 
-/** The core checks the rest of the recording. */
-function isValid({ recording, title, from, view, node, traffic, sliders, captions }: Demo): boolean {
+/** The core checks the rest. */
+function isValid({ recording, title, from, view, traffic, captions }: Demo): boolean {
   const isUpTo = (number: number, max: number) => Number.isInteger(number) && number >= 0 && number <= max;
   const isText = (text: string, max: number) => typeof text === 'string' && text.length <= max;
   return (
@@ -63,17 +63,13 @@ function isValid({ recording, title, from, view, node, traffic, sliders, caption
     && isText(title, TITLE_MAX)
     && isUpTo(from, recording.length)
     && (view === null || (typeof view === 'string' && Object.hasOwn(VIEWS, view)))
-    && isUpTo(node, 1_000)
     && ['hidden', 'data', 'all'].includes(traffic)
-    && isUpTo(sliders.length, SLIDERS_MAX)
-    && sliders.every((name) => isText(name, 40))
-    && new Set(sliders).size === sliders.length
     && isUpTo(captions.length, CAPTIONS_MAX)
     && captions.every(([frame, caption]) => isUpTo(frame, recording.length) && isText(caption, CAPTION_MAX))
   );
 }
 
 /** The latest caption up to a frame; empty if there is none. */
-export function captionAt({ captions }: Demo, frame: number): string {
+export function captionAt({ captions }: Pick<Demo, 'captions'>, frame: number): string {
   return captions.findLast(([at]) => at <= frame)?.[1] ?? '';
 }

@@ -1,7 +1,7 @@
 /** Saves files: the page itself with a demo inside, drawings and tables. */
 import { CORE_ID, packedCore } from '../source/load-wasm';
 import { ADDRESS_ID, escapeHtml } from './address';
-import { loadTexts, TEXTS_ID } from './course-and-progress';
+import { loadTexts, TEXTS_ID } from './course';
 import { toBase64 } from './link-encoding';
 
 /** The properties that give a drawing its look. */
@@ -28,7 +28,7 @@ export async function wholePage(title: string, fragment: string): Promise<string
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark"><title>${escapeHtml(title)}</title></head>
-<body><div id="app"><p>If this text stays, the file is incomplete, or JavaScript is switched off.</p></div>
+<body class="app"><p class="waiting">If this text stays, the file is incomplete, or JavaScript is switched off.</p>
 <style>${styles}</style>
 <script type="text/plain" id="${ADDRESS_ID}">${fragment.replaceAll('<', '')}</script>
 <script type="text/plain" id="${TEXTS_ID}">${JSON.stringify(await loadTexts()).replaceAll('<', '\\u003c')}</script>

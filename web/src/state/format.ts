@@ -32,3 +32,8 @@ export function messageOf(error: unknown): string {
     .replace(/^[a-z](?![\w.-]*\d)/, (first) => first.toUpperCase())
     .replace(/\.?$/, '.');
 }
+
+/** Names such as nextIndex stay as they are. */
+export function capitalized(text: string): string {
+  return text.replace(/^[a-z](?![a-z]*[A-Z])/, (it) => it.toUpperCase());
+}

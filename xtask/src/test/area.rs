@@ -13,7 +13,7 @@ pub(crate) enum Area {
     Core,
     /// simulated clusters, scripts, checkers and injected bugs
     Sim,
-    /// lessons, sliders, explanations and diagrams, without a browser
+    /// lessons, sliders, sentences and diagrams, without a browser
     Stage,
     /// the unit tests and examples of all crates
     Unit,

@@ -107,16 +107,19 @@ const NATIVE: [(&str, &[Level]); 4] = [
 const HTTP: [&str; 6] = ["axum", "http", "hyper", "tonic", "tower", "ureq"];
 
 /// The same as [`NATIVE`], for kv-stage.
-const STAGE: [(&str, &[Level]); 6] = [
-    ("crate", &[Ordered(&["scene", "lists", "words", "run", "view", "explain", "script", "play"])]),
+const STAGE: [(&str, &[Level]); 5] = [
+    (
+        "crate",
+        &[Ordered(&[
+            "claim", "scene", "lists", "words", "wording", "run", "view", "script", "play",
+        ])],
+    ),
     (
         "crate::run",
         &[
-            Ordered(&[
-                "excerpt", "rules", "habits", "regions", "setup", "founding", "cluster", "copies",
-            ]),
+            Ordered(&["rules", "habits", "regions", "setup", "founding", "cluster", "copies"]),
             Independent(&[
-                "explanation",
+                "events",
                 "answer_anomalies",
                 "first_reads",
                 "held_messages",
@@ -127,6 +130,7 @@ const STAGE: [(&str, &[Level]); 6] = [
             Ordered(&["answer", "story", "keyspace"]),
             Independent(&["clients", "faults", "members", "meter", "click_actions"]),
             Ordered(&[
+                "asking",
                 "labels",
                 "messages",
                 "checkers",
@@ -140,22 +144,7 @@ const STAGE: [(&str, &[Level]); 6] = [
     ),
     (
         "crate::view",
-        &[Ordered(&["picture", "details", "inspection", "diagram", "measure", "twin"])],
-    ),
-    (
-        "crate::explain",
-        &[
-            Ordered(&[
-                "trace",
-                "obstacles",
-                "actions",
-                "delays",
-                "majorities",
-                "answers",
-                "events",
-            ]),
-            Independent(&["news", "reasons"]),
-        ],
+        &[Ordered(&["details", "inspection", "diagram", "measure", "picture", "twin"])],
     ),
     (
         "crate::script",

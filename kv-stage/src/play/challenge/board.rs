@@ -44,7 +44,7 @@ pub struct MadeMove {
     pub command: String,
     /// What it did.
     pub description: String,
-    /// The latest things that followed from it, in a few words each.
+    /// The latest things that followed from it.
     pub effects: Vec<Word>,
 }
 

@@ -226,9 +226,9 @@ impl Game {
         let mut player = Player::clone(&before);
         player.act(&chosen.command)?;
         player.play_out()?;
-        let marks = player.sight().story.entries().iter().map(|entry| &entry.mark);
+        let marks = player.sight().story.marks();
         let marks = marks.filter(|it| it.frame > before.frame());
-        let mut effects: Vec<_> = marks.map(|it| it.label.clone()).collect();
+        let mut effects: Vec<_> = marks.map(|it| it.sentence.clone()).collect();
         effects.drain(..effects.len().saturating_sub(EFFECTS_MAX));
         made.push(MadeMove { command: chosen.command, description: chosen.description, effects });
         Ok(Position { player: player.into(), made })

@@ -10,15 +10,13 @@ use kv_sim::{ActionRefused, World};
 
 use super::attack::{Attack, Search, script};
 use super::{Player, Progress};
-use crate::explain::news::headline;
 use crate::play::stage::Stage;
 use crate::run::Cluster;
 use crate::run::faults::preparation;
 use crate::scene::{Phase, Tone};
-use crate::script::command::Command;
 use crate::script::instruction::Instruction;
 use crate::script::queue::Queue;
-use crate::words::{count, name, pairs};
+use crate::words::{count, name, pairs, prose};
 
 /// When a script ends at the latest: after a day.
 const END: Mono = Mono(86_400_000_000);
@@ -52,7 +50,7 @@ impl Player {
             Instruction::Hurry(condition) => hurry(&mut self.stage, condition)?,
             Instruction::Until(it) if !conditions.holds(it)? => return Ok(Progress::Waits),
             Instruction::Check(it) if !conditions.holds(it)? => {
-                return refuse(format!("`{it}` is false. {}", headline(&sight, false).0));
+                return refuse(format!("`{it}` is false. {}", prose(&sight.headline())));
             }
             Instruction::Until(_) | Instruction::Check(_) => {}
             Instruction::ForEach(verb, nodes) => {
@@ -64,9 +62,6 @@ impl Player {
                 sequel = preparation(sight.cluster, node, fault, file, sight.loader.has_loaded())?;
             }
             Instruction::Provoke(node, fault) => sequel = self.stage.provoke(node, fault),
-            Instruction::Stage(Command::Request(it, _)) if sight.clients.is_repeating(it) => {
-                return Ok(Progress::Waits);
-            }
             Instruction::Stage(ref command) => self.stage.act(command)?,
         }
         if self.phase == Phase::Free {
@@ -91,10 +86,6 @@ impl Player {
     }
 
     fn go_on_attacking(&mut self, text: &str) -> Result<Progress, ActionRefused> {
-        if let Some(attack) = self.survived.take().filter(|_| text.is_empty()) {
-            self.stage.tell(Some(attack.survival(&self.sight())));
-            return Ok(Progress::Becomes(Vec::new()));
-        }
         let mut attack = match (self.attack.take(), pairs(text)?.as_slice()) {
             (Some(attack), _) => Attack::clone(&attack),
             (None, [("runs", runs)]) => Attack::new(number(runs)?),
@@ -103,7 +94,9 @@ impl Player {
             }
         };
         self.stage.complete_cast()?;
-        Ok(match attack.go_on(&self.sight(), &|moves| self.try_moves(moves)) {
+        let search = attack.go_on(&self.sight(), &|moves| self.try_moves(moves));
+        self.stage.count_attacks(attack.progress());
+        Ok(match search {
             Search::GoesOn => {
                 self.attack = Some(Rc::new(attack));
                 Progress::Works
@@ -112,10 +105,7 @@ impl Player {
                 self.roles.assign("moves", count(moves.len() as u64, "move"));
                 Progress::Becomes(script(&moves).collect())
             }
-            Search::Survived(round) => {
-                self.survived = Some(attack);
-                Progress::Becomes(script(&round).chain(["attack".into()]).collect())
-            }
+            Search::Survived(round) => Progress::Becomes(script(&round).collect()),
         })
     }
 

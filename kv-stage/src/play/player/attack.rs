@@ -5,10 +5,8 @@
 use kv_core::rng::Rng;
 use kv_sim::action::command::quoted;
 
-use crate::explain::reasons::general;
-use crate::run::{News, Sight, Topic};
-use crate::scene::Tone;
-use crate::words::{count, name};
+use crate::run::Sight;
+use crate::words::name;
 
 /// The values that the attacker writes, in turn.
 const VALUES: [&str; 6] = ["eggs", "tea", "jam", "rice", "cake", "soup"];
@@ -28,7 +26,7 @@ pub(super) enum Search {
     GoesOn,
     /// These moves lead to a stale read, and each is needed.
     Found(Vec<String>),
-    /// No run has worked. The reader watches this round, and is then told the result.
+    /// No run has worked. The reader watches this round.
     Survived(Vec<String>),
 }
 
@@ -37,27 +35,9 @@ impl Attack {
         Self { runs, survived: 0, found: None }
     }
 
-    pub(super) fn sentence(&self) -> String {
-        match &self.found {
-            Some((moves, _)) => format!(
-                "Attack {} broke it. Leaving out what is not needed: {} left.",
-                self.survived + 1,
-                count(moves.len() as u64, "move")
-            ),
-            None => {
-                format!("The database has survived {} of {} attacks.", self.survived, self.runs)
-            }
-        }
-    }
-
-    /// Tells that it has found nothing.
-    pub(super) fn survival(&self, sight: &Sight<'_>) -> News {
-        let runs = count(self.runs.into(), "run");
-        let why = format!(
-            "In {runs} with random faults, no read missed a value that a client had seen before."
-        );
-        let news = News::new(Topic::Survival, Tone::New.word("survived"), self.sentence());
-        news.because(general(sight, &why))
+    /// How many runs have found nothing, and how many there are. `None` once one has worked.
+    pub(super) fn progress(&self) -> Option<(u16, u16)> {
+        self.found.is_none().then_some((self.survived, self.runs))
     }
 
     /// Tries one attack, or one shorter version of the attack that has worked. `try_moves` returns the moves up to
@@ -67,7 +47,7 @@ impl Attack {
         sight: &Sight<'_>,
         try_moves: &dyn Fn(Vec<String>) -> Option<Vec<String>>,
     ) -> Search {
-        match self.found.take() {
+        match self.found.clone() {
             Some((moves, needed)) if needed == moves.len() => return Search::Found(moves),
             Some((moves, needed)) => {
                 let mut fewer = moves.clone();

@@ -7,9 +7,11 @@ use super::WAIT_FRAMES;
 use crate::play::stage::Stage;
 use crate::run::Handling;
 use crate::script::command::Command;
+use crate::script::condition::outcome;
 use crate::script::lesson::{LessonError, Line};
 use crate::script::moves::{self, Allowed, Effect, WAIT};
 use crate::script::placeholders::Roles;
+use crate::words::prose;
 
 /// How many hops a turn lasts at least: enough for a node to start, and to greet the others.
 const HOPS: u64 = 6;
@@ -110,6 +112,6 @@ impl Contest {
         let condition = roles.fill_in(&line.text);
         let is_reached =
             stage.conditions().holds(&condition).map_err(|error| line.blame(&error))?;
-        Ok(is_reached.then(|| stage.conditions().outcome_or_news(&condition)))
+        Ok(is_reached.then(|| prose(&outcome(&stage.sight(), &condition))))
     }
 }

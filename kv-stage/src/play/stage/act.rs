@@ -2,17 +2,16 @@
 
 use kv_core::model::time::Micros;
 use kv_sim::config::refuse;
-use kv_sim::{Action, ActionRefused, World};
+use kv_sim::{Action, ActionRefused};
 
 use super::{Role, Stage, Twin};
-use crate::explain::news;
+use crate::claim::{Change, Claim};
 use crate::run::faults::faulty_nodes;
 use crate::run::rules::{self, Rule};
-use crate::run::{Checkers, Fault, Knob, News, Topic, click_actions};
-use crate::scene::{State, Tone};
+use crate::run::{Checkers, Fault, Knob, click_actions, events};
+use crate::scene::State;
 use crate::script::command::Command;
 use crate::view::measure::measure;
-use crate::words::{name, span};
 
 impl Stage {
     /// Carries out a command, also in the twin.
@@ -25,8 +24,6 @@ impl Stage {
             Command::Twin(knob, value) => return self.start_twin(knob, value),
             Command::TwinWithRules => return self.start_twin_with_rules(),
             Command::Without(ref rules) => return self.run_without(rules),
-            Command::Switch(rule) => return self.switch(rule),
-            Command::Compare(quantity) => return self.compare(quantity),
             _ => self.act_here(command)?,
         };
         self.tell(news);
@@ -43,27 +40,25 @@ impl Stage {
     }
 
     /// Carries out a command that the twin gets too, but only on this stage.
-    fn act_here(&mut self, command: &Command<'_>) -> Result<Option<News>, ActionRefused> {
+    fn act_here(&mut self, command: &Command<'_>) -> Result<Option<Claim>, ActionRefused> {
         let Self { cluster, clients, members, pins, faults, .. } = self;
         let (setup, mut news) = (&mut cluster.setup, None);
         match *command {
             Command::Order(to, order) => {
-                news = Some(self.purposes.order(cluster, clients, (to, order))?)
+                news = self.purposes.order(cluster, clients, (to, order))?
             }
-            Command::Regions(text) => {
-                let told = setup.regions.divide(&mut cluster.world, text)?;
-                news = Some(News::new(Topic::General, Tone::Plain.word("regions"), told));
-            }
+            Command::Regions(text) => setup.regions.divide(&mut cluster.world, text)?,
             Command::Distance(pair, time) => {
-                let told = setup.regions.set_distance(&mut cluster.world, Some(pair), time)?;
-                news = Some(News::new(Topic::General, Tone::Plain.word(span(time)), told));
+                setup.regions.set_distance(&mut cluster.world, Some(pair), time)?
+            }
+            Command::Compare(quantity) => {
+                measure(&self.sight(), quantity)?;
+                self.cluster.setup.quantity = Some(quantity.into());
             }
             Command::Request(..)
             | Command::Twin(..)
             | Command::TwinWithRules
-            | Command::Without(_)
-            | Command::Switch(_)
-            | Command::Compare(_) => unreachable!("these are not passed on to the twin"),
+            | Command::Without(_) => unreachable!("these are not passed on to the twin"),
             Command::Show(keyspace, ref keys) => {
                 (setup.keyspace, setup.keys) = (keyspace, keys.iter().take(4).cloned().collect());
                 // What was told about the previous keys disappears.
@@ -81,14 +76,14 @@ impl Stage {
                     clients.place(cluster, client, *node)?;
                 }
             }
-            Command::Repeat(ref name) => clients.start_repeating(clients.index_of(name)?),
+            Command::Repeat(ref name) => self.asking.repeat(clients.index_of(name)?),
             Command::Power(node) => self.power(node)?,
             Command::TimeOut(node) => {
                 self.perform(click_actions::time_out(&self.cluster, node)?)?
             }
             Command::Toggle(a, b) => news = Some(click_actions::toggle(cluster, a, b)?),
             Command::Slide(knob, value) => {
-                news = pins.slide(cluster, members, (knob, value), self.role.shows_forecasts())?;
+                news = pins.slide(cluster, members, (knob, value))?;
             }
             Command::SetAll(ref pairs) => members.set(cluster, pins.free(pairs)?)?,
             Command::Load { owner, keys, bytes } => self.load(owner, keys, bytes)?,
@@ -100,7 +95,7 @@ impl Stage {
                 news = Some(faults.inject(cluster, node, fault, file)?)
             }
             Command::Repair(node) => news = Some(self.repair(node)?),
-            Command::RepairEverything => news = Some(self.repair_everything()?),
+            Command::RepairEverything => self.repair_everything()?,
             Command::Dismiss(node) => self.dismiss(node)?,
             Command::Reshard(shards) => {
                 let node = members.operator(cluster)?;
@@ -117,12 +112,8 @@ impl Stage {
     fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.members.before(&self.cluster.world, &action);
         self.logs.remember(&self.cluster, &action);
-        let has_old_files =
-            |world: &World| action.node().and_then(|it| world.outdated_files(it)).is_some();
-        let had_old_files = has_old_files(&self.cluster.world);
         self.cluster.world.act(action.clone())?;
-        let begins_anew = has_old_files(&self.cluster.world) && !had_old_files;
-        self.tell(news::of_action(&self.sight(), &action, begins_anew));
+        self.tell(events::done(&self.cluster, &action));
         Ok(())
     }
 
@@ -181,16 +172,16 @@ impl Stage {
     }
 
     /// Ends the faults of a node's clock and disk, and restarts it if it has halted.
-    fn repair(&mut self, node: u16) -> Result<News, ActionRefused> {
+    fn repair(&mut self, node: u16) -> Result<Claim, ActionRefused> {
         self.faults.repair(&mut self.cluster.world, node)?;
         if self.cluster.state(node) == State::Halted && self.world().failure(node).is_none() {
             self.power(node)?;
         }
-        let sentence = format!("The clock and the disk of {} were repaired.", name(node));
-        Ok(News::of_latest_action(&self.cluster, &format!("{} repaired", name(node)), sentence))
+        Ok(Claim::Servers(vec![node], Change::Repaired))
     }
 
-    fn repair_everything(&mut self) -> Result<News, ActionRefused> {
+    fn repair_everything(&mut self) -> Result<(), ActionRefused> {
+        self.story.forget_headline();
         for node in faulty_nodes(&self.cluster) {
             self.faults.repair(&mut self.cluster.world, node)?;
             if self.world().failure(node).is_some() {
@@ -200,8 +191,7 @@ impl Stage {
                 self.power(node)?;
             }
         }
-        self.cluster.world.act(Action::Heal)?;
-        Ok(News::of_latest_action(&self.cluster, "repaired", "All faults were repaired.".into()))
+        if self.cluster.cuts().is_empty() { Ok(()) } else { self.perform(Action::Heal) }
     }
 
     /// Holds a slider at a value, and lets time pass until that is in force.
@@ -223,16 +213,7 @@ impl Stage {
     fn start_twin(&mut self, knob: &'static Knob, value: u64) -> Result<(), ActionRefused> {
         let mut stage = Self { role: Role::Twin, ..self.clone() };
         stage.pins.hold(&mut stage.cluster, &mut stage.members, (knob, value))?;
-        self.role = Role::Original(Box::new(Twin::new(stage, Some(knob))));
-        Ok(())
-    }
-
-    fn compare(&mut self, quantity: &str) -> Result<(), ActionRefused> {
-        measure(&self.sight(), quantity)?;
-        let Role::Original(twin) = &mut self.role else {
-            return refuse("there is no twin to compare with");
-        };
-        twin.quantity = Some(quantity.into());
+        self.role = Role::Original(Box::new(Twin { stage, knob: Some(knob) }));
         Ok(())
     }
 
@@ -246,27 +227,7 @@ impl Stage {
         self.checkers.get_or_insert_with(Checkers::default);
         let mut stage = Self { role: Role::Twin, ..self.clone() };
         stage.run_without(&[])?;
-        self.role = Role::Original(Box::new(Twin::new(stage, None)));
-        Ok(())
-    }
-
-    /// Does what the switch of a rule does. There is a twin with all rules for as long as any rule is off.
-    fn switch(&mut self, rule: &'static Rule) -> Result<(), ActionRefused> {
-        let (was_off, mut missing) =
-            (rule.is_off(self.world().bugs()), rules::missing(self.world().bugs()));
-        missing.retain(|it| it.name != rule.name);
-        missing.extend((!was_off).then_some(rule));
-        self.run_without(&missing)?;
-        if missing.is_empty() {
-            self.role = Role::Alone;
-        } else if !matches!(&self.role, Role::Original(twin) if twin.knob.is_none()) {
-            self.start_twin_with_rules()?;
-        }
-        let (label, sentence) = match was_off {
-            true => ("rule on", format!("This rule holds again: {}", rule.text)),
-            false => ("rule off", format!("This rule no longer holds: {}", rule.text)),
-        };
-        self.tell(Some(News::new(Topic::General, Tone::Plain.word(label), sentence)));
+        self.role = Role::Original(Box::new(Twin { stage, knob: None }));
         Ok(())
     }
 }

@@ -6,10 +6,13 @@ use kv_sim::History;
 use kv_sim::checker::{Property, Verdict, Violation};
 
 use super::Input;
-use crate::play::player::Player;
+use crate::play::player::{GO, Player, WAIT_FRAMES};
 
 /// The number of frames between two checkpoints, until there are too many.
 const SPACING: u32 = 120;
+/// How many frames after a command are played again when a slider moves.
+const PAUSE_MAX: u32 = 600;
+
 /// The most checkpoints of all branches together, and their greatest weight ([`kv_sim::World::weight`]).
 const CHECKPOINTS_MAX: (usize, usize) = (80, 1_200);
 /// The most operations that are kept and checked.
@@ -72,6 +75,17 @@ impl Branch {
             followed: frame,
             violations: self.violations.iter().filter(|(_, it)| it.at <= now).cloned().collect(),
         }
+    }
+
+    /// The commands and the length without the time in which the reader only thought.
+    pub(super) fn condensed(&self) -> (Vec<Input>, u32) {
+        let (mut inputs, mut length) = (self.inputs.clone(), 0);
+        let ends = self.inputs.iter().skip(1).map(|next| next.frame).chain([self.length]);
+        for (input, end) in inputs.iter_mut().zip(ends) {
+            let most = if input.command == GO { WAIT_FRAMES } else { PAUSE_MAX };
+            (input.frame, length) = (length, length + (end - input.frame).min(most));
+        }
+        (inputs, length)
     }
 
     /// Notes a frame that was played.

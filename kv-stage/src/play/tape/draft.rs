@@ -4,39 +4,22 @@ use kv_core::model::time::{Micros, Mono};
 use kv_sim::Action;
 
 use super::{Recording, Tape};
-use crate::play::player::{GO, TAKE_OVER};
-use crate::scene::Phase;
 use crate::script::lesson::{self, LessonError, lines};
-use crate::words::{first_word, name};
+use crate::words::first_word;
 
 /// The text of a lesson that ends with this run. Unlike [`lesson::draft`], it keeps the clients, their purposes and
-/// the twin. It falls back on that if the reader has changed a step before taking it over.
+/// the twin.
 pub(super) fn draft(recording: Recording) -> Result<String, LessonError> {
     let Recording { source, step, twin, inputs, length, .. } = &recording;
     let (inputs, length) = (inputs.clone(), *length);
     let mut text = up_to_step(source, *step);
     text.extend(twin.iter().map(|(slider, value)| format!("twin {slider} {value}")));
-    let first = inputs.iter().position(|it| it.command == TAKE_OVER).map_or(0, |at| at + 1);
-    let mut is_as_written = recording.pins.is_empty();
-    if let Some((taken, before)) = inputs[..first].split_last() {
-        let mut untouched = Tape::new(source, *step)?;
-        untouched.act(GO)?;
-        while untouched.phase() == Phase::Playing {
-            untouched.play()?;
-        }
-        is_as_written &= matches!(before, [only] if only.command == GO
-            && only.frame + untouched.frame() <= taken.frame);
-    }
     let mut tape = Tape::load(recording)?;
-    if !is_as_written {
-        reach(&mut tape, length)?;
-        return Ok(lesson::draft(&tape.world().run())?);
-    }
     let mut has_button = false;
-    for input in &inputs[first..] {
+    for input in &inputs {
         let now = reach(&mut tape, input.frame)?;
         if !std::mem::replace(&mut has_button, true) {
-            text.extend(opening(&tape));
+            text.push(lesson::BLANKS.into());
         }
         text.extend([wait(now), input.command.clone()]);
         if first_word(&input.command).0 == "show" {
@@ -44,7 +27,7 @@ pub(super) fn draft(recording: Recording) -> Result<String, LessonError> {
         }
     }
     let end = reach(&mut tape, length)?;
-    text.extend((!has_button).then(|| opening(&tape)).into_iter().flatten());
+    text.extend((!has_button).then(|| lesson::BLANKS.into()));
     text.extend([wait(end), "take\n".into()]);
     text.dedup();
     Ok(text.join("\n"))
@@ -55,14 +38,6 @@ fn up_to_step(source: &str, step: usize) -> Vec<String> {
     let mut ends = lines(source).filter(|it| matches!(first_word(&it.text).0, "take" | "lab"));
     let kept = ends.nth(step).map_or(0, |end| end.number - u32::from(end.text == "lab"));
     source.lines().take(kept as usize).map(String::from).collect()
-}
-
-/// The lines up to the button, with gaps for the teacher's words.
-fn opening(tape: &Tape) -> [String; 2] {
-    let known = tape.beginnings[tape.step].sight().clients.len();
-    let added = tape.player.sight().clients.iter().skip(known).map(|it| it.device());
-    let added = added.map(|it| format!("clients {}@{}\n", it.name, name(it.node)));
-    [added.collect(), lesson::BLANKS.into()]
 }
 
 /// The actions by which the generated clients have followed the keyspace at this time. A lesson must name them.

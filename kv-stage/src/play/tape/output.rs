@@ -3,15 +3,14 @@
 use kv_sim::checker::Property;
 
 use super::Tape;
-use crate::explain::reasons::{why_client, why_mark};
+use crate::claim::Claim;
 use crate::play::player::Player;
-use crate::run::keyspace::controls;
+use crate::run::faults::FAULTS;
 use crate::run::meter::merged;
 use crate::run::rules;
-use crate::scene::{Overview, Phase, Reason, Scene, Subject, Traffic};
-use crate::view::details::{
-    Check, Details, Panel, event_lines, machine, message_lines, rule_switches,
-};
+use crate::scene::{Overview, Phase, Scene, Traffic};
+use crate::script::moves::unused_value;
+use crate::view::details::{Check, Details};
 use crate::view::diagram::{Diagram, Focus};
 use crate::view::inspection::{Inspected, Inspection, inspect};
 use crate::view::picture::picture;
@@ -22,23 +21,23 @@ const SAMPLES_MAX: usize = 120;
 
 impl Tape {
     /// What the reader sees.
-    pub fn scene(&mut self, traffic: Traffic) -> Scene {
-        let mut text = self.player.text();
-        if self.player.is_refuted() {
-            text.difference = self.difference.take().unwrap_or_else(|| self.find_difference());
-            self.difference = Some(text.difference.clone());
-        }
-        let (sight, (sentence, slider)) = (self.player.sight(), self.player.sentence());
+    pub fn scene(&self, traffic: Traffic) -> Scene {
+        let sight = self.player.sight();
         Scene {
-            text,
+            text: self.player.text(),
             picture: picture(&sight, traffic),
-            twin: self.player.stage().twins().map(|twins| twins.comparison(traffic)),
+            twin: self
+                .player
+                .stage()
+                .twins()
+                .map(|twins| twins.comparison(traffic, &self.player.claims(&twins.twin))),
             without: (!rules::missing(sight.world.bugs()).is_empty())
                 .then(|| rules::caption(sight.world)),
-            sentence,
-            slider: slider.map(String::from),
-            questions: self.player.questions(),
-            offer: (self.phase() == Phase::Free)
+            sentence: self.claims().iter().map(Claim::sentence).collect(),
+            held: self.pins.last().map(|pin| self.player.variables().describe(pin)),
+            value: (!self.player.gives_orders()).then(|| unused_value(&sight)),
+            marks: self.marks(),
+            offer: (self.phase() != Phase::Playing)
                 .then(|| sight.faults.offer(sight.cluster))
                 .flatten(),
             frame: self.frame(),
@@ -55,18 +54,13 @@ impl Tape {
     pub fn overview(&self) -> Overview {
         let (sight, latest) = (self.player.sight(), self.latest().stage());
         Overview {
-            marks: latest.sight().story.entries().iter().map(|entry| entry.mark.clone()).collect(),
+            marks: latest.sight().story.marks().cloned().collect(),
             samples: merged(latest.sight().meter.samples(), SAMPLES_MAX),
             twin_samples: latest
                 .twins()
                 .map_or_else(Vec::new, |it| merged(it.twin.meter.samples(), SAMPLES_MAX)),
-            sliders: sight
-                .sliders()
-                .all()
-                .into_iter()
-                .chain(self.player.variables().sliders())
-                .collect(),
-            controls: controls(sight.cluster.setup.keyspace, sight.story),
+            sliders: self.player.sliders(),
+            faults: FAULTS.iter().map(|it| [it.name, it.label, it.help]).collect(),
             keyspace: keyspace_name(sight.cluster.setup.keyspace),
             key: sight.cluster.setup.keys.first().cloned().unwrap_or_default(),
             branches: self.branches.iter().map(|branch| (branch.from, branch.length)).collect(),
@@ -80,33 +74,24 @@ impl Tape {
         self.player.stage().diagram(focus)
     }
 
-    /// The contents of a panel.
-    pub fn details(&mut self, panel: Panel) -> Details {
-        let sight = self.player.sight();
-        match panel {
-            Panel::Node(node) => Details::Node(machine(sight.cluster, node)),
-            Panel::Messages => Details::Messages(message_lines(&sight)),
-            Panel::Events => Details::Events(event_lines(&sight)),
-            Panel::Health => Details::Health(sight.members.diagnosis(sight.cluster)),
-            Panel::Rules => Details::Rules(rule_switches(sight.cluster)),
-            Panel::Checks => {
-                let branch = &mut self.branches[self.branch];
-                let checks = Property::ALL
-                    .into_iter()
-                    .filter(|it| it.keyspace() == sight.cluster.setup.keyspace)
-                    .filter_map(|it| Check::of(sight.cluster, it, branch.check(&self.player, it)));
-                Details::Checks(checks.collect())
-            }
-        }
+    /// What the checkers and an operator would say.
+    pub fn details(&mut self) -> Details {
+        let (sight, branch) = (self.player.sight(), &mut self.branches[self.branch]);
+        let properties =
+            Property::ALL.into_iter().filter(|it| it.keyspace() == sight.cluster.setup.keyspace);
+        let checks = properties
+            .filter_map(|it| Check::of(sight.cluster, it, branch.check(&self.player, it)));
+        Details { checks: checks.collect(), health: sight.members.diagnosis(sight.cluster) }
     }
 
-    /// Answers "Why?". `None` if the subject is no longer known.
-    #[must_use]
-    pub fn why(&self, subject: Subject) -> Option<Reason> {
-        match subject {
-            Subject::Mark(number) => why_mark(&self.latest().sight(), number),
-            Subject::Client(index) => why_client(&self.player.sight(), index),
-        }
+    /// The facts of the sentence.
+    pub fn claims(&self) -> Vec<Claim> {
+        self.player.claims(&self.player.sight())
+    }
+
+    /// How many marks there have been up to this frame.
+    pub fn marks(&self) -> u32 {
+        self.player.sight().story.len()
     }
 
     /// A close look at a server, a cable or a message. `None` if it does not exist in this frame.

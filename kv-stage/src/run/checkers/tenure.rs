@@ -1,11 +1,13 @@
 //! Checks that a server which is cut off cannot depose a leader that still has its majority (Ongaro 2014, section 9.6).
 
-use kv_core::model::id::Term;
+use std::collections::BTreeSet;
+
+use kv_core::model::id::{Replica, Term};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::raft::RaftRole;
 
+use crate::claim::Violation;
 use crate::run::cluster::Cluster;
-use crate::words::name;
 
 /// How long a leader must have had its majority. Before that, its followers may not have heard from it yet.
 const SETTLING: Micros = Micros::from_millis(500);
@@ -16,7 +18,7 @@ pub(super) struct Tenure(Option<(u16, Term, Mono)>);
 
 impl Tenure {
     /// Returns the evidence if the leader has just been deposed without need.
-    pub(super) fn follow(&mut self, cluster: &Cluster) -> Option<String> {
+    pub(super) fn follow(&mut self, cluster: &Cluster) -> Option<Violation> {
         let now = cluster.world.now();
         let Some((leader, term, since)) = self.0.filter(|it| has_majority(cluster, it.0)) else {
             let leader = cluster.leader().filter(|it| has_majority(cluster, *it));
@@ -34,21 +36,23 @@ impl Tenure {
         };
         let rival =
             cluster.awake().filter(has_stood).find(|it| !are_linked(cluster, leader, *it))?;
-        (since + SETTLING <= now).then(|| {
-            format!("{} deposed {}, which still reached a majority.", name(rival), name(leader))
-        })
+        (since + SETTLING <= now).then_some(Violation::Deposed { rival, leader })
     }
 }
 
-/// Whether most voters run, and get the messages of this node reliably and in time.
+/// Whether most voters, old and new, run and get the messages of this node reliably and in time.
 fn has_majority(cluster: &Cluster, node: u16) -> bool {
     let Some(view) = cluster.group(node).filter(|_| cluster.is_awake(node)) else { return false };
-    let (voters, network) = (&view.membership.voters, cluster.world.network());
-    let nodes = voters.iter().filter_map(|voter| cluster.world.index_of(voter.node));
-    let reached = nodes.filter(|it| cluster.is_awake(*it) && are_linked(cluster, node, *it));
+    let reaches_most = |voters: &BTreeSet<Replica>| {
+        let nodes = voters.iter().filter_map(|voter| cluster.world.index_of(voter.node));
+        let reached = nodes.filter(|it| cluster.is_awake(*it) && are_linked(cluster, node, *it));
+        voters.is_empty() || 2 * reached.count() > voters.len()
+    };
+    let network = cluster.world.network();
     network.loss.numerator == 0
         && 2 * network.latency_max.0 < SETTLING.0
-        && 2 * reached.count() > voters.len()
+        && reaches_most(&view.membership.voters)
+        && reaches_most(&view.membership.outgoing)
 }
 
 fn are_linked(cluster: &Cluster, a: u16, b: u16) -> bool {

@@ -21,9 +21,8 @@ pub(super) struct Ledger {
     keys: Vec<Bytes>,
     /// The sum of the numbers under the keys when the books were opened.
     pub(super) opening: i64,
-    /// How many changes were acknowledged, and how many were given up although they may have worked.
+    /// How many changes were acknowledged.
     pub(super) saved: u64,
-    pub(super) unsure: u64,
     /// The least and the most by which the sum may have changed, if no change works twice and no saved one is lost.
     pub(super) bounds: (i64, i64),
     /// The acknowledged items of a cart, and how many were chosen.
@@ -49,7 +48,7 @@ impl Ledger {
             keys: keys(purpose, cluster),
             opening: 0,
             saved: 0,
-            unsure: 0,
+
             bounds: (0, 0),
             items: Vec::new(),
             chosen: 0,
@@ -68,6 +67,10 @@ impl Ledger {
     pub(super) fn is_for(&self, purpose: Purpose, cluster: &Cluster) -> bool {
         (self.purpose, self.keyspace) == (purpose, cluster.setup.keyspace)
             && self.keys == keys(purpose, cluster)
+    }
+
+    pub(super) fn key_names(&self) -> Vec<String> {
+        self.keys.iter().map(|key| crate::words::text(key)).collect()
     }
 
     pub(super) fn key(&self, position: usize) -> Bytes {
@@ -101,10 +104,6 @@ impl Ledger {
         self.bounds = (self.bounds.0 + change.max(0), self.bounds.1 + change.min(0));
         (self.saved, self.slowest) = (self.saved + 1, self.slowest.max(took));
         self.items.extend(item);
-    }
-
-    pub(super) fn note_unsure(&mut self) {
-        self.unsure += 1;
     }
 
     pub(super) fn note_refusal(&mut self) {

@@ -47,22 +47,6 @@ impl Order {
             _ => refuse(format!("a client can play from 1 to {ROUNDS_MAX} rounds")),
         }
     }
-
-    /// The label of its mark, and what its sentence says of the client.
-    pub(super) fn words(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Start(Purpose::Count, _) => ("counts", "began to count"),
-            Self::Start(Purpose::Shop, _) => ("shops", "began to add items"),
-            Self::Start(Purpose::Transfer, _) => ("transfers", "began to transfer money"),
-            Self::Start(Purpose::Lock, _) => ("wants the lock", "asked for the lock"),
-            Self::Start(Purpose::Watch, _) => ("watches", "began to watch"),
-            Self::Stop => ("stopped", "was stopped"),
-            Self::Freeze(true) => ("frozen", "froze"),
-            Self::Freeze(false) => ("awake", "woke up"),
-            Self::Cut(true) => ("cut off", "was cut off"),
-            Self::Cut(false) => ("reconnected", "was reconnected"),
-        }
-    }
 }
 
 impl Purpose {

@@ -135,9 +135,7 @@ impl Updater {
     }
 
     fn give_up(&mut self, ledger: &mut Ledger) -> Next {
-        if self.is_unsure {
-            ledger.note_unsure();
-        } else if self.is_expected {
+        if !self.is_unsure && self.is_expected {
             ledger.cancel(self.change(ledger));
         }
         *self = Self::new(self.position);

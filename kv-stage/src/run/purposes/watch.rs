@@ -89,13 +89,13 @@ impl Watcher {
         }
     }
 
-    /// How many writes were acknowledged since it began, how many of them it has seen, and how many it has skipped.
-    pub(super) fn tally(&self) -> (u64, u64, u64) {
-        let Some((first, last)) = self.span else { return (0, 0, 0) };
+    /// How many acknowledged writes it has seen, and how many it has skipped.
+    pub(super) fn tally(&self) -> (u64, u64) {
+        let Some((first, last)) = self.span else { return (0, 0) };
         let written = || self.written.iter().filter(|revision| **revision > first);
         let unseen = || written().filter(|revision| self.seen.binary_search(revision).is_err());
         let (all, skipped) = (written().count(), unseen().filter(|it| **it <= last).count());
-        (all as u64, (all - unseen().count()) as u64, skipped as u64)
+        ((all - unseen().count()) as u64, skipped as u64)
     }
 }
 

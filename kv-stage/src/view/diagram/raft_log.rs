@@ -111,7 +111,7 @@ impl Logs {
         if let Some((mut row, view)) = row.zip(durable) {
             row.cells.retain(|cell| cell.index <= view.durable.0);
             let last = row.last.min(view.durable.0);
-            self.stored.push(LogRow { role: "no power", term: None, commit: None, last, ..row });
+            self.stored.push(LogRow { role: "crashed", term: None, commit: None, last, ..row });
         }
     }
 
@@ -132,7 +132,7 @@ impl Logs {
         let row = |node| {
             let row = self.running_row(cluster, node, id, first);
             let row = row.or_else(|| stored().find(|row| row.node == node).cloned());
-            let role = if is_down(node) { "no power" } else { "no replica" };
+            let role = if is_down(node) { "crashed" } else { "no replica" };
             let peer = peers.iter().find(|it| it.replica.node == cluster.world.node_id(node));
             let progress = peer.map(|it| (it.matched.0, it.next.0));
             LogRow { progress, ..row.unwrap_or_else(|| LogRow { node, role, ..LogRow::default() }) }

@@ -7,9 +7,10 @@ use kv_sim::config::refuse;
 use serde::Serialize;
 use tsify::Tsify;
 
+use crate::claim::Claim;
 use crate::run::Sight;
 use crate::run::faults::{files, written_bytes};
-use crate::words::{count, joined, name};
+use crate::words::joined;
 
 /// The most bytes of a Bloom filter that are shown. Those of simulated tables are smaller.
 const FILTER_MAX: usize = 2_048;
@@ -92,23 +93,17 @@ impl Lookup {
     }
 }
 
-/// Says where a running node finds the key that is shown.
-pub(crate) fn lookup_sentence(sight: &Sight<'_>, node: u16) -> Option<String> {
-    let (Storage { memory, tables, .. }, key) =
-        (storage(sight, node), sight.cluster.setup.keys.first()?);
+/// Where a running node has the key that is shown.
+pub(crate) fn whereabouts(sight: &Sight<'_>, node: u16) -> Option<Claim> {
+    let Storage { memory, tables, .. } = storage(sight, node);
     let number = |lookup| tables.iter().filter(|it| it.lookup == lookup).count() as u64;
-    let (node, found) = (name(node), number(Lookup::Found));
-    Some(match (memory?.has_key, found) {
-        (true, 0) => format!("{node} has {key} in its memtable."),
-        (true, _) => {
-            format!("{node} has {key} in its memtable, and in {}.", count(found, "table"))
-        }
-        (false, 0) => format!(
-            "To see that it has no {key}, {node} must read {} of its {}.",
-            number(Lookup::FalsePositive),
-            count(tables.len() as u64, "table")
-        ),
-        (false, _) => format!("{node} has {key} in {} on its disk.", count(found, "table")),
+    Some(Claim::Lookup {
+        node,
+        key: sight.cluster.setup.keys.first()?.clone(),
+        in_memory: memory?.has_key,
+        found: number(Lookup::Found),
+        in_vain: number(Lookup::FalsePositive),
+        tables: tables.len() as u64,
     })
 }
 

@@ -1,0 +1,82 @@
+//! Which actions, and which events of the servers, a figure tells of.
+
+use kv_core::hash;
+use kv_core::model::event::EventKind;
+use kv_core::model::event::raft::RaftEvent;
+use kv_sim::Action;
+
+use super::cluster::Cluster;
+use super::setup::Extra;
+use crate::claim::{Change, Claim, Event};
+
+/// The claim that an action has just been carried out.
+pub(crate) fn done(cluster: &Cluster, action: &Action) -> Option<Claim> {
+    let (node, change) = match *action {
+        Action::Crash { node } => (node, Change::Crashed),
+        Action::Restart { node } if cluster.world.is_up(node) => (node, Change::Started),
+        Action::Restart { node } => (node, Change::FailedToStart),
+        Action::Pause { node } => (node, Change::Froze),
+        Action::Resume { node } => (node, Change::Woke),
+        Action::Wipe { node } => (node, Change::Wiped),
+        Action::TimeOut { node, .. } => (node, Change::TimedOut),
+        Action::Add => (cluster.world.nodes() - 1, Change::Added),
+        Action::Remove { node, .. } => (node, Change::AskedToLeave),
+        Action::Cut { from, to } | Action::Reconnect { from, to } => {
+            // A partition outlasts the repair of one cable.
+            let is_cut = cluster.world.is_cut(from, to);
+            let has_worked = is_cut == matches!(action, Action::Cut { .. });
+            return has_worked.then_some(Claim::Cable {
+                ends: (from, to),
+                is_cut,
+                is_one_way: true,
+            });
+        }
+        Action::Partition { ref groups } => {
+            let is_with_first = |node: &u16| groups.get(usize::from(*node)) == groups.first();
+            let (first, rest): (Vec<u16>, Vec<u16>) = cluster.nodes().partition(is_with_first);
+            let side = if rest.len() < first.len() { rest } else { first };
+            return (!side.is_empty()).then_some(Claim::Split(side));
+        }
+        Action::Heal => return Some(Claim::Healed),
+        _ => return None,
+    };
+    Some(Claim::Servers(vec![node], change))
+}
+
+/// An event of a server, if it concerns what the stage shows.
+pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
+    let index = |id| cluster.world.index_of(id);
+    let is_shown = |key| cluster.setup.keys.iter().any(|it| hash::of(it.as_bytes()) == key);
+    let suspects = || cluster.has(Extra::Heartbeats) || cluster.has(Extra::Suspicions);
+    // Generated clients leave hints all the time.
+    let hints = || cluster.has(Extra::Hints) && cluster.world.workload().per_second == 0;
+    Some(match *kind {
+        EventKind::Opened { records: records @ 1.., .. } => Event::Recovered { records },
+        EventKind::Repaired { replica, key } if is_shown(key) => Event::Repaired(index(replica)?),
+        EventKind::ClockPruned { key, pairs } if is_shown(key) => Event::Pruned { pairs },
+        EventKind::HintsDelivered { to, objects: writes @ 1.. } if hints() => {
+            Event::HandedOver { to: index(to)?, writes }
+        }
+        EventKind::Differs { from, buckets, .. } if cluster.has(Extra::Comparisons) => {
+            Event::Differs { from: index(from)?, buckets }
+        }
+        EventKind::Suspected { node, .. } if suspects() => Event::Suspected(index(node)?),
+        EventKind::Trusted(node) if suspects() => Event::Trusted(index(node)?),
+        EventKind::Raft { group, event } if cluster.group_id() == Some(group) => match event {
+            RaftEvent::Asked { .. } => Event::AskedForPreVotes,
+            RaftEvent::Stood { term } => Event::Stood { term: term.0 },
+            RaftEvent::Elected { term } => Event::Elected { term: term.0 },
+            RaftEvent::SteppedDown { .. } => Event::SteppedDown,
+            RaftEvent::Installed { last } => Event::Installed { index: last.0 },
+            _ => return None,
+        },
+        EventKind::Flushed { .. } if cluster.has(Extra::Tables) => Event::Flushed,
+        EventKind::Compacted { .. } if cluster.has(Extra::Tables) => Event::Compacted,
+        EventKind::DiskFull => Event::DiskFull,
+        EventKind::DiskFreed => Event::DiskFreed,
+        EventKind::Halted { .. } => Event::Halted,
+        EventKind::Unreadable { .. } | EventKind::FileDamaged { .. } => Event::FoundDamage,
+        EventKind::ClockWrong { ahead_ms } => Event::ClockWrong { is_ahead: ahead_ms > 0 },
+        _ => return None,
+    })
+}

@@ -1,0 +1,287 @@
+//! Puts claims into words.
+
+use kv_core::model::error::{RequestError, Unavailable};
+
+use crate::claim::{Change, Claim, Event, Tally, Told, Violation};
+use crate::scene::{Tone, Word};
+use crate::words::{called, count, listed, name, names, sentence};
+
+impl Claim {
+    /// Its sentence, whose tone tells harm from all else.
+    pub fn sentence(&self) -> Word {
+        if self.is_harm() { Tone::Old } else { Tone::Plain }.word(sentence(&self.clause()))
+    }
+
+    fn clause(&self) -> String {
+        match self {
+            Self::Servers(nodes, change) => format!("{} {}", names(nodes), change.predicate()),
+            Self::Cable { ends: (a, b), is_cut, is_one_way } => {
+                let (a, b, verb) = (name(*a), name(*b), if *is_cut { "cut" } else { "repaired" });
+                match is_one_way {
+                    true => format!("the way from {a} to {b} was {verb}"),
+                    false => format!("the cable between {a} and {b} was {verb}"),
+                }
+            }
+            Self::Split(side) => format!("{} cut off", subject(side, ["was", "were"])),
+            Self::Healed => "all cables were repaired".into(),
+            Self::Fault(node, label) => format!("{} got a fault: {label}", name(*node)),
+            Self::Setting { label, value } if ["on", "off"].contains(&value.as_str()) => {
+                format!("“{label}” was switched {value}")
+            }
+            Self::Setting { label, value } => format!("{label} was set to {value}"),
+            Self::ChangeFailed(error) => format!("the change failed: {}", cause(error)),
+            Self::Moved { moved, keys } => format!("{moved} of {} moved", count(*keys, "key")),
+            Self::ClientFrozen(client, true) => format!("{} froze", called(client)),
+            Self::ClientFrozen(client, false) => format!("{} woke up", called(client)),
+            Self::ClientCut(client, true) => format!("{} was cut off", called(client)),
+            Self::ClientCut(client, false) => format!("{} was reconnected", called(client)),
+            Self::Answered { client, told, .. } => {
+                format!("{} {}", called(client), told.predicate())
+            }
+            Self::Waiting { client, .. } => format!("{} is still waiting", called(client)),
+            Self::Reported(node, event) => format!("{} {}", name(*node), event.predicate(*node)),
+            Self::Committed { node, value, index } => {
+                format!("{} committed “{value}” at index {index}", name(*node))
+            }
+            Self::NeverCommitted(value) => format!("no server has committed “{value}”"),
+            Self::Copies(groups) => copies(groups),
+            Self::Leaders(leaders) if leaders.is_empty() => "nobody leads".into(),
+            Self::Leaders(leaders) => {
+                let leads =
+                    |(node, term): &(u16, u64)| format!("{} leads term {term}", name(*node));
+                listed(&leaders.iter().map(leads).collect::<Vec<_>>())
+            }
+            Self::Owners(key, nodes) => format!("“{key}” belongs on {}", names(nodes)),
+            Self::Suspects(nodes) if nodes.is_empty() => "nobody is suspected".into(),
+            Self::Suspects(nodes) => format!("{} suspected", subject(nodes, ["is", "are"])),
+            Self::Withheld(node, writes) => {
+                format!("{} holds {} back", name(*node), count(*writes, "write"))
+            }
+            Self::Lookup { node, key, in_memory: false, found: 0, in_vain, tables } => {
+                let (node, tables) = (name(*node), count(*tables, "table"));
+                format!("to see that it has no {key}, {node} must read {in_vain} of its {tables}")
+            }
+            Self::Lookup { node, key, in_memory, found, .. } => {
+                let mut places = Vec::from_iter(in_memory.then(|| "in its memtable".into()));
+                places.extend((*found > 0).then(|| format!("in {}", count(*found, "table"))));
+                format!("{} has “{key}” {}", name(*node), listed(&places))
+            }
+            Self::Tally(tally) => tally.clause(),
+            Self::Broken(violation) => violation.clause(),
+        }
+    }
+}
+
+impl Change {
+    fn predicate(self) -> &'static str {
+        match self {
+            Self::Crashed => "crashed",
+            Self::Started => "started",
+            Self::FailedToStart => "could not start",
+            Self::Froze => "froze",
+            Self::Woke => "woke up",
+            Self::Wiped => "lost all data",
+            Self::Repaired => "got a working clock and disk",
+            Self::TimedOut => "timed out",
+            Self::Added => "began to join",
+            Self::AskedToLeave => "got the order to leave",
+            Self::Left => "left the cluster",
+        }
+    }
+}
+
+impl Told {
+    fn predicate(&self) -> String {
+        let write = |value: &Option<String>| {
+            value.as_ref().map_or_else(|| "the delete".into(), |it| format!("“{it}”"))
+        };
+        match self {
+            Self::Read { values, from, missed } => {
+                let values =
+                    if values == "nothing" { values.clone() } else { format!("“{values}”") };
+                let source = if from.len() > 1 { "after answers from" } else { "from" };
+                let missed = missed.as_ref().map(|it| format!(", and missed {}", write(it)));
+                format!("got {values} {source} {}{}", names(from), missed.unwrap_or_default())
+            }
+            Self::Saved { value, by, .. } if by.is_empty() => format!("saved {}", write(value)),
+            Self::Saved { value, by, unsynced } if unsynced.is_empty() => {
+                format!("saved {}, confirmed by {}", write(value), names(by))
+            }
+            Self::Saved { value, unsynced, .. } => {
+                format!(
+                    "was told “saved”, but {} did not have {} on disk",
+                    names(unsynced),
+                    write(value)
+                )
+            }
+            Self::TooLate { value } => format!("was too late to save {}", write(value)),
+            Self::ReadFailed(RequestError::Unknown(_)) => "got no answer".into(),
+            Self::ReadFailed(error) => format!("got an error: {}", cause(error)),
+            Self::WriteFailed { value, error: RequestError::Unknown(_) } => {
+                format!("got no confirmation for {}", write(value))
+            }
+            Self::WriteFailed { value, error } => {
+                format!("could not save {}: {}", write(value), cause(error))
+            }
+        }
+    }
+}
+
+impl Event {
+    fn predicate(self, me: u16) -> String {
+        match self {
+            Self::Recovered { records } => {
+                format!("read {} back from its log", count(records, "record"))
+            }
+            Self::Repaired(copy) if copy == me => "repaired its own copy".into(),
+            Self::Repaired(copy) => format!("sent {} a repair", name(copy)),
+            Self::Pruned { pairs } => {
+                format!("dropped {} from the version vector", count(pairs, "counter"))
+            }
+            Self::HandedOver { to, writes } => {
+                format!("handed {} to {}", count(writes, "missed write"), name(to))
+            }
+            Self::Differs { from, buckets } => {
+                format!("differed from {} in {}", name(from), count(buckets, "bucket"))
+            }
+            Self::Suspected(other) => format!("took {} for dead", name(other)),
+            Self::Trusted(other) => format!("heard of {} again", name(other)),
+            Self::AskedForPreVotes => "asked for pre-votes".into(),
+            Self::Stood { term } => format!("asked for votes in term {term}"),
+            Self::Elected { term } => format!("became the leader of term {term}"),
+            Self::SteppedDown => "stopped being the leader".into(),
+            Self::Installed { index } => format!("installed a snapshot up to index {index}"),
+            Self::Flushed => "wrote its memtable to disk as a table".into(),
+            Self::Compacted => "merged some of its tables".into(),
+            Self::DiskFull => "ran out of room, and began to refuse writes".into(),
+            Self::DiskFreed => "had room again".into(),
+            Self::Halted => "halted".into(),
+            Self::FoundDamage => "found damaged data on its disk".into(),
+            Self::ClockWrong { is_ahead: true } => "saw that its clock was ahead".into(),
+            Self::ClockWrong { is_ahead: false } => "saw that its clock was behind".into(),
+        }
+    }
+}
+
+impl Tally {
+    /// The few words above the stage.
+    pub(crate) fn summary(&self) -> String {
+        match self {
+            Self::Sum { keys, found, expected } => {
+                let sum = match keys.as_slice() {
+                    [key] if *found == 1 => format!("1 {}", key.trim_end_matches('s')),
+                    [key] => format!("{found} {key}"),
+                    _ => format!("{found} in total"),
+                };
+                if self.holds() { sum } else { format!("{sum} instead of {expected}") }
+            }
+            Self::Cart { saved, found, .. } => {
+                format!("{found} of {}", count(saved.len() as u64, "saved item"))
+            }
+            Self::Lock { holders, accepted: 0, refused: 0 } => count(*holders, "holder"),
+            Self::Lock { accepted: 0, refused, .. } => {
+                format!("{} refused", count(*refused, "stale write"))
+            }
+            Self::Lock { accepted, .. } => format!("{} accepted", count(*accepted, "stale write")),
+            Self::Watch { seen, skipped } => {
+                format!("{} seen, {skipped} skipped", count(*seen, "change"))
+            }
+        }
+    }
+
+    fn clause(&self) -> String {
+        match self {
+            Self::Sum { .. } | Self::Cart { .. } => {
+                format!("the running servers have {}", self.summary())
+            }
+            Self::Lock { accepted: 1.., .. } => {
+                "a former holder of the lock overwrote the work of a later one".into()
+            }
+            Self::Lock { refused: 1.., .. } => "the write of a former holder was refused".into(),
+            Self::Lock { holders: 0 | 1, .. } => {
+                "nobody has overwritten the work of a later holder".into()
+            }
+            Self::Lock { holders, .. } => {
+                format!("{holders} clients believe that they hold the lock")
+            }
+            Self::Watch { seen, skipped } => {
+                format!("the watcher has seen {}, and skipped {skipped}", count(*seen, "change"))
+            }
+        }
+    }
+}
+
+impl Violation {
+    fn clause(&self) -> String {
+        match self {
+            Self::LostWrite(value) => format!("“{value}” was saved, and then no server had it"),
+            Self::TwoLeaders { nodes, term } => {
+                format!("{} were both elected in term {term}", names(nodes))
+            }
+            Self::LostCommit { leader, index, .. } => {
+                format!(
+                    "{} led without the entry that was committed at index {index}",
+                    name(*leader)
+                )
+            }
+            Self::Deposed { rival, leader } => {
+                format!(
+                    "{} deposed {}, which still reached a majority",
+                    name(*rival),
+                    name(*leader)
+                )
+            }
+        }
+    }
+}
+
+fn subject(nodes: &[u16], [singular, plural]: [&str; 2]) -> String {
+    format!("{} {}", names(nodes), if nodes.len() == 1 { singular } else { plural })
+}
+
+fn copies(groups: &[(Vec<u16>, Vec<String>)]) -> String {
+    let clauses = groups.iter().map(|(nodes, values)| {
+        let values: Vec<_> = values.iter().map(|value| format!("“{value}”")).collect();
+        format!("{} {}", subject(nodes, ["has", "have"]), listed(&values))
+    });
+    let all = clauses.reduce(|all, next| format!("{all}; {next}"));
+    all.unwrap_or_else(|| "no running server has a value".into())
+}
+
+/// Why a request failed, without the advice for operators.
+fn cause(error: &RequestError) -> String {
+    let too_few = |what: &str, reachable: u32, copies: u32, needed: u32| match reachable {
+        0 => "no copy could be reached".into(),
+        _ => format!(
+            "only {reachable} of {copies} copies could be reached, but the {what} needed {needed}"
+        ),
+    };
+    match *error {
+        RequestError::Unavailable(Unavailable::ReadQuorum { reachable, replicas, needed }) => {
+            too_few("read", reachable, replicas, needed)
+        }
+        RequestError::Unavailable(Unavailable::WriteQuorum { reachable, replicas, needed }) => {
+            too_few("write", reachable, replicas, needed)
+        }
+        RequestError::Unavailable(Unavailable::ReadTimeout { answered, needed }) => {
+            format!("only {answered} of {needed} required copies answered in time")
+        }
+        RequestError::Unavailable(
+            Unavailable::TooFewAnswers | Unavailable::RepairTimeout { .. },
+        ) => "too few copies answered in time".into(),
+        RequestError::Unavailable(Unavailable::NoOwner | Unavailable::ShardDown) => {
+            "no copy could be reached".into()
+        }
+        RequestError::Unavailable(Unavailable::NoMajority { .. }) => {
+            "no majority of the copies could be reached in time".into()
+        }
+        RequestError::Unavailable(Unavailable::DependenciesMissing) => {
+            "writes that the request depends on had not reached this copy".into()
+        }
+        _ => {
+            let text = error.to_string();
+            let end = ["; ", ". "].iter().filter_map(|mark| text.find(mark)).min();
+            text[..end.unwrap_or(text.len())].into()
+        }
+    }
+}

@@ -1,0 +1,394 @@
+//! Compares the facts of each kind of claim with the run. No `match` here has a wildcard for a kind.
+
+use kv_core::model::Keyspace;
+use kv_core::model::event::EventKind;
+use kv_core::model::id::{Index, NodeId};
+use kv_core::model::message::raft::Payload;
+use kv_core::model::request::Reply;
+use kv_core::model::request::causal::CausalReply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::raft::{Group, RaftEvent, RaftRole};
+use kv_sim::{Action, OperationRecord, World};
+use kv_stage::Tape;
+use kv_stage::claim::{Change, Claim, Event, Tally, Told, Violation};
+use kv_stage::diagram::{Diagram, Focus};
+use kv_stage::scene::{Picture, Traffic, View};
+
+use super::{answer, values};
+
+/// The run in the frame in which a claim is made.
+pub(super) struct Moment<'a> {
+    tape: &'a Tape,
+    world: &'a World,
+    picture: Picture,
+    keyspace: Keyspace,
+    key: String,
+    /// The number of actions and of events before this frame.
+    since: (usize, u64),
+}
+
+impl<'a> Moment<'a> {
+    pub(super) fn new(tape: &'a Tape, since: (usize, u64)) -> Self {
+        let (overview, picture) = (tape.overview(), tape.scene(Traffic::Hidden).picture);
+        let keyspace = match overview.keyspace {
+            "strong" => Keyspace::Strong,
+            "causal" => Keyspace::Causal,
+            _ => Keyspace::Eventual,
+        };
+        Self { tape, world: tape.world(), picture, keyspace, key: overview.key, since }
+    }
+
+    pub(super) fn bears_out(&self, claim: &Claim) -> bool {
+        let Self { world, picture, .. } = self;
+        let client = |name: &str| picture.clients.iter().find(|it| it.name == name).unwrap();
+        match claim {
+            Claim::Servers(nodes, change) => {
+                nodes.iter().all(|node| self.has_changed(*node, *change))
+            }
+            &Claim::Cable { ends: (a, b), is_cut, is_one_way } => {
+                world.is_cut(a, b) == is_cut && (is_one_way || world.is_cut(b, a) == is_cut)
+            }
+            Claim::Split(side) => side
+                .iter()
+                .all(|a| self.nodes(|b| !world.is_cut(*a, b)).iter().all(|b| side.contains(b))),
+            Claim::Healed => self.actions().any(|it| *it == Action::Heal),
+            Claim::Fault(node, label) => {
+                picture.servers[usize::from(*node)].badges.iter().any(|it| it == label)
+            }
+            Claim::Setting { label, value } => self
+                .tape
+                .overview()
+                .sliders
+                .iter()
+                .any(|it| it.label == *label && it.values[it.position].1 == *value),
+            Claim::ChangeFailed(error) => world.operator_errors().last() == Some(error),
+            Claim::Moved { moved, keys } => {
+                matches!(self.diagram(View::Ring, 0), Diagram::Ring(it) if (it.moved_keys, it.keys) == (*moved, *keys))
+            }
+            Claim::ClientFrozen(name, is_frozen) => client(name).frozen == *is_frozen,
+            Claim::ClientCut(name, is_cut) => client(name).cut_off == *is_cut,
+            Claim::Answered { client, operation, told } => {
+                self.was_told(self.record(client, *operation), told)
+            }
+            Claim::Waiting { client: name, operation } => {
+                self.record(name, *operation).outcome.is_none() || client(name).message.is_some()
+            }
+            Claim::Reported(node, event) => world
+                .trace_since(self.since.1)
+                .any(|it| it.node == *node && is_event(world, &it.event.kind, *event)),
+            Claim::Committed { node, value, index } => self.has_committed(*node, *index, value),
+            Claim::NeverCommitted(value) => self
+                .nodes(|node| (1..100).any(|index| self.has_committed(node, index, value)))
+                .is_empty(),
+            Claim::Copies(groups) => self.has_copies(groups),
+            Claim::Leaders(leaders) => {
+                let views =
+                    (0..world.nodes()).filter_map(|node| Some((node, self.replica(node)?.view())));
+                views
+                    .filter(|it| it.1.role == RaftRole::Leader)
+                    .map(|it| (it.0, it.1.term.0))
+                    .eq(leaders.clone())
+            }
+            Claim::Owners(key, nodes) => world.replicas(self.keyspace, key.as_bytes()) == *nodes,
+            Claim::Suspects(nodes) => self.suspects() == *nodes,
+            Claim::Withheld(node, writes) => world.causal_held(*node) as u64 == *writes,
+            Claim::Lookup { node, key, in_memory, found, in_vain, tables } => {
+                let levels = world.node(*node).unwrap().store().view().levels;
+                levels.iter().map(|it| it.tables.len() as u64).sum::<u64>() == *tables
+                    && found + in_vain <= *tables
+                    && (*in_memory || *found > 0) == world.object(*node, key.as_bytes()).is_some()
+            }
+            Claim::Tally(tally) => self.adds_up(tally),
+            Claim::Broken(violation) => self.is_broken(violation),
+        }
+    }
+
+    fn has_copies(&self, groups: &[(Vec<u16>, Vec<String>)]) -> bool {
+        let Self { world, picture, .. } = self;
+        (0..world.nodes()).all(|node| {
+            let said = groups.iter().find(|it| it.0.contains(&node)).map_or(&[][..], |it| &it.1);
+            said.len() == picture.servers[usize::from(node)].chips.len()
+                && self
+                    .stored(node, &self.key)
+                    .iter()
+                    .all(|value| said.iter().any(|it| is_short_for(it, value)))
+        })
+    }
+
+    fn suspects(&self) -> Vec<u16> {
+        let world = self.world;
+        let views =
+            self.nodes(|it| !world.is_paused(it)).into_iter().filter_map(|it| world.view(it));
+        let silent: Vec<_> =
+            views.flat_map(|it| it.peers).filter(|it| !it.alive).map(|it| it.node).collect();
+        self.named(&silent)
+    }
+
+    fn has_changed(&self, node: u16, change: Change) -> bool {
+        self.actions().any(|action| match change {
+            Change::Crashed => *action == Action::Crash { node },
+            Change::Started => {
+                *action == Action::Restart { node } && self.world.failure(node).is_none()
+            }
+            Change::FailedToStart => *action == Action::Restart { node } && !self.world.is_up(node),
+            Change::Froze => *action == Action::Pause { node },
+            Change::Woke => *action == Action::Resume { node },
+            Change::Wiped => *action == Action::Wipe { node },
+            Change::Repaired => *action == Action::Free { node },
+            Change::TimedOut => matches!(*action, Action::TimeOut { node: it, .. } if it == node),
+            Change::Added => *action == Action::Add && node + 1 == self.world.nodes(),
+            Change::AskedToLeave => {
+                matches!(*action, Action::Remove { node: it, .. } if it == node)
+            }
+            Change::Left => false,
+        }) || (change == Change::Left && self.world.is_removed(node))
+    }
+
+    fn was_told(&self, record: &OperationRecord, told: &Told) -> bool {
+        let ((_, outcome), key) = (record.outcome.as_ref().unwrap(), record.operation.key());
+        let (sources, dot) = match outcome {
+            Ok(Reply::Eventual(EventualReply::Read { receipt, .. })) => {
+                (self.named(&receipt.acknowledged), None)
+            }
+            Ok(Reply::Eventual(EventualReply::Written { receipt, dot, .. })) => {
+                (self.named(&receipt.acknowledged), Some(*dot))
+            }
+            Ok(Reply::Causal(CausalReply::Key(reply))) => (self.named(&[reply.replica]), None),
+            _ => (Vec::new(), None),
+        };
+        match told {
+            Told::Read { values, from, missed } => {
+                let mut earlier = self
+                    .world
+                    .operations()
+                    .filter(|it| it.number < record.number && it.operation.key() == key);
+                let read = answer(record);
+                values
+                    .split(" + ")
+                    .zip(read.split(" + "))
+                    .all(|(said, real)| is_short_for(said, real))
+                    && (*from == sources || sources.is_empty() && *from == [record.node])
+                    && missed.as_ref().is_none_or(|it| {
+                        it.as_ref() != Some(&read)
+                            && earlier.any(|write| writes(write, it.as_deref()))
+                    })
+            }
+            Told::Saved { value, by, unsynced } => {
+                let is_right = |node: &u16| {
+                    dot.is_none_or(|it| {
+                        self.world.is_on_disk(*node, key, it) != unsynced.contains(node)
+                    })
+                };
+                let is_spared = |node: &&u16| self.world.is_up(**node);
+                writes(record, value.as_deref())
+                    && ["saved", "deleted"].contains(&&*answer(record))
+                    && *by == sources
+                    && by.iter().filter(is_spared).all(is_right)
+            }
+            Told::TooLate { value } => {
+                writes(record, value.as_deref()) && answer(record) == "too late"
+            }
+            Told::ReadFailed(error) => {
+                record.operation.name().ends_with("get") && outcome.as_ref().err() == Some(error)
+            }
+            Told::WriteFailed { value, error } => {
+                writes(record, value.as_deref()) && outcome.as_ref().err() == Some(error)
+            }
+        }
+    }
+
+    fn adds_up(&self, tally: &Tally) -> bool {
+        let everywhere = |key: &str| {
+            (0..self.world.nodes()).flat_map(|node| self.stored(node, key)).collect::<Vec<_>>()
+        };
+        let ended = |word| {
+            self.world
+                .operations()
+                .filter(move |it| it.operation.value().is_some() && answer(it) == word)
+        };
+        let lists = |list: &str, item: &str| list.split(',').any(|it| it == item);
+        match tally {
+            Tally::Sum { keys, found, expected } => {
+                let add = |sums: Vec<i64>, key: &String| {
+                    let mut numbers: Vec<i64> =
+                        everywhere(key).iter().filter_map(|it| it.parse().ok()).collect();
+                    numbers.extend(numbers.is_empty().then_some(if keys.len() > 1 {
+                        100
+                    } else {
+                        0
+                    }));
+                    sums.iter().flat_map(|sum| numbers.iter().map(move |it| sum + it)).collect()
+                };
+                let saved = ended("saved").filter(|it| it.client.is_some()).count() as i64;
+                keys.iter().fold(vec![0], add).contains(found)
+                    && (keys.len() > 1 || expected <= found || *expected <= saved)
+            }
+            Tally::Cart { key, saved, found } => {
+                let is_saved = |item: &String| {
+                    ended("saved").any(|it| {
+                        lists(&String::from_utf8_lossy(it.operation.value().unwrap()), item)
+                    })
+                };
+                let held = saved
+                    .iter()
+                    .filter(|item| everywhere(key).iter().any(|list| lists(list, item)));
+                saved.iter().all(is_saved) && held.count() as u64 == *found
+            }
+            Tally::Lock { holders, accepted, refused } => {
+                let on_file = |word| {
+                    ended(word).filter(|it| it.operation.key() == &b"file"[..]).count() as u64
+                };
+                let granted =
+                    ended("saved").filter(|it| it.operation.key() == &b"lock"[..]).count() as u64;
+                *holders <= granted
+                    && (*accepted == 0 || *accepted < on_file("saved"))
+                    && (*refused == 0 || granted > 1)
+            }
+            Tally::Watch { seen, skipped } => seen + skipped <= ended("saved").count() as u64,
+        }
+    }
+
+    fn is_broken(&self, violation: &Violation) -> bool {
+        let has = |node, event| {
+            self.world
+                .trace_since(0)
+                .any(|it| it.node == node && is_event(self.world, &it.event.kind, event))
+        };
+        match *violation {
+            Violation::LostWrite(ref value) => {
+                self.world.operations().any(|it| writes(it, Some(value)) && answer(it) == "saved")
+                    && self.nodes(|node| self.stored(node, &self.key).contains(value)).is_empty()
+            }
+            Violation::TwoLeaders { nodes, term } => {
+                nodes[0] != nodes[1] && nodes.iter().all(|it| has(*it, Event::Elected { term }))
+            }
+            Violation::LostCommit { leader, index, term } => {
+                self.replica(leader).is_some_and(|it| {
+                    it.view().role == RaftRole::Leader
+                        && it.log().term(Index(index)).map(|it| it.0) != Some(term)
+                })
+            }
+            Violation::Deposed { rival, leader } => {
+                let reached =
+                    self.nodes(|it| self.world.is_up(it) && !self.world.is_cut(leader, it));
+                let term = self.replica(rival).unwrap().view().term.0;
+                has(leader, Event::SteppedDown)
+                    && has(rival, Event::Stood { term })
+                    && 2 * reached.len() > self.world.nodes().into()
+            }
+        }
+    }
+
+    fn has_committed(&self, node: u16, index: u64, value: &str) -> bool {
+        let replica = self.replica(node).filter(|it| it.view().commit.0 >= index);
+        match replica.and_then(|it| it.log().get(Index(index))).map(|it| &it.payload) {
+            Some(Payload::Command(bytes)) => {
+                value == "delete" || String::from_utf8_lossy(bytes).contains(value)
+            }
+            _ => false,
+        }
+    }
+
+    /// An operation, which must be one of this client.
+    fn record(&self, client: &str, number: u64) -> &OperationRecord {
+        let record = self.world.operations().find(|it| it.number == number).unwrap();
+        let index = self.picture.clients.iter().position(|it| it.name == client).unwrap();
+        assert!(
+            record.client.is_none_or(|id| usize::from(id % 1_000 / 2) == index),
+            "{client} did not send {record:?}"
+        );
+        record
+    }
+
+    fn stored(&self, node: u16, key: &str) -> Vec<String> {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        match self.keyspace {
+            Keyspace::Eventual => {
+                values(self.world, node, key).split_terminator(" + ").map(String::from).collect()
+            }
+            Keyspace::Causal => {
+                self.world.causal_value(node, key.as_bytes()).iter().map(|it| text(it)).collect()
+            }
+            Keyspace::Strong => {
+                self.world.strong_value(node, key.as_bytes()).iter().map(|it| text(&it.1)).collect()
+            }
+        }
+    }
+
+    fn replica(&self, node: u16) -> Option<&Group> {
+        self.world
+            .node(node)?
+            .raft_group(self.world.layout()?.shard_of(self.key.as_bytes())?.group())
+    }
+
+    fn diagram(&self, view: View, node: u16) -> Diagram {
+        self.tape.diagram(&Focus { view, node, peer: None, partition: None, bucket: None })
+    }
+
+    fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.world.actions()[self.since.0..].iter().map(|it| &it.action)
+    }
+
+    fn nodes(&self, is_wanted: impl Fn(u16) -> bool) -> Vec<u16> {
+        (0..self.world.nodes()).filter(|node| is_wanted(*node)).collect()
+    }
+
+    fn named(&self, ids: &[NodeId]) -> Vec<u16> {
+        self.nodes(|node| ids.contains(&self.world.node_id(node)))
+    }
+}
+
+fn is_event(world: &World, kind: &EventKind, event: Event) -> bool {
+    use {EventKind as E, RaftEvent as R};
+    let raft = if let E::Raft { event, .. } = kind { Some(*event) } else { None };
+    let id = |node| world.node_id(node);
+    match event {
+        Event::Recovered { records: said } => {
+            matches!(*kind, E::Opened { records, .. } if records == said)
+        }
+        Event::Repaired(copy) => {
+            matches!(*kind, E::Repaired { replica, .. } if replica == id(copy))
+        }
+        Event::Pruned { pairs: said } => {
+            matches!(*kind, E::ClockPruned { pairs, .. } if pairs == said)
+        }
+        Event::HandedOver { to, writes } => {
+            *kind == E::HintsDelivered { to: id(to), objects: writes }
+        }
+        Event::Differs { from: other, buckets: said } => {
+            matches!(*kind, E::Differs { from, buckets, .. } if (from, buckets) == (id(other), said))
+        }
+        Event::Suspected(other) => matches!(*kind, E::Suspected { node, .. } if node == id(other)),
+        Event::Trusted(other) => *kind == E::Trusted(id(other)),
+        Event::AskedForPreVotes => matches!(raft, Some(R::Asked { .. })),
+        Event::Stood { term: said } => matches!(raft, Some(R::Stood { term }) if term.0 == said),
+        Event::Elected { term: said } => {
+            matches!(raft, Some(R::Elected { term }) if term.0 == said)
+        }
+        Event::SteppedDown => matches!(raft, Some(R::SteppedDown { .. })),
+        Event::Installed { index } => {
+            matches!(raft, Some(R::Installed { last }) if last.0 == index)
+        }
+        Event::Flushed => matches!(kind, E::Flushed { .. }),
+        Event::Compacted => matches!(kind, E::Compacted { .. }),
+        Event::DiskFull => *kind == E::DiskFull,
+        Event::DiskFreed => *kind == E::DiskFreed,
+        Event::Halted => matches!(kind, E::Halted { .. }),
+        Event::FoundDamage => matches!(kind, E::Unreadable { .. } | E::FileDamaged { .. }),
+        Event::ClockWrong { is_ahead } => {
+            matches!(*kind, E::ClockWrong { ahead_ms } if (ahead_ms > 0) == is_ahead)
+        }
+    }
+}
+
+/// Whether an operation writes this value, or deletes if there is none.
+fn writes(record: &OperationRecord, value: Option<&str>) -> bool {
+    match (value, record.operation.value()) {
+        (Some(said), Some(real)) => is_short_for(said, &String::from_utf8_lossy(real)),
+        (said, _) => said.is_none() && record.operation.name().ends_with("delete"),
+    }
+}
+
+fn is_short_for(said: &str, real: &str) -> bool {
+    said == real || said.strip_suffix('…').is_some_and(|start| real.starts_with(start))
+}

@@ -1,0 +1,106 @@
+//! Follows a tape frame by frame, and checks each claim in the frame in which it first appears.
+
+use std::collections::BTreeSet;
+
+use kv_core::rng::Rng;
+use kv_stage::Tape;
+use kv_stage::claim::Claim;
+
+use super::check_picture;
+use super::claims::Moment;
+use crate::{Reader, pick};
+
+#[derive(Default)]
+pub(super) struct Watcher {
+    /// What is being played, for the report.
+    context: String,
+    /// The actions, the events and the marks up to the last look.
+    seen: (usize, u64, u32),
+    /// The claims of this run that were true once, and stay so.
+    past: Vec<Claim>,
+    shown: Vec<Claim>,
+    sentences: BTreeSet<String>,
+    false_ones: BTreeSet<String>,
+}
+
+impl Watcher {
+    /// Must be called whenever the tape has begun anew.
+    pub(super) fn begin(&mut self, tape: &Tape, context: String) {
+        (self.context, self.seen, self.past, self.shown) =
+            (context, (0, 0, 0), Vec::new(), Vec::new());
+        self.look(tape);
+    }
+
+    /// Looks after each frame, for as long as `advance` plays one.
+    pub(super) fn follow(&mut self, tape: &mut Tape, mut advance: impl FnMut(&mut Tape) -> bool) {
+        while advance(tape) {
+            self.look(tape);
+        }
+        check_picture(tape, &self.context);
+    }
+
+    /// Gives a command, which may be refused, and watches for some frames.
+    pub(super) fn give(&mut self, tape: &mut Tape, command: &str, frames: u64) {
+        drop(tape.act(command));
+        self.context += &format!("; {command} at {}", tape.frame());
+        self.look(tape);
+        let mut left = 0..frames;
+        self.follow(tape, |tape| left.next().is_some() && tape.play().unwrap());
+    }
+
+    /// Uses anything that the stage offers.
+    pub(super) fn click(&mut self, tape: &mut Tape, rng: &mut Rng) {
+        let scene = tape.look();
+        let [a, b] = [(); 2].map(|()| &pick(rng, &scene.picture.servers).name);
+        let mut commands = ["power", "power", "pause", "partition", "time_out"]
+            .map(|verb| format!("{verb} {a}"))
+            .to_vec();
+        commands.extend([format!("toggle {a} {b}"), "repair".into()]);
+        for name in scene.picture.clients.iter().map(|it| &it.name) {
+            commands.push(format!("{name}: look"));
+            commands.extend(scene.value.iter().map(|value| format!("{name}: save {value}")));
+        }
+        let command = pick(rng, &commands);
+        self.give(tape, command, rng.below(500));
+    }
+
+    /// Fails if a sentence was false, or if none had one of these words. Prints all, for `--nocapture`.
+    #[expect(clippy::print_stdout, reason = "a person should read them, too")]
+    pub(super) fn conclude(self, expected: &[&str]) {
+        self.sentences.iter().for_each(|sentence| println!("said: {sentence}"));
+        assert!(self.false_ones.is_empty(), "{:#?}", self.false_ones);
+        for words in expected {
+            assert!(
+                self.sentences.iter().any(|it| it.contains(words)),
+                "no sentence said “{words}”"
+            );
+        }
+    }
+
+    fn look(&mut self, tape: &Tape) {
+        let now = (tape.world().actions().len(), tape.world().trace_len(), tape.marks());
+        let (actions, events, marks) = std::mem::replace(&mut self.seen, now);
+        let shown = tape.claims();
+        if marks == now.2 && shown == self.shown {
+            return;
+        }
+        let marked =
+            tape.overview().marks.into_iter().filter(|it| (marks..now.2).contains(&it.number));
+        let mut new: Vec<_> = marked.map(|it| it.claim).collect();
+        self.past.extend(new.iter().filter(|it| !matches!(it, Claim::Tally(_))).cloned());
+        new.extend(shown.iter().filter(|it| !self.past.contains(it)).cloned());
+        let moment = Moment::new(tape, (actions, events));
+        for claim in new {
+            let sentence = claim.sentence().text;
+            if !moment.bears_out(&claim) {
+                self.false_ones.insert(format!(
+                    "{sentence} ({}; frame {})",
+                    self.context,
+                    tape.frame()
+                ));
+            }
+            self.sentences.insert(sentence);
+        }
+        self.shown = shown;
+    }
+}

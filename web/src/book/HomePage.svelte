@@ -1,0 +1,42 @@
+<script lang="ts">
+  // The first page of the site: one running cluster, and the ways into the book.
+  import Client from '../stage/Client.svelte';
+  import Server from '../stage/Server.svelte';
+  import { HOME } from '../state/course';
+  import Banner from './Banner.svelte';
+  import type { Chapter } from './outline';
+  import type { Step } from './play';
+  import Still from './Still.svelte';
+
+  const { step, chapters }: { step: Step; chapters: Chapter[] } = $props();
+  const endOf = (name: string) =>
+    chapters.flatMap(({ parts }) => parts).find(({ entry }) => entry.name === name)!.played.steps[0]!.last.scene
+      .picture;
+</script>
+
+<Banner root="./" />
+<main class="reader home">
+  <h1>{step.text.title}</h1>
+  <p class="summary">Click a server to crash it, or draw a line to split the network.</p>
+  <figure class="figure"><Still name={HOME} {step} /></figure>
+  <nav class="doors" aria-label="Where to go on">
+    <a href="raft/#playground">
+      <div inert>
+        <Server server={endOf('playground').servers.find(({ leads }) => leads)!} node={0} hand={undefined} />
+      </div>
+      <span><b>Raft playground</b> Topple the leader.</span>
+    </a>
+    <a href="failures/">
+      <div inert><Client client={endOf('old-leader').clients[0]!} hand={undefined} value="" isCrowded /></div>
+      <span><b>Ten famous failures</b> Repeat them, then cure them.</span>
+    </a>
+    <a href="book/">
+      <div inert><Server server={endOf('siblings').servers[1]!} node={1} hand={undefined} /></div>
+      <span><b>The book</b> From quorums to storage.</span>
+    </a>
+  </nav>
+  <p class="tools">
+    For teachers: <a href="#write">write a lesson</a> or <a href="#grade">grade solutions</a>. For operators:
+    <a href="console/">the console</a> of real nodes.
+  </p>
+</main>

@@ -1,0 +1,35 @@
+/** Carries out acts on the processes of `kv play`. On any other cluster, a click only inspects. */
+import type { Hand, Verb } from '../stage/acts';
+import type { Attempt } from './attempt.svelte';
+import type { Cluster } from './cluster.svelte';
+
+const MOVES: Partial<Record<Verb, string>> = { crash: 'kill', start: 'restart', freeze: 'pause', wake: 'resume' };
+
+/** The fault that `kv play` causes between two nodes. */
+export function faultOf({ playground }: Cluster, ends: string[]) {
+  return (
+    playground?.links.find(({ between }) => between.every((it) => ends.includes(it)))?.fault ?? {
+      cut: false,
+      delay_ms: 0,
+    }
+  );
+}
+
+export function handOf(cluster: Cluster, attempt: Attempt, inspect: Hand['inspect']): Hand {
+  const setCut = (between: string[], cut: boolean) =>
+    cluster.play({ link: { between, ...faultOf(cluster, between), cut } });
+
+  async function make(verb: Verb, on: string[]) {
+    const [move, side] = [MOVES[verb], on[0]!.split('-')];
+    if (verb !== 'split') return move ? cluster.play({ [move]: on[0] }) : setCut(on, verb === 'cut');
+    const others = Object.keys(cluster.playground!.nodes).filter((name) => !side.includes(name));
+    for (const one of side) for (const other of others) await setCut([one, other], true);
+  }
+
+  return {
+    can: (verb) =>
+      cluster.isLive && Boolean(cluster.playground) && (verb in MOVES || ['cut', 'repair', 'split'].includes(verb)),
+    make: (verb, ...on) => void attempt.run(() => make(verb, on)),
+    inspect,
+  };
+}

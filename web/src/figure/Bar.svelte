@@ -1,0 +1,108 @@
+<script lang="ts">
+  // The buttons of a figure, and on the full screen its timeline.
+  import type { Scene } from 'kv-wasm';
+  import { figureAddress, urlOf } from '../state/address';
+  import type { Figure, Size } from './state.svelte';
+  import Share from './Share.svelte';
+
+  const { figure, scene, size }: { figure: Figure; scene: Scene; size: Size } = $props();
+  const run = $derived(figure.run);
+
+  async function enlarge() {
+    if (size === 'inline') location.hash = figureAddress(figure.entry!.name, scene.text.step);
+    else window.open(urlOf('page', await figure.fragment()));
+  }
+</script>
+
+<div class="bar">
+  {#if scene.text.button && !figure.game}
+    <button class="plain-button story" onclick={() => figure.playScript()}>{scene.text.button}</button>
+  {/if}
+  <button
+    class="plain-button pause"
+    disabled={!scene.moving}
+    onclick={() => (run.isRunning ? run.pause('paused') : figure.play())}>
+    {run.isRunning || !scene.moving ? 'Pause' : 'Play'}
+  </button>
+  {#if size === 'full'}
+    <input
+      type="range"
+      aria-label="Position in the run"
+      max={scene.length}
+      value={scene.frame}
+      oninput={({ currentTarget }) => run.seek(currentTarget.valueAsNumber)} />
+    {#if run.overview && run.overview.branches.length > 1}
+      <select
+        aria-label="Branch"
+        value={run.overview.branch}
+        onchange={({ currentTarget: { selectedIndex } }) =>
+          run.travel((source) => source.call('switchTo', selectedIndex))}>
+        {#each run.overview.branches as _, index (index)}<option value={index}>Branch {index + 1}</option>{/each}
+      </select>
+    {/if}
+  {/if}
+  <button class="plain-button" onclick={() => figure.startOver()}>Start over</button>
+  {#if size !== 'full'}<button class="plain-button enlarge" onclick={enlarge}>Enlarge</button>
+  {:else if !figure.game}
+    <button class="plain-button" aria-pressed={figure.hasDrawer} onclick={() => (figure.hasDrawer = !figure.hasDrawer)}>
+      Lab
+    </button>
+  {/if}
+  <Share {figure} frame={scene.frame} />
+</div>
+
+<style>
+  .bar {
+    position: relative;
+    display: flex;
+    flex: auto;
+    flex-wrap: wrap;
+    align-items: center;
+    justify-content: end;
+    gap: 6px;
+    font-size: var(--small);
+  }
+  .bar:has(.story) {
+    flex-basis: 100%;
+  }
+  .story {
+    margin-right: auto;
+    border-color: var(--new);
+    color: var(--new);
+    white-space: normal;
+  }
+  .story::before {
+    display: inline-block;
+    width: 0.65em;
+    height: 0.75em;
+    margin-right: 0.5em;
+    background: currentColor;
+    clip-path: polygon(0 0, 100% 50%, 0 100%);
+    content: '';
+  }
+  .pause {
+    min-width: 4.5em;
+  }
+  input {
+    flex: 1 1 4em;
+  }
+  @media (max-height: 330px) {
+    .bar {
+      gap: 2px;
+    }
+    .bar > :global(button) {
+      padding-inline: 0.3em;
+    }
+    .pause:disabled {
+      display: none;
+    }
+  }
+  @media screen and (max-width: 680px) {
+    .bar > :global(button) {
+      flex: auto;
+    }
+    :global(.run:not(.embed)) .story {
+      flex-basis: 100%;
+    }
+  }
+</style>

@@ -1,0 +1,214 @@
+<script lang="ts">
+  // The one figure: in the text, on the full screen, or embedded. A static page has the same markup.
+  import Challenge from '../challenges/Challenge.svelte';
+  import Drawer from '../lab/Drawer.svelte';
+  import Bar from './Bar.svelte';
+  import type { Figure, Size } from './state.svelte';
+  import Pictures from './Pictures.svelte';
+  import Slide from './Slide.svelte';
+  import Slider from './Slider.svelte';
+
+  const { figure, size, close }: { figure: Figure; size: Size; close?: (() => void) | undefined } = $props();
+  const { run, game } = $derived(figure);
+  const scene = $derived(run.scene);
+  const hasDrawer = $derived(figure.hasDrawer && size === 'full');
+  const names = $derived(game ? '' : (scene?.text.sliders.join() ?? ''));
+  const own = $derived(
+    [...new Set(names.split(','))].flatMap((name) => run.overview?.sliders.find((it) => it.name === name) ?? []),
+  );
+  let isVisible = $state(false);
+
+  function watch(element: HTMLElement) {
+    const observer = new IntersectionObserver((entries) => (isVisible = entries.at(-1)!.isIntersecting));
+    observer.observe(element);
+    return () => observer.disconnect();
+  }
+
+  $effect(() => {
+    if (!isVisible || !run.isRunning) return;
+    let request = requestAnimationFrame(function draw(nowMs) {
+      run.pump(nowMs);
+      request = requestAnimationFrame(draw);
+    });
+    return () => cancelAnimationFrame(request);
+  });
+</script>
+
+{#snippet sliders()}
+  <div class="sliders">
+    {#each own as slider (slider.name)}<Slider {figure} {slider} />{/each}
+  </div>
+{/snippet}
+
+<div
+  class="run {size}"
+  class:drawn={hasDrawer}
+  data-live={scene !== null && run.source !== null && !run.isWorking}
+  data-running={run.isRunning}
+  data-phase={scene?.text.phase}
+  data-frame={scene?.frame}
+  {@attach watch}>
+  {#if size === 'full' || game}
+    <div class="side">
+      {#if close}<button class="back" onclick={close}>← Back</button>{/if}
+      {#if scene && game}{#key game}<Challenge {figure} {game} text={scene.text} />{/key}
+      {:else if scene && hasDrawer}<Drawer {figure} {scene} {sliders} />
+      {:else if scene}<Slide {figure} text={scene.text} />{/if}
+    </div>
+  {/if}
+  <div class="screen">
+    {#if size === 'embed' && !game}<h1>
+        {figure.title || scene?.text.question.replaceAll('**', '') || figure.heading}
+      </h1>{/if}
+    {#if figure.notice}<p class="notice" role="alert">{figure.notice}</p>{/if}
+    {#if run.failure}
+      <p class="notice" role="alert">
+        {scene?.without ? `${scene.without}, a server has broken one of its own invariants.` : 'This run cannot go on.'}
+        {run.failure}
+      </p>
+    {/if}
+    {#if scene}
+      <Pictures {figure} {scene} />
+      <div class="hands">
+        {#if !hasDrawer}{@render sliders()}{/if}<Bar {figure} {scene} {size} />
+      </div>
+    {:else if !run.failure}
+      <label class="loading">Starting the servers… <progress value={figure.progress}></progress></label>
+    {/if}
+  </div>
+</div>
+
+<style>
+  .run {
+    display: flex;
+    font-size: 16px;
+    line-height: 1.4;
+  }
+  .screen,
+  .side {
+    position: relative;
+    display: flex;
+    flex-direction: column;
+    min-width: 0;
+    min-height: 0;
+  }
+  .screen {
+    flex: 1;
+    container-type: inline-size;
+  }
+  .side {
+    flex: none;
+    gap: 0.6em;
+    width: max(290px, 27vw);
+    padding: 8px 14px 8px 18px;
+    overflow-y: auto;
+    scrollbar-width: thin;
+  }
+  .drawn .side {
+    width: 280px;
+  }
+  .back {
+    align-self: start;
+    padding-block: 4px;
+    color: var(--soft);
+    font-size: var(--small);
+    font-weight: 560;
+  }
+  .hands,
+  .sliders {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    gap: 6px 22px;
+  }
+  .sliders {
+    align-items: start;
+  }
+  .sliders:not(:has(:global(*))) {
+    display: none;
+  }
+  .full,
+  .embed {
+    --stage: 0px;
+    position: fixed;
+    inset: 0;
+    background: var(--ground);
+  }
+  :is(.full, .embed) .screen {
+    padding: 6px;
+  }
+  .full:not(.drawn) {
+    --small: max(14px, 1.05vw);
+    font-size: max(16px, min(1.45vw, 2.7vh));
+  }
+  .embed {
+    --small: clamp(11px, 2.2vw, 14px);
+    font-size: clamp(12px, 2.4vw, 16px);
+  }
+  h1 {
+    margin-bottom: 4px;
+    font-size: 1em;
+    letter-spacing: 0;
+    text-wrap: wrap;
+  }
+  .notice {
+    margin-bottom: 6px;
+    padding: 0.4em 0.8em;
+    border-radius: 8px;
+    background: var(--old-soft);
+    font-size: var(--small);
+    overflow-wrap: anywhere;
+  }
+  .loading {
+    display: grid;
+    margin: auto;
+    color: var(--soft);
+  }
+  @media screen and (max-width: 680px) {
+    .run:not(.embed) {
+      --small: 13px;
+      font-size: 14px;
+    }
+    .sliders {
+      flex: 1 1 100%;
+      column-gap: 14px;
+    }
+    .run:has(.side) {
+      --stage: 300px;
+      flex-direction: column;
+      padding-top: 28px;
+      overflow-y: auto;
+    }
+    .run:has(.side) > * {
+      position: static;
+      flex: none;
+      width: auto;
+      overflow: visible;
+    }
+    /* The stage stays in view while the list scrolls, unless a twin or a diagram needs the room. */
+    .run.drawn:not(:has(:global(.pane + .pane))) .side {
+      flex: 1;
+      min-height: 120px;
+      overflow-y: auto;
+    }
+    .side {
+      order: 1;
+    }
+    .back {
+      position: absolute;
+      top: 2px;
+    }
+  }
+  @media (max-height: 330px) {
+    .embed {
+      font-size: 11px;
+      line-height: 1.1;
+    }
+    .embed h1 {
+      display: none;
+    }
+    .embed .hands {
+      gap: 0 8px;
+    }
+  }
+</style>

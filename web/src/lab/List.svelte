@@ -1,0 +1,114 @@
+<script lang="ts">
+  // All settings, rules, faults and views, in one list with a search.
+  import type { Scene, Slider as Setting } from 'kv-wasm';
+  import type { Figure } from '../figure/state.svelte';
+  import Slider from '../figure/Slider.svelte';
+  import { fillIn } from '../stage/acts';
+  import { exampleOf } from '../state/course';
+  import { rowsOf, type Row } from './rows';
+
+  const { figure, scene }: { figure: Figure; scene: Scene } = $props();
+  let query = $state('');
+  let showsAll = $state(false);
+
+  // The servers change with every frame, but their names do not.
+  const everybody = $derived(
+    JSON.stringify([scene.picture.servers, scene.picture.clients].map((all) => all.map(({ name }) => name))),
+  );
+  const [servers, clients] = $derived<[string[], string[]]>(JSON.parse(everybody));
+  const found = $derived.by(() => {
+    const words = query.toLowerCase().match(/[a-z\d]+/g) ?? [];
+    if (words.length === 0 && !showsAll) return [];
+    const rows = Object.entries(rowsOf(figure, servers, clients)).flatMap(([topic, rows]) =>
+      rows.map((it) => ({ ...it, topic })),
+    );
+    const matches = [...(figure.run.overview?.sliders ?? []), ...rows].filter((it) => {
+      const text = `${it.topic} ${it.label} ${it.help ?? ''} ${'name' in it ? it.name : ''}`.toLowerCase();
+      return words.every((word) => new RegExp(`(?<![a-z])${word}`).test(text));
+    });
+    return [...new Set(matches.map(({ topic }) => topic))].map(
+      (topic) => [topic, matches.filter((it) => it.topic === topic)] as const,
+    );
+  });
+
+  function submit(event: SubmitEvent & { currentTarget: HTMLFormElement }, { press, commands = [] }: Row) {
+    event.preventDefault();
+    const on = new FormData(event.currentTarget).getAll('on').map(String);
+    if (press) press();
+    else figure.give(...commands.map((command) => fillIn(command, on)));
+  }
+</script>
+
+{#snippet setting(slider: Setting)}
+  {@const other = slider.values[slider.position - 1] ?? slider.values[slider.position + 1]}
+  {@const example = exampleOf(slider.name)}
+  <Slider {figure} {slider} />
+  <p class="hint">
+    {slider.help}
+    {slider.position === 0 ? slider.rule?.[2] : ''}
+    {#if other && slider.topic !== 'Lesson'}<button class="link" onclick={() => figure.compare(slider.name, other[0])}>
+        Twin with {slider.label} = {other[1]}
+      </button>{/if}
+    {#if example}<a class="link" href={example} aria-label="Example of {slider.label}">Example</a>{/if}
+  </p>
+{/snippet}
+
+<div class="line">
+  <input
+    type="search"
+    aria-label="Find a setting, rule, fault or view"
+    placeholder="Setting, rule, fault, view"
+    bind:value={query} />
+  <button class="plain-button" aria-pressed={showsAll} onclick={() => ([showsAll, query] = [!showsAll, ''])}>
+    All
+  </button>
+</div>
+{#each found as [topic, rows] (topic)}
+  <section aria-label={topic}>
+    <h2>{topic}</h2>
+    {#each rows as row (row.label)}
+      {#if 'values' in row}<div class="wide">{@render setting(row)}</div>
+      {:else}
+        <form class:wide={row.help || row.on?.length} onsubmit={(event) => submit(event, row)}>
+          <button class="plain-button">{row.label}</button>
+          {#each row.on ?? [] as kind, place (place)}
+            <select name="on" aria-label="{row.label}: {kind} {place + 1}">
+              {#each kind === 'server' ? servers : clients as name, index (name)}<option selected={index === place}>
+                  {name}
+                </option>{/each}
+            </select>{' '}
+          {/each}
+          {#if row.help}<p class="hint">{row.help}</p>{/if}
+        </form>
+      {/if}
+    {/each}
+  </section>
+{:else}
+  {#if query.trim()}<p class="hint" role="status">Nothing matches. All lists everything.</p>{/if}
+{/each}
+
+<style>
+  .line {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr) auto;
+    gap: 5px;
+  }
+  section {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 8px 5px;
+  }
+  h2,
+  .wide {
+    width: 100%;
+  }
+  h2 {
+    padding-top: 6px;
+    border-top: 1px solid var(--line);
+    font-size: 1em;
+  }
+  .link {
+    margin-right: 0.5em;
+    font-weight: inherit;
+  }
+</style>

@@ -1,0 +1,36 @@
+/** What a reader can do to a cluster. Figures, challenges and the console take their names and gestures from here. */
+import type { Inspected, State } from 'kv-wasm';
+
+/** Each has its label, and its command in a script, where `$1` and `$2` stand for what it is done to. */
+export const ACTS = {
+  crash: { label: 'Crash', command: 'power $1' },
+  start: { label: 'Start', command: 'power $1' },
+  freeze: { label: 'Freeze', command: 'pause $1' },
+  wake: { label: 'Wake', command: 'resume $1' },
+  wipe: { label: 'Wipe', command: 'wipe $1' },
+  split: { label: 'Cut off', command: 'partition $1' },
+  cut: { label: 'Cut', command: 'toggle $1 $2' },
+  repair: { label: 'Repair', command: 'toggle $1 $2' },
+  write: { label: 'Save', command: '$1: save $2' },
+  read: { label: 'Read', command: '$1: look' },
+  delete: { label: 'Delete', command: '$1: erase' },
+} as const;
+
+/** Also the first word of a move in a challenge. */
+export type Verb = keyof typeof ACTS;
+
+/** Whoever carries acts out. Servers and clients are given by their names. */
+export interface Hand {
+  can(verb: Verb, ...on: string[]): boolean;
+  make(verb: Verb, ...on: string[]): void;
+  inspect(inspected: Inspected): void;
+}
+
+/** What a click does to a server. */
+export function clickOn(state: State): Verb {
+  return state === 'up' || state === 'silent' ? 'crash' : state === 'frozen' ? 'wake' : 'start';
+}
+
+export function fillIn(command: string, on: string[]): string {
+  return command.replace(/\$(\d)/g, (_, place) => on[place - 1] ?? '');
+}
