@@ -48,7 +48,7 @@ fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
         let mut tape = Tape::new(&text, 0).unwrap();
         for step in 0..tape.look().text.steps {
             tape.open(step).unwrap();
-            let (usual, story) = (tape.finish(), tape.story());
+            let usual = tape.finish();
             for exposed in &usual.text.sliders {
                 tape.open(step).unwrap();
                 let matters = slider(&tape, exposed).values.iter().any(|(value, _)| {
@@ -57,7 +57,6 @@ fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
                     let scene = tape.catch_up();
                     (&scene.picture.clients, &scene.picture.figures, &scene.sentence)
                         != (&usual.picture.clients, &usual.picture.figures, &usual.sentence)
-                        || tape.story() != story
                 });
                 idle.extend(
                     (!matters).then(|| format!("{exposed} in step {} of {name}", step + 1)),
@@ -79,7 +78,7 @@ fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
                 tape.act(&format!("power n{}", rng.between(1, 5))).unwrap();
             }
             let mut sliders = tape.overview().sliders;
-            sliders.retain(|it| !["Network", "Other clients", "Rules"].contains(&it.topic));
+            sliders.retain(|it| !["Network", "Other clients"].contains(&it.topic));
             sliders.retain(|it| it.obstacle.is_empty());
             if sliders.is_empty() {
                 continue;
