@@ -132,9 +132,8 @@ impl EventKind {
 
     fn describe_repair(&self, name: impl Fn(NodeId) -> String) -> String {
         match self {
-            Self::Repaired { replica, .. } => {
-                format!("sent {} a write that it had missed", name(*replica))
-            }
+            // The replica may be the node that reports this.
+            Self::Repaired { replica, .. } => format!("repairs a copy on {}", name(*replica)),
             Self::HintsDelivered { to, objects } => {
                 format!("{} now has the writes that it had missed ({objects} in total)", name(*to))
             }
