@@ -139,8 +139,10 @@ pub enum Violation {
     LostWrite(String),
     /// Two servers were elected in one term.
     TwoLeaders { nodes: [u16; 2], term: u64 },
-    /// A leader lacked the entry of a `term` that was committed at an `index`.
-    LostCommit { leader: u16, index: u64, term: u64 },
+    /// A leader lacked the entry of a `term` that was committed at an `index`, and which may have written a `value`.
+    LostCommit { leader: u16, index: u64, term: u64, value: Option<String> },
+    /// Two clients were told "saved" for a key that only one may have.
+    UsedTwice { clients: [String; 2], key: String },
     /// A `rival` that could not reach the `leader` deposed it, although that reached a majority.
     Deposed { rival: u16, leader: u16 },
 }

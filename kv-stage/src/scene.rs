@@ -1,12 +1,15 @@
 //! What the reader sees in one frame, as plain data. The TypeScript types of the page are generated from it.
-//!
-//! Nothing in a [`Picture`] presumes a simulation. Nodes are referred to by their positions in [`Picture::servers`].
+
+mod picture;
 
 use kv_sim::ActionRefused;
 use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
+pub use self::picture::{
+    Device, Flight, Icon, Line, Picture, Server, Slots, State, Traffic, Verdict,
+};
 use crate::claim::Claim;
 
 /// One frame.
@@ -83,6 +86,8 @@ pub struct Text {
     pub view: Option<(View, u16)>,
     /// Whether that view gets more room than the stage.
     pub diagram_first: bool,
+    /// Whether the servers say nothing, and are drawn only in outline.
+    pub outline: bool,
     /// Whether the storage view shows a Bloom filter unasked.
     pub filters: bool,
 }
@@ -118,123 +123,6 @@ pub enum Phase {
     Done,
     /// It has no script. Time passes for ever.
     Free,
-}
-
-/// A cluster and its clients.
-#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
-pub struct Picture {
-    /// All nodes, running or not.
-    pub servers: Vec<Server>,
-    /// The clients that have names.
-    pub clients: Vec<Device>,
-    /// The messages that matter to the keys that are shown.
-    pub messages: Vec<Flight>,
-    /// Other messages, each as its sender, its receiver, and how far it has come, in thousandths.
-    pub traffic: Vec<(u16, u16, u64)>,
-    /// The directions of links that are cut. If there are many, only those between owners and the nodes of clients.
-    pub cuts: Vec<(u16, u16)>,
-    /// The directions that have their own latency and loss, each with a description.
-    pub tuned: Vec<(u16, u16, String)>,
-    /// The nodes that confirmed the latest write, if quorums are drawn.
-    pub written: Vec<u16>,
-    /// The nodes that answered the latest read, if quorums are drawn.
-    pub read: Vec<u16>,
-    /// What must hold for the clients with a purpose, such as "28 of 40 saved items", and what is measured.
-    pub figures: Vec<Word>,
-    /// Each pair of zones that are regions, with the milliseconds that a message takes between them.
-    pub distances: Vec<(String, String, u64)>,
-}
-
-/// Which messages are in [`Picture::traffic`].
-#[derive(Clone, Copy, Default, Deserialize, Tsify)]
-#[serde(rename_all = "snake_case")]
-pub enum Traffic {
-    /// None.
-    #[default]
-    Hidden,
-    /// All but heartbeats.
-    Data,
-    /// All.
-    All,
-}
-
-/// A node.
-#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
-pub struct Server {
-    /// Its name in the cluster.
-    pub name: String,
-    /// Its zone; empty if it has none.
-    pub zone: String,
-    /// Whether it runs.
-    pub state: State,
-    /// Whether it should have a copy of the first key that is shown.
-    pub owns: bool,
-    /// The values that it holds under the keys that are shown.
-    pub chips: Vec<Word>,
-    /// A few words on what it is doing; may be empty.
-    pub note: String,
-    /// The faults of its clock and its disk.
-    pub badges: Vec<String>,
-    /// Whether it believes that it leads the shard of the key that is shown.
-    pub leads: bool,
-    /// How much of its election timer is left, in thousandths.
-    pub timer: Option<u64>,
-}
-
-/// Whether a node runs.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
-#[serde(rename_all = "snake_case")]
-pub enum State {
-    /// It runs.
-    Up,
-    /// It has no power.
-    Down,
-    /// Its process is suspended.
-    Frozen,
-    /// It has stopped by itself, or cannot start from its disk.
-    Halted,
-    /// It is no longer a member.
-    Removed,
-    /// A real node that nobody reaches, for whatever reason.
-    Silent,
-}
-
-/// A client, and what it was told.
-#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
-pub struct Device {
-    /// Its name, such as "phone".
-    pub name: String,
-    /// The node that it talks to.
-    pub node: u16,
-    /// Its latest answer.
-    pub told: Option<Word>,
-    /// A few words on that answer.
-    pub note: String,
-    /// Its request or answer, and how far that is from the client, in thousandths of the way to the node.
-    pub message: Option<(Word, u32)>,
-    /// Whether it pursues a purpose.
-    pub works: bool,
-    /// Whether its process is suspended.
-    pub frozen: bool,
-    /// Whether it cannot reach any node.
-    pub cut_off: bool,
-}
-
-/// A message between two nodes.
-#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
-pub struct Flight {
-    /// Its number in the run.
-    pub number: u64,
-    /// The sender.
-    pub from: u16,
-    /// The receiver.
-    pub to: u16,
-    /// What it says.
-    pub word: Word,
-    /// How far it has come, in thousandths.
-    pub progress: u64,
-    /// Whether it will not arrive.
-    pub lost: bool,
 }
 
 /// A twin beside its original. Each pair has the original first.
@@ -350,6 +238,8 @@ pub struct Word {
 pub enum Tone {
     /// Nothing.
     Plain,
+    /// A heartbeat, or its answer.
+    Routine,
     /// The newest value, or a success.
     New,
     /// A value that a later write has replaced.
@@ -380,6 +270,7 @@ pub enum View {
     Ring,
     Merkle,
     Gossip,
+    Leases,
 }
 
 impl View {
@@ -392,6 +283,7 @@ impl View {
             "ring" => Self::Ring,
             "merkle" => Self::Merkle,
             "gossip" => Self::Gossip,
+            "leases" => Self::Leases,
             _ => return refuse(format!("there is no view named {name}")),
         })
     }

@@ -5,4 +5,6 @@ pub mod diagram;
 pub mod inspection;
 pub(crate) mod measure;
 pub(crate) mod picture;
+mod receipt;
+mod slots;
 pub(crate) mod twin;

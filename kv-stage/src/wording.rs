@@ -218,6 +218,12 @@ impl Violation {
             Self::TwoLeaders { nodes, term } => {
                 format!("{} were both elected in term {term}", names(nodes))
             }
+            Self::UsedTwice { clients: [a, b], key } => {
+                format!("{} and {} both got the one {key}", called(a), called(b))
+            }
+            Self::LostCommit { leader, value: Some(value), .. } => {
+                format!("“{value}” was committed, but {} was elected without it", name(*leader))
+            }
             Self::LostCommit { leader, index, .. } => {
                 format!(
                     "{} led without the entry that was committed at index {index}",

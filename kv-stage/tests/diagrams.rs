@@ -43,7 +43,7 @@ fn the_log_of_figure_8_has_only_the_entries_of_the_puzzle() {
         |row: &LogRow| row.cells.iter().map(|it| it.label.as_str()).collect::<Vec<_>>().join(" ");
     let mut rows: Vec<_> = log.rows.iter().map(labels).collect();
     rows.sort();
-    assert_eq!(rows, ["milk", "milk", "milk eggs", "milk eggs elected", "milk elected"]);
+    assert_eq!(rows, ["milk", "milk", "milk eggs", "milk eggs no-op", "milk no-op"]);
     assert!(log.folds_founding && log.rows.iter().all(|row| row.snapshot < log.first));
     assert!(log.rows.iter().all(|row| row.progress.is_none() == (Some(row.node) == log.leader)));
 }

@@ -108,7 +108,7 @@ fn a_step_ends_with_the_answer_to_its_question() {
         ("timeout", 2, "The laptop got “eggs”"),
         ("cut-off", 2, "n1, n2 and n3 have “tea”."),
         ("causality", 2, "n3 holds 1 write back."),
-        ("ticket", 2, "Ann saved “Ann”. Bob was too late"),
+        ("ticket", 1, "Ann and Bob both got the one ticket."),
     ] {
         assert_has(&said(&step(lesson, number).finish()), sentence);
     }

@@ -8,6 +8,7 @@ mod faults;
 mod inspector;
 mod keyspaces;
 mod lessons;
+mod pictures;
 mod purposes;
 mod recordings;
 mod rules;

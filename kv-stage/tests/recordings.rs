@@ -4,7 +4,7 @@ use kv_core::model::time::Micros;
 use kv_core::rng::Rng;
 use kv_sim::{Action, SimConfig, World, nemesis};
 use kv_stage::lesson::draft;
-use kv_stage::scene::{Phase, Scene, Tone, Traffic};
+use kv_stage::scene::{Phase, Scene, Traffic};
 use kv_stage::{Input, Recording, Tape};
 
 use crate::{Reader, assert_has, lab, said, step, test_or_soak};
@@ -72,15 +72,18 @@ fn the_recipient_sees_what_the_sender_saw() {
 fn a_slider_replays_a_demo_with_the_same_moves() {
     let mut sender = lab(3);
     let scene = sender.give(STALE_READ, 500);
-    assert_eq!(scene.picture.clients[1].told.as_ref().unwrap().tone, Tone::Old);
+    let last = |scene: &Scene, client: usize| {
+        let line = scene.picture.clients[client].receipt.last().unwrap();
+        format!("{} {}", line.text, line.status)
+    };
+    assert_eq!(last(&scene, 1), "eggs missing");
     let mut demo = Tape::load(sender.recording()).unwrap();
     demo.pin("write_quorum", 2).unwrap();
-    let told: Vec<_> =
-        demo.catch_up().picture.clients.into_iter().map(|it| it.told.unwrap()).collect();
-    assert_eq!((told[0].text.as_str(), told[1].text.as_str()), ("not sure", "milk"));
-    assert_ne!(told[1].tone, Tone::Old, "the read must still come after the answer to the write");
+    let scene = demo.catch_up();
+    assert_eq!(last(&scene, 0), "eggs not sure");
+    assert_eq!(last(&scene, 1), "milk read", "the read must still follow the answer to the write");
     demo.pin("write_quorum", 1).unwrap();
-    assert_eq!(demo.catch_up().picture.clients[1].told.as_ref().unwrap().tone, Tone::Old);
+    assert_eq!(last(&demo.catch_up(), 1), "eggs missing");
 }
 
 #[test]

@@ -2,15 +2,14 @@
 
 use kv_core::rng::Rng;
 use kv_sim::World;
-use kv_stage::claim::Claim;
-use kv_stage::scene::{Picture, Slider, Tone};
+use kv_stage::scene::{Picture, Slider, Tone, Word};
 use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
 use crate::sliders::slider;
 use crate::{Reader, assert_has, lab, pick, said, scripts, test_or_soak};
 
-/// Its first slider is its cure.
+/// Its first slider is its cure, which its twin has.
 #[test]
 #[ignore = "slow"]
 fn each_famous_failure_happens_and_is_cured_with_any_seed() {
@@ -19,27 +18,33 @@ fn each_famous_failure_happens_and_is_cured_with_any_seed() {
         for part in ["\nsay What our model leaves out:", "\npaper ", "\nsource ", "\nterm "] {
             assert!(text.contains(part), "{name} lacks `{}`", part.trim());
         }
+        // Figure 8 has no client, and goes wrong at its stop (d).
+        let (step, has_client) = if name.ends_with("overwritten") { (3, false) } else { (0, true) };
         for seed in 1..=test_or_soak(2, 20) {
-            let mut tape =
-                Tape::new(&text.replace("\ncluster", &format!("\ncluster seed={seed}")), 0)
-                    .unwrap();
-            let is_harmed = |tape: &Tape| tape.claims().iter().any(Claim::is_harm);
-            let (broken, was_harmed) = (tape.finish(), is_harmed(&tape));
-            let cure = slider(&tape, &broken.text.sliders[0]);
+            let text = text.replace("\ncluster", &format!("\ncluster seed={seed}"));
+            let mut tape = Tape::new(&text, step).unwrap();
+            let broken = tape.finish();
+            let twin = broken.twin.as_ref().unwrap();
+            let cure = slider(&tape, &broken.text.sliders[usize::from(name.ends_with("lock"))]);
             tape.pin(&cure.name, cure.values[1].0).unwrap();
             let cured = tape.catch_up();
             let report = format!("{name}, seed {seed}: {} Cured: {}", said(&broken), said(&cured));
             println!("{report}");
-            failures.extend(
-                (broken.text.steps > 1
-                    || !was_harmed
-                    || is_harmed(&tape)
-                    || !cured.text.advice.is_empty())
-                .then_some(report),
-            );
+            let is_right = harm(&broken.sentence, &broken.picture) == (true, has_client)
+                && harm(&twin.sentence, &twin.picture) == (false, false)
+                && harm(&cured.sentence, &cured.picture) == (false, false)
+                && cured.twin.is_none()
+                && cured.text.advice.is_empty();
+            failures.extend((!is_right).then_some(report));
         }
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// Whether the sentence tells of harm, and whether a client shows it.
+fn harm(sentence: &[Word], picture: &Picture) -> (bool, bool) {
+    let mut lines = picture.clients.iter().flat_map(|client| &client.receipt);
+    (sentence.iter().any(|it| it.tone == Tone::Old), lines.any(|it| it.verdict.is_harm()))
 }
 
 fn switches(tape: &Tape) -> Vec<Slider> {
@@ -67,7 +72,7 @@ fn a_rule_that_is_off_stays_off_in_a_link() {
         "slide siblings 0; twin siblings 1; phone: look; phone: save eggs; laptop: look",
         2_000,
     );
-    assert_eq!(scene.twin.unwrap().settings, ("Siblings = off".into(), "Siblings = on".into()));
+    assert_eq!(scene.twin.unwrap().settings, ("Without siblings".into(), "With siblings".into()));
     tape.give("laptop: save tea; phone: save jam", 2_000);
     tape.give("phone: look", 2_000);
     let scene = tape.look();

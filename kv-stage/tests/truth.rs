@@ -4,6 +4,7 @@
 
 mod claims;
 mod sentences;
+mod tallies;
 mod watcher;
 
 use kv_core::model::Keyspace;
@@ -16,7 +17,7 @@ use kv_core::rng::Rng;
 use kv_sim::{Action, OperationRecord, World};
 use kv_stage::Tape;
 use kv_stage::claim::Claim;
-use kv_stage::scene::{Phase, State, Tone, Traffic};
+use kv_stage::scene::{Line, Phase, State, Traffic, Verdict};
 
 use self::watcher::Watcher;
 use crate::sliders::slider;
@@ -54,10 +55,11 @@ fn every_sentence_of_every_figure_is_true_at_every_stop_of_its_sliders() {
     watcher.conclude(&[
         "and missed",
         "deposed",
-        "led without",
         "no server had it",
         "instead of",
         "still waiting",
+        "was committed, but",
+        "both got",
     ]);
 }
 
@@ -147,18 +149,38 @@ fn check_picture(tape: &Tape, context: &str) {
             !world.is_up(node) && world.failure(node).is_none() && !world.is_removed(node);
         assert_eq!(server.state == State::Down, is_down, "{context}");
     }
-    for (index, client) in
-        scene.picture.clients.iter().enumerate().filter(|_| scene.picture.figures.is_empty())
-    {
-        let Some(told) = &client.told else { continue };
-        let own: Vec<_> = world
-            .operations()
-            .filter(|it| {
-                it.client.is_none_or(|id| id < 1_100 && usize::from(id % 1_000 / 2) == index)
-            })
-            .collect();
-        assert!(own.iter().any(|it| answer(it) == told.text), "{context}");
-        assert_eq!(told.tone == Tone::Old, client.note.ends_with("missing"), "{context}");
+    let has_purpose = world.operations().any(tallies::has_purpose);
+    for (index, client) in scene.picture.clients.iter().enumerate().filter(|_| !has_purpose) {
+        let is_own = |id: u16| id < 1_100 && usize::from(id % 1_000 / 2) == index;
+        let own: Vec<_> = world.operations().filter(|it| it.client.is_none_or(is_own)).collect();
+        for line in client.receipt.iter().filter(|it| it.verdict != Verdict::Waiting) {
+            assert!(own.iter().any(|it| tells_of(line, it, world)), "{line:?} in {context}");
+        }
+        // Clients without a number cannot be told from each other.
+        let last = own.iter().rfind(|it| it.client.is_some()).filter(|it| it.outcome.is_some());
+        let shown = client.receipt.last().filter(|it| it.verdict != Verdict::Waiting);
+        if let (Some(last), Some(line), None) = (last, shown, &client.message) {
+            assert!(tells_of(line, last, world), "{line:?} is not the last answer in {context}");
+        }
+    }
+}
+
+/// Whether a line of a receipt is true of an operation.
+fn tells_of(line: &Line, record: &OperationRecord, world: &World) -> bool {
+    let (told, key) = (answer(record), record.operation.key());
+    let writes = |it: &OperationRecord| {
+        it.operation.key() == key && it.operation.value().is_some_and(|it| it == &line.text)
+    };
+    let is_read = record.operation.name().ends_with("get");
+    let has_read = told == line.text || line.text.ends_with(" more") && told.contains(" + ");
+    match &*line.status {
+        "read" => is_read && has_read,
+        "is back" => has_read && world.operations().any(|it| answer(it) == "deleted"),
+        "missing" => is_read && told != line.text && world.operations().any(writes),
+        "lost" => writes(record) && told == "saved",
+        "used twice" => told == "saved" && key == line.text.as_bytes(),
+        "deleted" => told == "deleted",
+        status => told == status && (writes(record) || record.operation.value().is_none()),
     }
 }
 
@@ -188,7 +210,7 @@ fn is_conclusion_true(lesson: &str, step: usize, world: &World) -> bool {
         ("coupon", 1) | ("ticket", 1) => {
             last(1) == "saved" && world.operations().filter(|it| answer(it) == "saved").count() > 1
         }
-        ("coupon" | "ticket", _) => last(1) == "too late",
+        ("coupon", _) => last(1) == "too late",
         ("repair", _) | ("hint", 2) => holds(2, "cart") == "eggs",
         ("siblings", 1) => holds(1, "cart") == "eggs + tea",
         ("siblings", _) => holds(2, "cart") == "cake",
@@ -226,7 +248,7 @@ fn is_mechanism_shown(lesson: &str, step: usize, world: &World) -> bool {
         ("ring", 1) => last(0) == "saved" && others().all(|node| holds(node, "cart").is_empty()),
         ("ring" | "sloppy", 2) => last(1) == "milk",
         ("join", _) => world.layout().is_some_and(|it| it.members.len() > world.config().nodes.into() && it.is_settled()),
-        ("retry", _) => holds(1, "eggs") == ["3", "2"][step - 1],
+        ("retry", _) => holds(1, "eggs") == "2",
         ("sloppy", _) => last(0) == "saved" && others().any(|node| holds(node, "cart") == "eggs"),
         ("tombstone", _) => last(1) == "nothing" && holds(2, "cart").is_empty(),
         ("vectors", _) => holds(2, "cart") == ["tea", "cake + rice"][step - 1],

@@ -129,6 +129,12 @@ impl Simulation {
         to_js(&self.tape(|tape| tape.diagram(&focus)))
     }
 
+    /// The same of the twin, if that is shown.
+    pub fn twin_diagram(&mut self, focus: Ts<Focus>) -> Result<Option<Ts<Diagram>>, JsError> {
+        let focus = from_js(focus)?;
+        self.tape(|tape| tape.twin_diagram(&focus)).as_ref().map(to_js).transpose()
+    }
+
     /// What the checkers and an operator would say.
     pub fn details(&mut self) -> Result<Ts<Details>, JsError> {
         to_js(&self.tape(Tape::details))

@@ -250,7 +250,7 @@ async function measureFrames(nodes, limitMs) {
     if (view === 'Storage') for (const row of ['Stop the clients', 'Eventual']) await choose(page, row);
     if (VIEWS.includes(view)) await choose(page, view);
     if (view === 'a twin') await startTwin(page);
-    await (view === 'Storage' ? button(page, 'Save 250 keys').click() : save(page));
+    await (view === 'Storage' ? button(page, 'Fill the memtable').click() : save(page));
     const before = await busyMs();
     const frames = await page.evaluate(countScenes, WATCH_MS);
     const rate = `${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;

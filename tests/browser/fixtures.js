@@ -9,7 +9,7 @@ export { expect };
 
 /** Five nodes. n2, n3 and n4 have the cart; the phone talks to n2, and the laptop to n3. */
 export const LAB = '#lab/5/5eed';
-export const VIEWS = ['Time', 'Versions', 'Raft log', 'Storage', 'Ring', 'Merkle', 'Gossip'];
+export const VIEWS = ['Time', 'Versions', 'Raft log', 'Storage', 'Ring', 'Merkle', 'Leases', 'Gossip'];
 
 export const test = base.extend({
   server: [

@@ -47,7 +47,7 @@ for (const keyspace of ['Eventual', 'Causal', 'Strong']) {
     await choose(page, keyspace);
     await choose(page, 'Connect', 'laptop', 'n5');
     await save(page);
-    await expect(client(page, 'laptop').locator('strong')).toHaveText('eggs');
+    await expect(client(page, 'laptop').locator('li').last()).toHaveText(/eggs\s+read/);
   });
 }
 
@@ -87,7 +87,7 @@ test('a reload and an example keep the run @quick', async ({ page }) => {
   await find(page, 'read quorum');
   await page.getByRole('link', { name: 'Example of R', exact: true }).click();
   await finish(page);
-  await expect(sentence(page)).toContainText(/R = 2:.*error.*R = 1:.*milk/);
+  await expect(run(page).locator('.verdict')).toHaveText([/R = 2:.*error/, /R = 1:.*milk/]);
   await button(page, '← Back').click();
   await shows(page, 'n5', 'crashed');
 });
@@ -137,7 +137,7 @@ test('clients with a purpose and regions are in the list', async ({ page }) => {
   await choose(page, 'Three regions');
   await shows(page, 'n5', 'south');
   await choose(page, 'Fill a cart');
-  await expect(run(page).locator('.figures')).toContainText(/([2-9]) of \1 saved items/);
+  await expect(client(page, 'phone')).toContainText(/\w+, \w+\s+saved/);
   await choose(page, 'Freeze a client', 'laptop');
   await expect(client(page, 'laptop')).toContainText('frozen');
 });

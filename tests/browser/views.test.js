@@ -1,6 +1,20 @@
 /** The diagrams: each shows its mechanism at work. */
 import { readFile } from 'node:fs/promises';
-import { button, choose, expect, figure, finish, LAB, save, shows, test } from './fixtures.js';
+import {
+  button,
+  choose,
+  client,
+  expect,
+  figure,
+  finish,
+  LAB,
+  run,
+  save,
+  sentence,
+  shows,
+  slider,
+  test,
+} from './fixtures.js';
 
 const diagram = (page) => page.getByRole('group', { name: 'Diagram' });
 
@@ -46,7 +60,7 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   await open('#lab/3/5eed');
   await choose(page, 'Storage');
   await expect(diagram(page)).toContainText('None yet');
-  await button(page, 'Save 250 keys').click();
+  await button(page, 'Fill the memtable').click();
   await expect(diagram(page).getByRole('img', { name: /Bloom filter/ })).toBeVisible();
   await figure(page, 'n1').click();
   await expect(diagram(page)).toContainText(/Erased.*table 1/);
@@ -56,7 +70,7 @@ test('nodes join and leave the ring, and the causal keyspace is resharded', asyn
   await open(LAB);
   await choose(page, '4 ×');
   await choose(page, 'Ring');
-  await button(page, 'Add a server').click();
+  await button(page, /^Drag a new server/).press('Enter');
   await expect(diagram(page)).toContainText(/n6.*got other owners/);
   await button(page, 'Remove a server').click();
   await shows(page, 'n6', 'removed');
@@ -69,7 +83,7 @@ test('a view of one node opens on a node that has the key', async ({ page, open 
   await choose(page, 'Merkle');
   await expect(diagram(page)).toContainText(/cart: milk.*cart: milk/);
   await choose(page, 'Storage');
-  await expect(diagram(page)).toContainText(/Memory of n2.*cart: milk/s);
+  await expect(diagram(page)).toContainText(/memory of n2.*cart: milk/s);
 });
 
 test('Merkle trees lead to the key that differs', async ({ page, open }) => {
@@ -82,6 +96,40 @@ test('Merkle trees lead to the key that differs', async ({ page, open }) => {
 test('the gossip table shows a silent node becoming suspected', async ({ page, open }) => {
   await open(LAB);
   await choose(page, 'Gossip');
-  await figure(page, 'n5').click();
+  await figure(page, 'n2').click();
+  await button(page, 'Follow n2').click();
   await expect(diagram(page).getByTitle('suspected')).toHaveCount(4);
+});
+
+test('a server is added when it is dropped on the ring, and not beside it', async ({ page, open }) => {
+  await open('#figure/join/1');
+  await button(page, /^Drag a new server/).dragTo(page.getByRole('heading'));
+  await button(page, /^Drag a new server/).dragTo(diagram(page).getByRole('img'));
+  await expect(sentence(page)).toContainText(/n5 began to join. \d+ of 200 keys moved/);
+  await expect(run(page).locator('.server')).toHaveCount(5);
+});
+
+test('a key that is typed is looked up in the Bloom filters', async ({ page, open }) => {
+  await open('#figure/bloom/1');
+  await expect(diagram(page)).not.toContainText('found');
+  await page.getByLabel('Type a key').clear();
+  await page.getByLabel('Type a key').pressSequentially('item7');
+  await expect(diagram(page)).toContainText(/perhaps: found.*“item7”/s);
+});
+
+test('a pause past the end of the lease ends in a stale write, which the twin refuses', async ({ page, open }) => {
+  await open('#figure/lock/1');
+  await slider(page, 'pause').press('End');
+  await expect(page.getByRole('img', { name: /^(stale|refused) write/ })).toHaveCount(2);
+  await expect(client(page, 'Bob')).toContainText('overwritten');
+  await slider(page, 'pause').press('Home');
+  await expect(run(page).locator('.harmed')).toHaveCount(0);
+});
+
+test('each twin of Figure 8 has its own logs, and only one has lost a commit', async ({ page, open }) => {
+  await finish(await open('#figure/overwritten/4'));
+  await expect(diagram(page).getByRole('deletion')).toHaveText(['eggs lost']);
+  await expect(page.getByLabel('The same for the twin').getByRole('deletion')).toHaveText(['eggs', 'eggs']);
+  await slider(page, 'own_term').click();
+  await expect(run(page).locator('.pane')).toHaveCount(1);
 });

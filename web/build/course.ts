@@ -14,7 +14,7 @@ export function course(): Plugin {
       const scripts = [...texts].map(([path, text]) => {
         const line = (word: string) => new RegExp(`^${word} (.*)`, 'm').exec(text)?.[1] ?? '';
         const steps = text.match(/^(take|lab)\b/gm)?.length;
-        return [path, path.startsWith('settings/') ? '' : line('title'), steps, line('term')];
+        return [path, path.startsWith('settings/') ? '' : line('title'), steps, line('term'), line('words')];
       });
       const chapters = [...readLessons('md')].map(([path, text]) => ({
         folder: path.replace(/.*\/\d+-|\.md$/g, ''),

@@ -23,7 +23,7 @@ use crate::scene::{Phase, Slider};
 use crate::script::command::Command;
 use crate::script::instruction::Instruction;
 use crate::script::lesson::{Lesson, LessonError, Line, Step};
-use crate::script::moves::Allowed;
+use crate::script::moves::{Allowed, unused_value};
 use crate::script::placeholders::Roles;
 use crate::script::queue::Queue;
 use crate::script::variable::Variables;
@@ -131,7 +131,7 @@ impl Player {
             self.stage.pin(name, *value)?;
         }
         if let Some((name, value)) = twin {
-            self.stage.act(&Command::Twin(Knob::named(name)?, *value))?;
+            self.stage.act(&Command::Twin(vec![(Knob::named(name)?, *value)]))?;
         }
         self.stage.begin_step();
         Ok(())
@@ -225,12 +225,13 @@ impl Player {
             && !(self.current().button.is_empty() && self.current().commands.is_empty())
     }
 
-    /// Whether the script gives clients a purpose.
-    pub(crate) fn gives_orders(&self) -> bool {
-        self.current()
-            .commands
-            .iter()
-            .any(|it| matches!(Command::parse(&it.text), Ok(Command::Order(..))))
+    /// The value that a client saves next. `None` if the script gives clients a purpose.
+    pub(crate) fn next_value(&self) -> Option<String> {
+        let mut script: Vec<_> = self.current().commands.iter().map(|it| &*it.text).collect();
+        let gives_orders =
+            script.iter().any(|it| matches!(Command::parse(it), Ok(Command::Order(..))));
+        script.retain(|_| self.phase == Phase::Playing);
+        (!gives_orders).then(|| unused_value(&self.sight(), &script))
     }
 
     fn go(&mut self) {

@@ -14,10 +14,11 @@ use kv_sim::{ActionRefused, World};
 
 use crate::run::clients::Activity;
 use crate::run::{
-    Asking, Checkers, Client, Clients, Cluster, Commits, Extra, Faults, Handling, Knob, Loader,
-    Members, Messages, Meter, Pace, Pins, Purposes, Sight, Story,
+    Asking, Checkers, Client, Clients, Cluster, Commits, Disks, Extra, Faults, Handling, Knob,
+    Loader, Members, Messages, Meter, Pace, Pins, Promises, Purposes, Sight, Story,
 };
 use crate::script::condition::Conditions;
+use crate::view::diagram::leases::Leases;
 use crate::view::diagram::raft_log::Logs;
 use crate::view::diagram::{self, Diagram, Focus};
 use crate::view::twin::Twins;
@@ -32,7 +33,10 @@ pub(crate) struct Stage {
     story: Story,
     meter: Meter,
     logs: Logs,
+    leases: Leases,
     commits: Commits,
+    disks: Disks,
+    promises: Promises,
     members: Members,
     /// They run in challenges, and once rules have been switched.
     checkers: Option<Checkers>,
@@ -78,7 +82,10 @@ impl Stage {
             story: Story::default(),
             meter: Meter::default(),
             logs: Logs::default(),
+            leases: Leases::default(),
             commits: Commits::default(),
+            disks: Disks::default(),
+            promises: Promises::default(),
             members: Members::default(),
             checkers: None,
             faults: Faults::default(),
@@ -106,6 +113,8 @@ impl Stage {
             messages: &self.messages,
             story: &self.story,
             commits: &self.commits,
+            disks: &self.disks,
+            promises: &self.promises,
             meter: &self.meter,
             members: &self.members,
             pace: &self.pace,
@@ -137,7 +146,12 @@ impl Stage {
     }
 
     pub(crate) fn diagram(&self, focus: &Focus) -> Diagram {
-        diagram::draw(&self.sight(), &self.logs, focus)
+        diagram::draw(&self.sight(), &self.logs, &self.leases, focus)
+    }
+
+    pub(crate) fn twin_diagram(&self, focus: &Focus) -> Option<Diagram> {
+        let Role::Original(twin) = &self.role else { return None };
+        Some(twin.stage.diagram(focus))
     }
 
     pub(crate) fn frame(&self) -> u32 {

@@ -13,7 +13,7 @@ use super::answer_anomalies::{is_read, missed_write, sources};
 use super::cluster::Cluster;
 use crate::claim::{Claim, Told};
 use crate::scene::{Tone, Word};
-use crate::words::{count, joined, span, text};
+use crate::words::{count, joined, text};
 
 #[derive(Clone)]
 pub(crate) struct Answer {
@@ -22,7 +22,6 @@ pub(crate) struct Answer {
     /// The nodes on whose word it rests.
     pub(crate) quorum: Vec<u16>,
     pub(crate) word: Word,
-    pub(crate) note: String,
     pub(crate) claim: Claim,
 }
 
@@ -41,10 +40,6 @@ impl Answer {
         let (mut word, quorum) =
             (outcome_word(is_read(record), outcome), cluster.indices(&sources(record)));
         let value = record.operation.value().map(|it| text(it));
-        let took =
-            if *ended == record.called { "at once".into() } else { span(*ended - record.called) };
-        let mut note =
-            value.as_ref().map_or_else(|| took.clone(), |value| format!("{value}, {took}"));
         let told = match outcome {
             Err(error) if is_read(record) => Told::ReadFailed(error.clone()),
             Err(error) => Told::WriteFailed { value, error: error.clone() },
@@ -62,14 +57,11 @@ impl Answer {
         };
         match &told {
             Told::Saved { value: None, .. } => word.text = "deleted".into(),
-            Told::Read { missed: Some(missed), .. } => {
-                (word.tone, note) =
-                    (Tone::Old, format!("{} missing", missed.as_deref().unwrap_or("delete")));
-            }
+            Told::Read { missed: Some(_), .. } => word.tone = Tone::Old,
             _ => {}
         }
         let claim = Claim::Answered { client: client.into(), operation: record.number, told };
-        Some(Self { record: record.clone(), ended: *ended, quorum, word, note, claim })
+        Some(Self { record: record.clone(), ended: *ended, quorum, word, claim })
     }
 }
 

@@ -23,6 +23,7 @@ use kv_sim::{ActionRefused, History};
 use self::tenure::Tenure;
 use super::clients::Clients;
 use super::cluster::Cluster;
+use super::commits::Commits;
 use super::messages::Messages;
 use crate::claim::Violation;
 use crate::words::text;
@@ -54,6 +55,8 @@ pub(crate) struct Checkers {
     /// For each term, the last entry that a replica in that term knew to be committed.
     committed: BTreeMap<Term, EntryId>,
     tenure: Tenure,
+    /// The values that were saved or committed, and then lost.
+    lost: Vec<String>,
 }
 
 pub(crate) fn is_broken(
@@ -91,12 +94,22 @@ impl Checkers {
         self.broken.iter().find_map(|(_, evidence)| evidence.as_ref())
     }
 
+    pub(crate) fn lost(&self) -> &[String] {
+        &self.lost
+    }
+
+    /// Whether a leader was deposed without need.
+    pub(crate) fn has_needless_election(&self) -> bool {
+        self.has_found(STABLE_LEADER)
+    }
+
     /// Checks all properties, unless nothing has happened since the last call. Returns the evidence that is news.
     pub(crate) fn check(
         &mut self,
         cluster: &Cluster,
         messages: &Messages,
         clients: &Clients,
+        commits: &Commits,
     ) -> Vec<Violation> {
         let (now, known) =
             ((cluster.world.steps(), cluster.world.actions().len()), self.broken.len());
@@ -114,7 +127,7 @@ impl Checkers {
         if std::mem::replace(&mut self.checked, now) != now {
             match cluster.setup.keyspace {
                 Keyspace::Eventual => self.check_durability(cluster, messages),
-                Keyspace::Strong => self.check_raft(cluster),
+                Keyspace::Strong => self.check_raft(cluster, commits),
                 Keyspace::Causal => {}
             }
         }
@@ -157,13 +170,14 @@ impl Checkers {
                 |node| !world.is_up(node) && world.is_on_disk(node, key, *dot);
             if !cluster.nodes().any(is_running_with_it) && !cluster.nodes().any(would_start_with_it)
             {
+                self.note_loss(&text(value));
                 let evidence = Some(Violation::LostWrite(text(value)));
                 self.report(DURABILITY, evidence);
             }
         }
     }
 
-    fn check_raft(&mut self, cluster: &Cluster) {
+    fn check_raft(&mut self, cluster: &Cluster, commits: &Commits) {
         let Some(id) = cluster.group_id() else { return };
         if self.group.replace(id) != Some(id) {
             (self.leaders, self.committed, self.tenure) = Default::default();
@@ -191,15 +205,18 @@ impl Checkers {
                     Some(Violation::TwoLeaders { nodes: [first, node], term }),
                 );
             }
+            let lacks =
+                |it: &EntryId| it.index > view.base.index && log.term(it.index) != Some(it.term);
             let mut earlier = self.committed.range(..view.term).map(|(_, entry)| *entry);
-            if let Some(lost) =
-                earlier.find(|it| it.index > view.base.index && log.term(it.index) != Some(it.term))
-            {
-                let evidence = Some(Violation::LostCommit {
-                    leader: node,
-                    index: lost.index.0,
-                    term: lost.term.0,
-                });
+            if let Some(last) = earlier.find(lacks) {
+                let is_lost =
+                    |id: &EntryId| id.index <= last.index && id.term <= last.term && lacks(id);
+                let writes: Vec<_> = commits.latest().iter().filter(|it| is_lost(&it.0)).collect();
+                writes.iter().for_each(|(_, value)| self.note_loss(value));
+                let (lost, value) =
+                    writes.last().map_or((last, None), |it| (it.0, Some(it.1.clone())));
+                let (index, term) = (lost.index.0, lost.term.0);
+                let evidence = Some(Violation::LostCommit { leader: node, index, term, value });
                 self.report(LEADER_COMPLETENESS, evidence);
             }
         }
@@ -207,6 +224,10 @@ impl Checkers {
 
     fn report(&mut self, property: &'static str, evidence: Option<Violation>) {
         self.broken.extend((!self.has_found(property)).then_some((property, evidence)));
+    }
+
+    fn note_loss(&mut self, value: &str) {
+        self.lost.extend(self.lost.iter().all(|it| it != value).then(|| value.into()));
     }
 
     fn has_found(&self, property: &str) -> bool {

@@ -2,13 +2,15 @@
 
 use std::rc::Rc;
 
+use kv_core::model::Keyspace;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, ClientOperation, OperationRecord, World};
 
 use super::answer::{Answer, request_word};
 use super::answer_anomalies::is_read;
 use super::cluster::Cluster;
-use crate::scene::{Device, State, Word};
+use super::setup::Extra;
+use crate::scene::{State, Word};
 use crate::words::{called, first_word, name};
 
 /// The most clients that fit on the stage.
@@ -32,6 +34,8 @@ pub(crate) struct Client {
     pub(crate) answer: Option<Rc<Answer>>,
     /// Its latest answers, oldest first.
     pub(crate) answers: Vec<Rc<Answer>>,
+    /// How many of them are about keys that are no longer shown.
+    outdated: usize,
     activity: Activity,
     /// For how many frames it has been doing that.
     frames: u32,
@@ -83,25 +87,27 @@ impl Client {
         world.operations_since(number).next().filter(|record| record.number == number)
     }
 
-    pub(crate) fn device(&self) -> Device {
+    pub(crate) fn node(&self) -> u16 {
+        self.node
+    }
+
+    /// The request for which it has no answer yet.
+    pub(crate) fn pending(&self) -> Option<&ClientOperation> {
+        self.request.as_ref().filter(|_| self.is_busy())
+    }
+
+    /// Its latest answers about the keys that are shown, oldest first.
+    pub(crate) fn receipt(&self) -> impl DoubleEndedIterator<Item = &Answer> {
+        self.answers[self.outdated..].iter().map(|it| &**it)
+    }
+
+    /// Its request or answer, and how far that is from the client, in thousandths of the way to the node.
+    pub(crate) fn message(&self) -> Option<(Word, u32)> {
         let progress = self.frames.min(HOP) * 1_000 / HOP;
-        Device {
-            name: self.name.clone(),
-            node: self.node,
-            told: self.told().cloned(),
-            note: match &self.answer {
-                Some(answer) => answer.note.clone(),
-                None if self.is_busy() => "waiting…".into(),
-                None => String::new(),
-            },
-            message: match &self.activity {
-                Activity::Sending => self.request.as_ref().map(|it| (request_word(it), progress)),
-                Activity::Receiving(answer) => Some((answer.word.clone(), 1_000 - progress)),
-                Activity::Idle | Activity::Waiting(_) => None,
-            },
-            works: false,
-            frozen: false,
-            cut_off: false,
+        match &self.activity {
+            Activity::Sending => self.request.as_ref().map(|it| (request_word(it), progress)),
+            Activity::Receiving(answer) => Some((answer.word.clone(), 1_000 - progress)),
+            Activity::Idle | Activity::Waiting(_) => None,
         }
     }
 
@@ -196,6 +202,9 @@ impl Clients {
         let command = match first_word(command) {
             ("look", "") => own("get")?,
             ("erase", "") => own("delete")?,
+            ("save", value) if checks_first(cluster) => {
+                format!("{} {value} if=absent", own("put")?)
+            }
             ("save", value) => format!("{} {value}", own("put")?),
             _ => command.into(),
         };
@@ -239,6 +248,7 @@ impl Clients {
     pub(crate) fn forget_request(&mut self, index: usize) {
         let client = &mut self.0[index];
         (client.request, client.answer, client.activity) = (None, None, Activity::Idle);
+        client.outdated = client.answers.len();
     }
 
     pub(crate) fn begin(&mut self, index: usize, activity: Activity) {
@@ -275,9 +285,22 @@ impl Clients {
         let client = &mut self.0[index];
         client.answer = Some(answer.clone());
         client.answers.push(answer.clone());
-        client.answers.drain(..client.answers.len().saturating_sub(ANSWERS_MAX));
+        if client.answers.len() > ANSWERS_MAX {
+            // Reads repeat themselves, and must not push the writes off the receipt.
+            let oldest = client.answers.iter().position(|it| is_read(&it.record));
+            let oldest = oldest.filter(|it| *it < ANSWERS_MAX / 2).unwrap_or(0);
+            client.answers.remove(oldest);
+            client.outdated -= usize::from(oldest < client.outdated);
+        }
         client.begin(Activity::Idle);
     }
+}
+
+/// Whether a client saves only if nobody else has.
+fn checks_first(cluster: &Cluster) -> bool {
+    cluster.has(Extra::Exclusive)
+        && cluster.setup.habits.conditional
+        && cluster.setup.keyspace == Keyspace::Strong
 }
 
 /// Whether this is a read whose node has crashed, and which another node could answer.

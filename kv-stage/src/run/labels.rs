@@ -54,7 +54,7 @@ impl Labeller<'_> {
                     GossipMessage::Heartbeats { .. } | GossipMessage::TimedHeartbeats { .. },
                 ),
                 Keyspace::Eventual | Keyspace::Causal,
-            ) => self.cluster.has(Extra::Heartbeats).then(|| Tone::Plain.word("alive")),
+            ) => self.cluster.has(Extra::Heartbeats).then(|| Tone::Routine.word("heartbeat")),
             (Message::Raft(all), Keyspace::Strong) => all.iter().find_map(|it| self.raft(it)),
             (Message::Strong(all), Keyspace::Strong) => all.iter().find_map(|it| self.strong(it)),
             (Message::Causal(message), Keyspace::Causal) => self.causal(message),
@@ -148,7 +148,7 @@ impl Labeller<'_> {
             RaftBody::Append { entries, .. } => {
                 let shows_all = self.cluster.has(Extra::Entries) && is_shown() && !self.info.lost;
                 let labels = entries.iter().filter_map(|entry| match &entry.payload {
-                    Payload::Empty if shows_all => Some("elected".into()),
+                    Payload::Empty if shows_all => Some("no-op".into()),
                     Payload::Membership(members) if shows_all => Some(membership(members)),
                     Payload::Command(bytes) => {
                         self.write(entry.id.index.0, &strong::writes_in(bytes))
@@ -193,8 +193,8 @@ impl Labeller<'_> {
             RaftBody::Chunk { number, .. } if probes => {
                 Tone::New.word(format!("part {}", number + 1))
             }
-            RaftBody::Heartbeat { .. } if beats => Tone::Plain.word("beat"),
-            RaftBody::HeartbeatReply { .. } if beats => Tone::Plain.word("ok"),
+            RaftBody::Heartbeat { .. } if beats => Tone::Routine.word("heartbeat"),
+            RaftBody::HeartbeatReply { .. } if beats => Tone::Routine.word("ok"),
             _ => return None,
         })
     }

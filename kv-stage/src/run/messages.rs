@@ -12,7 +12,7 @@ use super::cluster::{Cluster, SMALL};
 use super::first_reads::FirstReads;
 use super::held_messages::Gate;
 use super::labels::{Labeller, ShownRequest};
-use crate::scene::{Flight, Traffic, Word};
+use crate::scene::{Flight, Tone, Traffic, Word};
 
 /// The most messages with a word that are drawn at once.
 const SHOWN_MAX: usize = 6;
@@ -44,6 +44,16 @@ pub(crate) struct Counts {
     pub(crate) keys_listed: u64,
 }
 
+/// The term of a message of Raft that is under way.
+fn term_of(world: &World, number: u64) -> Option<u64> {
+    match world.sent_after(number.checked_sub(1)?).next()? {
+        (info, Message::Raft(all)) if info.number == number => {
+            all.iter().max_by_key(|it| it.group).map(|it| it.term.0)
+        }
+        _ => None,
+    }
+}
+
 impl Messages {
     pub(crate) fn begin_step(&mut self) {
         self.past.clear();
@@ -56,10 +66,13 @@ impl Messages {
             from: info.from,
             to: info.to,
             word: word.clone(),
+            term: term_of(world, info.number),
             progress: self.gate.progress(info, world.now()),
             lost: info.lost || !world.is_up(info.to),
         });
-        flights.take(SHOWN_MAX).collect()
+        let (routine, others): (Vec<_>, Vec<_>) =
+            flights.partition(|it| it.word.tone == Tone::Routine);
+        others.into_iter().take(SHOWN_MAX).chain(routine.into_iter().take(SHOWN_MAX)).collect()
     }
 
     pub(crate) fn traffic(&self, world: &World, wanted: Traffic) -> Vec<(u16, u16, u64)> {

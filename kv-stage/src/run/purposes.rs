@@ -8,6 +8,7 @@ mod job;
 mod ledger;
 mod lock;
 mod order;
+mod receipts;
 mod update;
 mod watch;
 
@@ -23,7 +24,7 @@ use self::order::Purpose;
 use super::clients::{CLIENTS_MAX, Clients};
 use super::cluster::Cluster;
 use crate::claim::{Claim, Tally};
-use crate::scene::Device;
+use crate::scene::Line;
 
 /// What the named clients pursue. Each has the same index here as in [`Clients`].
 #[derive(Clone, Default)]
@@ -173,22 +174,26 @@ impl Purposes {
         self.workers[index].job.as_ref().is_some_and(Job::holds_lock)
     }
 
-    /// Adds to the drawing of a client what it pursues, unless it has sent a request by hand since that has ended.
-    pub(crate) fn describe(&self, index: usize, mut device: Device) -> Device {
-        let worker = &self.workers[index];
-        let is_blank = device.told.is_none() && device.note.is_empty();
-        if let Some(job) = worker.job.as_ref().filter(|job| job.is_active() || is_blank) {
-            (device.told, device.note) = job.status();
-        }
-        if worker.is_frozen || worker.is_cut_off {
-            device.note = if worker.is_frozen { "frozen" } else { "cut off" }.into();
-        }
-        Device {
-            works: worker.is_active(),
-            frozen: worker.is_frozen,
-            cut_off: worker.is_cut_off,
-            ..device
-        }
+    /// Whether the client with this index is frozen, and whether it is cut off.
+    pub(crate) fn faults(&self, index: usize) -> (bool, bool) {
+        (self.workers[index].is_frozen, self.workers[index].is_cut_off)
+    }
+
+    /// How many writes the client with this index has made under a lock, and how many were refused.
+    pub(crate) fn guarded_writes(&self, index: usize) -> Option<(u32, u32)> {
+        Some(self.workers[index].job.as_ref()?.locker()?.writes())
+    }
+
+    /// What a client shows of its purpose, and a few words on what it is doing. After the purpose has ended, that
+    /// stays as long as `is_blank`.
+    pub(crate) fn receipt(
+        &self,
+        cluster: &Cluster,
+        index: usize,
+        is_blank: bool,
+    ) -> Option<(Vec<Line>, String)> {
+        let job = self.workers[index].job.as_ref().filter(|job| job.is_active() || is_blank)?;
+        Some((receipts::lines(job, self.ledger.as_ref(), cluster), job.note()))
     }
 
     fn jobs(&self) -> impl Iterator<Item = &Job> {

@@ -48,6 +48,9 @@ pub(crate) enum Extra {
     Tables,
     Filters,
     Diagram,
+    Outline,
+    /// The key stands for something that only one client may have.
+    Exclusive,
 }
 
 impl Default for Setup {
@@ -83,6 +86,8 @@ impl Extra {
             "tables" => Self::Tables,
             "filters" => Self::Filters,
             "diagram" => Self::Diagram,
+            "outline" => Self::Outline,
+            "exclusive" => Self::Exclusive,
             _ => return refuse(format!("the stage cannot show {name}")),
         })
     }

@@ -6,6 +6,7 @@ use super::checkers::Checkers;
 use super::clients::{Client, Clients};
 use super::cluster::Cluster;
 use super::commits::Commits;
+use super::disks::Disks;
 use super::faults::Faults;
 use super::loader::Loader;
 use super::members::Members;
@@ -13,6 +14,7 @@ use super::messages::Messages;
 use super::meter::Meter;
 use super::pace::Pace;
 use super::pinned_sliders::Pins;
+use super::promises::Promises;
 use super::purposes::Purposes;
 use super::sliders::Sliders;
 use super::story::Story;
@@ -28,6 +30,8 @@ pub(crate) struct Sight<'a> {
     pub(crate) messages: &'a Messages,
     pub(crate) story: &'a Story,
     pub(crate) commits: &'a Commits,
+    pub(crate) disks: &'a Disks,
+    pub(crate) promises: &'a Promises,
     pub(crate) meter: &'a Meter,
     pub(crate) members: &'a Members,
     pub(crate) pace: &'a Pace,

@@ -12,7 +12,7 @@ use crate::words::span;
 /// The definition of a slider.
 pub(crate) struct Knob {
     pub(crate) name: &'static str,
-    pub(super) label: &'static str,
+    pub(crate) label: &'static str,
     pub(crate) topic: &'static str,
     /// For a setting of the cluster, these come from the core: its unit, what it does, and its values.
     pub(super) own: Option<(&'static str, &'static str, &'static [u64])>,

@@ -14,6 +14,8 @@ use crate::scene::Mark;
 
 /// The most marks that are kept.
 const MARKS_MAX: usize = 100;
+/// The most acts that one sentence tells.
+const ACTS_MAX: usize = 3;
 
 /// For how long an event is no news if it happens again, unless somebody has acted in between.
 const ECHO: Micros = Micros::from_millis(12_000);
@@ -21,7 +23,9 @@ const ECHO: Micros = Micros::from_millis(12_000);
 #[derive(Clone, Default)]
 pub(crate) struct Story {
     marks: Vec<(Mono, Rc<Mark>)>,
-    act: Option<Claim>,
+    /// The latest acts, which all happened in one frame.
+    acts: Vec<Claim>,
+    acted: u32,
     effect: Option<Claim>,
     began: Mono,
     /// The first entry of the world's trace that has not been read.
@@ -44,11 +48,11 @@ impl Story {
     }
 
     pub(crate) fn headline(&self) -> impl Iterator<Item = &Claim> {
-        self.act.iter().chain(&self.effect)
+        self.acts.iter().chain(&self.effect)
     }
 
     pub(crate) fn forget_headline(&mut self) {
-        (self.act, self.effect) = (None, None);
+        (self.acts, self.effect) = (Vec::new(), None);
     }
 
     /// Whether an answer belongs to this step.
@@ -63,11 +67,16 @@ impl Story {
             && (last.frame, *same) == (frame, *change)
         {
             *nodes = distinct([&others[..], nodes].concat());
+            self.acts.retain(|it| *it != last.claim);
             self.marks.pop();
         }
         let sentence = claim.sentence();
         if claim.is_act() {
-            (self.act, self.effect) = (Some(claim.clone()), None);
+            let is_same_frame = std::mem::replace(&mut self.acted, frame) == frame;
+            let kept = if is_same_frame { ACTS_MAX - 1 } else { 0 };
+            self.acts.drain(..self.acts.len().saturating_sub(kept));
+            self.acts.push(claim.clone());
+            self.effect = None;
         } else if self.effect.as_ref().is_some_and(|it| it.sentence() == sentence)
             || self.is_echo(&claim, now)
         {

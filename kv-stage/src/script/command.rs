@@ -23,7 +23,8 @@ pub(crate) enum Command<'a> {
     Request(&'a str, &'a str),
     /// A client, and what it should do by itself.
     Order(&'a str, Order),
-    Twin(&'static Knob, u64),
+    /// Starts a twin in which these sliders have these values.
+    Twin(Vec<(&'static Knob, u64)>),
     /// Starts a twin that has all rules.
     TwinWithRules,
     Compare(&'a str),
@@ -73,8 +74,11 @@ impl<'a> Command<'a> {
         }
         let arguments: Vec<&str> = rest.split_whitespace().collect();
         Ok(match (word, arguments.as_slice()) {
-            ("twin", [slider, value]) => Self::Twin(Knob::named(slider)?, number(value)?),
             ("twin", ["rules"]) => Self::TwinWithRules,
+            ("twin", [_, _] | [_, _, _, _]) => {
+                let slider = |it: &[&str]| Ok((Knob::named(it[0])?, number(it[1])?));
+                Self::Twin(arguments.chunks(2).map(slider).collect::<Result<_, ActionRefused>>()?)
+            }
             ("without", rules) => {
                 Self::Without(rules.iter().map(|it| Rule::named(it)).collect::<Result<_, _>>()?)
             }

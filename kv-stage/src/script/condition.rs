@@ -67,7 +67,7 @@ impl<'a> Conditions<'a> {
                 is_read(&it.record) && it.word.tone == Tone::New && it.word.text != text.join(" ")
             }),
             ["heard", text @ ..] => has_heard(sight, &|it| it.word.text == text.join(" ")),
-            ["committed", text @ ..] => sight.commits.latest().contains(&text.join(" ")),
+            ["committed", text @ ..] => sight.commits.contains(&text.join(" ")),
             ["cut", a, b] => world.is_cut(node_of(a)?, node_of(b)?),
 
             ["misses", name] => clients.named(name)?.told().is_some_and(|it| it.tone == Tone::Old),
@@ -156,7 +156,8 @@ pub(crate) fn outcome(sight: &Sight<'_>, condition: &str) -> Vec<Claim> {
         fact => Vec::from_iter(subject(sight, fact)),
     };
     claims.dedup();
-    claims.extend(sight.checkers.and_then(|it| it.first_evidence()).cloned().map(Claim::Broken));
+    let evidence = sight.checkers.and_then(|it| it.first_evidence());
+    claims.extend(evidence.or_else(|| sight.promises.first_evidence()).cloned().map(Claim::Broken));
     if claims.is_empty() { sight.headline() } else { claims }
 }
 
@@ -183,8 +184,14 @@ fn subject(sight: &Sight<'_>, fact: &[&str]) -> Option<Claim> {
             let leaders = cluster.in_role(RaftRole::Leader).into_iter();
             Claim::Leaders(leaders.filter_map(|it| Some((it, cluster.group(it)?.term.0))).collect())
         }
-        ["committed", value] if sight.commits.latest().iter().all(|it| it != value) => {
+        ["committed", value] if !sight.commits.contains(value) => {
             Claim::NeverCommitted(value.into())
+        }
+        ["committed", value] => {
+            let mut marks = sight.story.marks().rev().map(|it| &it.claim);
+            marks
+                .find(|it| matches!(it, Claim::Committed { value: it, .. } if it == value))?
+                .clone()
         }
         ["owns", ..] => Claim::Owners(cluster.setup.keys.first()?.clone(), cluster.owners()),
         ["moved", ..] => {

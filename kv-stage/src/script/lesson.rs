@@ -105,6 +105,11 @@ impl Lesson {
         for line in lines(text) {
             match first_word(&line.text) {
                 ("title", title) => lesson.title = title.into(),
+                // Only the search of the book needs these.
+                ("words", _) => {}
+                ("rewind", to) => {
+                    lesson.rewind(to, &mut step).map_err(|error| line.blame(&error))?;
+                }
                 (word, rest) if REFERENCES.contains(&word) => {
                     let references = lesson.references.get_or_insert_default();
                     references.add(word, rest).map_err(|error| line.blame(&error))?;
@@ -123,6 +128,21 @@ impl Lesson {
             (_, false) => refuse("the last step has no end; add a line that begins with `take`")?,
             _ => Ok(lesson),
         }
+    }
+
+    /// Lets a step begin where an earlier one began, and play that again before its own commands.
+    fn rewind(&self, to: &str, step: &mut Step) -> Result<(), ActionRefused> {
+        let steps = self.steps.get(..number(to)?).and_then(<[Step]>::split_last);
+        let Some((last, earlier)) = steps else {
+            return refuse(format!("no earlier step has the number {to}"));
+        };
+        let earlier = earlier.iter().flat_map(|it| it.preparation.iter().chain(&it.commands));
+        let lines: Vec<_> = earlier.chain(&last.preparation).collect();
+        let is_start = |it: &&Line| matches!(first_word(&it.text).0, "cluster" | "begin");
+        let start = lines.iter().rposition(is_start).unwrap_or(0);
+        step.preparation = lines[start..].iter().copied().cloned().collect();
+        step.commands.clone_from(&last.commands);
+        Ok(())
     }
 }
 

@@ -127,7 +127,7 @@ fn is_allowed(allowed: &Allowed, command: &str) -> bool {
 }
 
 fn requests(sight: &Sight<'_>) -> Vec<Move> {
-    let (value, mut moves) = (unused_value(sight), Vec::new());
+    let (value, mut moves) = (unused_value(sight, &[]), Vec::new());
     for client in sight.clients.iter() {
         let (who, called) = (&client.name, client.called());
         for (verb, label, request) in [
@@ -146,14 +146,16 @@ fn requests(sight: &Sight<'_>) -> Vec<Move> {
     moves
 }
 
-/// Checkers tell writes apart by their values.
-pub(crate) fn unused_value(sight: &Sight<'_>) -> String {
+/// Checkers tell writes apart by their values. The commands of a `script` that is playing have reserved theirs.
+pub(crate) fn unused_value(sight: &Sight<'_>, script: &[&str]) -> String {
     let own = sight.world.operations().filter(|it| sight.cluster.shows(it.operation.key()));
     let used: Vec<_> = own
         .filter_map(|it| it.operation.value())
         .chain(sight.clients.iter().filter_map(|it| it.value()))
         .collect();
-    let is_used = |value: &String| used.iter().any(|it| **it == *value);
+    let is_used = |value: &String| {
+        used.iter().any(|it| **it == *value) || script.iter().any(|it| it.contains(value))
+    };
     let numbered = (2..u16::MAX).flat_map(|round| VALUES.map(|value| format!("{value}{round}")));
     VALUES.map(String::from).into_iter().chain(numbered).find(|it| !is_used(it)).unwrap_or_default()
 }

@@ -1,6 +1,7 @@
 //! Diagrams: each shows one mechanism, drawn from the state of the nodes.
 
 pub mod gossip;
+pub mod leases;
 pub mod merkle;
 pub mod raft_log;
 pub mod ring;
@@ -11,6 +12,7 @@ pub mod versions;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
+use self::leases::Leases;
 use self::raft_log::Logs;
 use crate::run::Sight;
 pub use crate::scene::View;
@@ -51,13 +53,19 @@ pub enum Diagram {
     Merkle(merkle::Merkle),
     /// What the nodes know of each other's heartbeats.
     Gossip(gossip::Gossip),
+    /// Who has held a lock, and who has believed so.
+    Leases(Leases),
 }
 
-pub(crate) fn draw(sight: &Sight<'_>, logs: &Logs, focus: &Focus) -> Diagram {
+pub(crate) fn draw(sight: &Sight<'_>, logs: &Logs, leases: &Leases, focus: &Focus) -> Diagram {
     let Sight { cluster, .. } = *sight;
     let focus = Focus { node: focus.node.min(sight.world.nodes() - 1), ..*focus };
     match focus.view {
-        View::Log => Diagram::Log(logs.raft_log(cluster)),
+        View::Log => {
+            let lost = sight.checkers.map_or_else(Vec::new, |it| it.lost().into());
+            Diagram::Log(raft_log::RaftLog { lost, ..logs.raft_log(cluster) })
+        }
+        View::Leases => Diagram::Leases(leases.clone()),
         View::SpaceTime => Diagram::SpaceTime(space_time::space_time(sight)),
         View::Versions => Diagram::Versions(versions::versions(sight)),
         View::Storage => Diagram::Storage(storage::storage(sight, focus.node)),

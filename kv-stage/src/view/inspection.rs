@@ -168,6 +168,7 @@ fn message(sight: &Sight<'_>, number: u64) -> Option<Inspection> {
         from: info.from,
         to: info.to,
         word: messages.word(number).cloned().unwrap_or_else(|| Tone::Plain.word(&title)),
+        term: None,
         progress: messages.gate.progress(info, world.now()),
         lost: info.lost || !world.is_up(info.to),
     };

@@ -6,9 +6,11 @@ use kv_core::model::time::Micros;
 use kv_core::raft::{GroupView, RaftRole};
 
 use super::measure::measure;
+use super::receipt::device;
+use super::slots;
 use crate::run::answer_anomalies::is_read;
 use crate::run::faults::badges;
-use crate::run::{Client, Cluster, Extra, SMALL, Sight};
+use crate::run::{Cluster, Extra, Holdings, SMALL, Sight};
 use crate::scene::{Picture, Server, State, Tone, Traffic, Word};
 use crate::words::{count, name, names, span};
 
@@ -25,26 +27,26 @@ pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
         latest.map_or_else(Vec::new, |it| it.quorum.clone())
     };
     let (mut cuts, suspects, owners) = (cluster.cuts(), cluster.suspects(), cluster.owners());
+    let quorums = slots::of_requests(sight);
     let server = |node| {
         let cut_off = cuts.iter().filter(|(from, _)| *from == node).count();
-        server(cluster, node, owners.contains(&node), suspects.contains(&node), cut_off)
+        let mut server =
+            server(sight, node, owners.contains(&node), suspects.contains(&node), cut_off);
+        let quorum = quorums.iter().find(|it| it.0 == node && server.state == State::Up);
+        server.slots = server.slots.take().or_else(|| Some(quorum?.1.clone()));
+        server
     };
     let servers = cluster.nodes().map(server).collect();
     if cuts.len() > CUTS_MAX {
-        let matters = |node: &u16| {
-            owners.contains(node) || clients.iter().any(|it| it.device().node == *node)
-        };
+        let matters =
+            |node: &u16| owners.contains(node) || clients.iter().any(|it| it.node() == *node);
         cuts.retain(|(from, to)| matters(from) && matters(to));
         cuts.truncate(CUTS_MAX);
     }
     Picture {
         servers,
-        clients: clients
-            .iter()
-            .map(Client::device)
-            .enumerate()
-            .map(|(index, it)| sight.purposes.describe(index, it))
-            .collect(),
+        has_keys: !cluster.key().is_empty(),
+        clients: clients.iter().enumerate().map(|(index, it)| device(sight, index, it)).collect(),
         messages: messages.flights(world),
         traffic: messages.traffic(world, traffic),
         cuts,
@@ -81,7 +83,8 @@ fn tuned_links(cluster: &Cluster) -> Vec<(u16, u16, String)> {
     tuned.take(CUTS_MAX).collect()
 }
 
-fn server(cluster: &Cluster, node: u16, owns: bool, is_suspected: bool, cut_off: usize) -> Server {
+fn server(sight: &Sight<'_>, node: u16, owns: bool, is_suspected: bool, cut_off: usize) -> Server {
+    let cluster = sight.cluster;
     let (state, group) = (cluster.state(node), cluster.group(node));
     let timer = cluster.world.node(node).zip(group.as_ref()).and_then(|(running, group)| {
         let longest = 2 * running.settings().span(Setting::ElectionTimeoutMs).0;
@@ -93,12 +96,22 @@ fn server(cluster: &Cluster, node: u16, owns: bool, is_suspected: bool, cut_off:
     }
     let runs = matches!(state, State::Up | State::Frozen);
     let note = runs.then(|| note(cluster, node, group.as_ref(), is_suspected)).flatten();
+    // The others of a large cluster are drawn in outline.
+    let is_detailed = owns || runs || cluster.world.nodes() <= SMALL;
+    let Holdings { applied, proposed } =
+        if is_detailed { sight.disks.holdings(cluster, node) } else { Holdings::default() };
     Server {
         name: name(node),
         zone: cluster.setup.regions.of(node).unwrap_or_else(|| cluster.world.zone(node)).into(),
         state,
         owns,
-        chips: cluster.labelled_chips(node),
+        chips: applied,
+        proposed,
+        term: group.as_ref().map(|it| it.term.0),
+        slots: group
+            .as_ref()
+            .filter(|_| !cluster.shows_generated_key())
+            .and_then(slots::of_replica),
         note: note.unwrap_or_default(),
         badges,
         leads: group.is_some_and(|group| group.role == RaftRole::Leader),
@@ -113,13 +126,8 @@ fn note(
     is_suspected: bool,
 ) -> Option<String> {
     match group {
-        Some(GroupView { role: RaftRole::Leader, term, .. }) if cluster.has(Extra::Elections) => {
-            return Some(format!("leader, term {}", term.0));
-        }
         Some(GroupView { role: RaftRole::Leader, .. }) => return Some("leader".into()),
-        Some(GroupView { role: RaftRole::Candidate, term, votes, .. }) => {
-            return Some(format!("{}, term {}", count(votes.len() as u64, "vote"), term.0));
-        }
+        Some(GroupView { role: RaftRole::Candidate, .. }) => return Some("candidate".into()),
         Some(GroupView { role: RaftRole::PreCandidate, .. }) if cluster.has(Extra::Elections) => {
             return Some("pre-candidate".into());
         }

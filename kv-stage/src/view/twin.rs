@@ -18,21 +18,31 @@ pub(crate) struct Twins<'a> {
 }
 
 impl Twins<'_> {
+    /// What each has that the other has not, such as "R = 2" or "Without pre-vote".
+    pub(crate) fn captions(&self) -> (String, String) {
+        let caption = |sight: &Sight<'_>| {
+            let Some(knob) = self.knob else { return rules::caption(sight.world) };
+            let (value, label) = (sight.sliders().value(knob), knob.label.to_ascii_lowercase());
+            match &*knob.text(value) {
+                "on" => format!("With {label}"),
+                "off" => format!("Without {label}"),
+                _ => knob.at(value),
+            }
+        };
+        (caption(&self.original), caption(&self.twin))
+    }
+
     pub(crate) fn comparison(&self, traffic: Traffic, claims: &[Claim]) -> Comparison {
         let mut picture = picture(&self.twin, traffic);
         // A client of the twin gets its request only when that reaches the node.
         for (theirs, ours) in picture.clients.iter_mut().zip(self.original.clients.iter()) {
             if ours.is_sending() {
-                theirs.message = ours.device().message;
+                theirs.message = ours.message();
             }
         }
-        let captions = [&self.original, &self.twin].map(|sight| match self.knob {
-            Some(knob) => knob.at(sight.sliders().value(knob)),
-            None => rules::caption(sight.world),
-        });
         Comparison {
             picture,
-            settings: captions.into(),
+            settings: self.captions(),
             sentence: claims.iter().map(Claim::sentence).collect(),
         }
     }

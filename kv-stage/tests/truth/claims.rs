@@ -7,14 +7,14 @@ use kv_core::model::message::raft::Payload;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::settings::Setting;
 use kv_core::raft::{Group, RaftEvent, RaftRole};
 use kv_sim::{Action, OperationRecord, World};
 use kv_stage::Tape;
-use kv_stage::claim::{Change, Claim, Event, Tally, Told, Violation};
-use kv_stage::diagram::{Diagram, Focus};
-use kv_stage::scene::{Picture, Traffic, View};
+use kv_stage::claim::{Change, Claim, Event, Told, Violation};
+use kv_stage::scene::{Picture, Traffic};
 
-use super::{answer, values};
+use super::{answer, tallies, values};
 
 /// The run in the frame in which a claim is made.
 pub(super) struct Moment<'a> {
@@ -62,9 +62,7 @@ impl<'a> Moment<'a> {
                 .iter()
                 .any(|it| it.label == *label && it.values[it.position].1 == *value),
             Claim::ChangeFailed(error) => world.operator_errors().last() == Some(error),
-            Claim::Moved { moved, keys } => {
-                matches!(self.diagram(View::Ring, 0), Diagram::Ring(it) if (it.moved_keys, it.keys) == (*moved, *keys))
-            }
+            Claim::Moved { moved, keys } => self.moved_keys() == Some((*moved, *keys)),
             Claim::ClientFrozen(name, is_frozen) => client(name).frozen == *is_frozen,
             Claim::ClientCut(name, is_cut) => client(name).cut_off == *is_cut,
             Claim::Answered { client, operation, told } => {
@@ -93,12 +91,12 @@ impl<'a> Moment<'a> {
             Claim::Suspects(nodes) => self.suspects() == *nodes,
             Claim::Withheld(node, writes) => world.causal_held(*node) as u64 == *writes,
             Claim::Lookup { node, key, in_memory, found, in_vain, tables } => {
-                let levels = world.node(*node).unwrap().store().view().levels;
-                levels.iter().map(|it| it.tables.len() as u64).sum::<u64>() == *tables
-                    && found + in_vain <= *tables
+                self.lookup(*node, key) == (*in_memory, *found, *in_vain, *tables)
                     && (*in_memory || *found > 0) == world.object(*node, key.as_bytes()).is_some()
             }
-            Claim::Tally(tally) => self.adds_up(tally),
+            Claim::Tally(tally) => {
+                tallies::adds_up(world, tally, &|node, key| self.stored(node, key))
+            }
             Claim::Broken(violation) => self.is_broken(violation),
         }
     }
@@ -107,12 +105,54 @@ impl<'a> Moment<'a> {
         let Self { world, picture, .. } = self;
         (0..world.nodes()).all(|node| {
             let said = groups.iter().find(|it| it.0.contains(&node)).map_or(&[][..], |it| &it.1);
-            said.len() == picture.servers[usize::from(node)].chips.len()
+            let drawn = picture.servers[usize::from(node)].chips.len();
+            said.len() == if world.is_up(node) { drawn } else { 0 }
                 && self
                     .stored(node, &self.key)
                     .iter()
                     .all(|value| said.iter().any(|it| is_short_for(it, value)))
         })
+    }
+
+    /// Whether the memtable has a key, and how many tables have it, let it pass in vain, and exist.
+    fn lookup(&self, node: u16, key: &str) -> (bool, u64, u64, u64) {
+        let (running, disk) = (self.world.node(node).unwrap(), self.world.disk(node).unwrap());
+        let (store, key) =
+            (running.store(), running.store_key(self.keyspace, key.as_bytes()).unwrap());
+        let probes = disk.inspect(|disk| store.probe(&key, disk));
+        let passing = probes.iter().filter(|it| {
+            it.in_range
+                && it.positions.iter().all(|bit| it.bits[*bit as usize / 8] & (1 << (bit % 8)) != 0)
+        });
+        let found = probes.iter().filter(|it| it.has_key).count() as u64;
+        let tables = store.view().levels.iter().map(|it| it.tables.len() as u64).sum();
+        (store.is_in_memory(&key), found, passing.count() as u64 - found, tables)
+    }
+
+    /// How many of the keys on the running servers have other owners than before the latest change, and all keys.
+    fn moved_keys(&self) -> Option<(u64, u64)> {
+        let mut run = self.world.run();
+        let is_change = |it: &Action| match it {
+            Action::Set { changes, .. } => changes.iter().any(|it| it.0 == Setting::Replicas),
+            _ => matches!(it, Action::Add | Action::Remove { .. } | Action::Reshard { .. }),
+        };
+        let change = run.actions.iter().rposition(|it| is_change(&it.action))?;
+        let mut keys: Vec<_> = (run.actions.iter())
+            .filter_map(|it| match &it.action {
+                Action::Client { operation, .. } => Some(String::from_utf8_lossy(operation.key())),
+                _ => None,
+            })
+            .map(String::from)
+            .collect();
+        keys.sort();
+        keys.dedup();
+        keys.retain(|key| !self.nodes(|node| !self.stored(node, key).is_empty()).is_empty());
+        run.until = run.actions[change].at;
+        run.actions.truncate(change);
+        let before = World::replay(&run).ok()?;
+        let owners = |world: &World, key: &String| world.replicas(self.keyspace, key.as_bytes());
+        let moved = keys.iter().filter(|key| owners(&before, key) != owners(self.world, key));
+        Some((moved.count() as u64, keys.len() as u64))
     }
 
     fn suspects(&self) -> Vec<u16> {
@@ -197,57 +237,6 @@ impl<'a> Moment<'a> {
         }
     }
 
-    fn adds_up(&self, tally: &Tally) -> bool {
-        let everywhere = |key: &str| {
-            (0..self.world.nodes()).flat_map(|node| self.stored(node, key)).collect::<Vec<_>>()
-        };
-        let ended = |word| {
-            self.world
-                .operations()
-                .filter(move |it| it.operation.value().is_some() && answer(it) == word)
-        };
-        let lists = |list: &str, item: &str| list.split(',').any(|it| it == item);
-        match tally {
-            Tally::Sum { keys, found, expected } => {
-                let add = |sums: Vec<i64>, key: &String| {
-                    let mut numbers: Vec<i64> =
-                        everywhere(key).iter().filter_map(|it| it.parse().ok()).collect();
-                    numbers.extend(numbers.is_empty().then_some(if keys.len() > 1 {
-                        100
-                    } else {
-                        0
-                    }));
-                    sums.iter().flat_map(|sum| numbers.iter().map(move |it| sum + it)).collect()
-                };
-                let saved = ended("saved").filter(|it| it.client.is_some()).count() as i64;
-                keys.iter().fold(vec![0], add).contains(found)
-                    && (keys.len() > 1 || expected <= found || *expected <= saved)
-            }
-            Tally::Cart { key, saved, found } => {
-                let is_saved = |item: &String| {
-                    ended("saved").any(|it| {
-                        lists(&String::from_utf8_lossy(it.operation.value().unwrap()), item)
-                    })
-                };
-                let held = saved
-                    .iter()
-                    .filter(|item| everywhere(key).iter().any(|list| lists(list, item)));
-                saved.iter().all(is_saved) && held.count() as u64 == *found
-            }
-            Tally::Lock { holders, accepted, refused } => {
-                let on_file = |word| {
-                    ended(word).filter(|it| it.operation.key() == &b"file"[..]).count() as u64
-                };
-                let granted =
-                    ended("saved").filter(|it| it.operation.key() == &b"lock"[..]).count() as u64;
-                *holders <= granted
-                    && (*accepted == 0 || *accepted < on_file("saved"))
-                    && (*refused == 0 || granted > 1)
-            }
-            Tally::Watch { seen, skipped } => seen + skipped <= ended("saved").count() as u64,
-        }
-    }
-
     fn is_broken(&self, violation: &Violation) -> bool {
         let has = |node, event| {
             self.world
@@ -262,11 +251,23 @@ impl<'a> Moment<'a> {
             Violation::TwoLeaders { nodes, term } => {
                 nodes[0] != nodes[1] && nodes.iter().all(|it| has(*it, Event::Elected { term }))
             }
-            Violation::LostCommit { leader, index, term } => {
-                self.replica(leader).is_some_and(|it| {
-                    it.view().role == RaftRole::Leader
-                        && it.log().term(Index(index)).map(|it| it.0) != Some(term)
-                })
+            Violation::UsedTwice { ref key, .. } => {
+                let saved = self.world.operations().filter(|it| answer(it) == "saved");
+                let mut clients: Vec<_> = saved
+                    .filter(|it| it.operation.key() == key)
+                    .filter_map(|it| it.client)
+                    .collect();
+                clients.dedup();
+                clients.len() > 1
+            }
+            Violation::LostCommit { leader, index, term, ref value } => {
+                let is_written =
+                    |it: &String| self.world.operations().any(|op| writes(op, Some(it)));
+                value.as_ref().is_none_or(|it| it == "delete" || is_written(it))
+                    && self.replica(leader).is_some_and(|it| {
+                        it.view().role == RaftRole::Leader
+                            && it.log().term(Index(index)).map(|it| it.0) != Some(term)
+                    })
             }
             Violation::Deposed { rival, leader } => {
                 let reached =
@@ -319,10 +320,6 @@ impl<'a> Moment<'a> {
         self.world
             .node(node)?
             .raft_group(self.world.layout()?.shard_of(self.key.as_bytes())?.group())
-    }
-
-    fn diagram(&self, view: View, node: u16) -> Diagram {
-        self.tape.diagram(&Focus { view, node, peer: None, partition: None, bucket: None })
     }
 
     fn actions(&self) -> impl Iterator<Item = &Action> {

@@ -27,7 +27,7 @@
       <span><b>Raft playground</b> Topple the leader.</span>
     </a>
     <a href="failures/">
-      <div inert><Client client={endOf('old-leader').clients[0]!} hand={undefined} value="" isCrowded /></div>
+      <div inert><Client client={endOf('old-leader').clients[0]!} hand={undefined} shape="short" /></div>
       <span><b>Ten famous failures</b> Repeat them, then cure them.</span>
     </a>
     <a href="book/">

@@ -14,7 +14,7 @@
   const first = untrack(() => missing.replace(/[^\p{L}\p{N}]+/gu, ' ').trim());
   let query = $state(first);
   let form: HTMLFormElement;
-  const topics = $derived(query.trim() ? search(query) : []);
+  const { topics, areGuesses } = $derived(query.trim() ? search(query) : { topics: [], areGuesses: false });
   const close = () => setTimeout(() => (query = ''));
 
   function onsubmit(event: SubmitEvent) {
@@ -37,6 +37,7 @@
   <input type="search" aria-label="Find a topic" placeholder="Find a topic" autocomplete="off" bind:value={query} />
   <div class="results" aria-live="polite" hidden={!query.trim()}>
     {#if missing && query === first}<p>Nothing has the address “{missing}”.</p>{/if}
+    {#if areGuesses && topics.length > 0}<p>No topic matches. These are spelt much alike:</p>{/if}
     {#each topics as { term, title, address } (address)}
       <a href={root + address} onclick={close}><b>{term}</b> {title}</a>
     {:else}

@@ -41,7 +41,10 @@ function playStep(simulation: InstanceType<Core['Simulation']>, step: number): S
   const look = (): Snapshot => {
     const scene = simulation.scene('hidden');
     const [view, node = 0] = scene.text.view ?? [];
-    return { scene, overview: simulation.overview(), diagram: view && simulation.diagram({ view, node }) };
+    const [diagram, twinDiagram] = view
+      ? [simulation.diagram({ view, node }), simulation.twin_diagram({ view, node })]
+      : [];
+    return { scene, overview: simulation.overview(), diagram, twinDiagram };
   };
   simulation.open(step);
   const first = look();
@@ -61,7 +64,9 @@ function playStep(simulation: InstanceType<Core['Simulation']>, step: number): S
 /** A value that has disappeared counts as replaced. */
 function tonesOf(first: Scene, last: Scene): Map<string, Tone> {
   const values = ({ picture }: Scene) =>
-    picture.servers.flatMap(({ chips }) => chips).filter(({ text }) => /^[a-z]{3,}$/.test(text));
+    picture.servers
+      .flatMap(({ chips, state }) => (state === 'down' ? [] : chips))
+      .filter(({ text }) => /^[a-z]{3,}$/.test(text));
   const isAnyUp = last.picture.servers.some(({ owns, state }) => owns && state === 'up');
   const before = values(first).map(({ text, tone }): [string, Tone] => [text, isAnyUp ? 'old' : tone]);
   return new Map([...before, ...values(last).map(({ text, tone }): [string, Tone] => [text, tone])]);

@@ -1,6 +1,8 @@
 /** Tests that a student who knows only a term finds its section. */
 import { readdirSync, readFileSync } from 'node:fs';
+import type { Picture } from 'kv-wasm';
 import { expect, test } from 'vitest';
+import { loadCore, readLessons } from '../../build/core';
 import { anchorOf } from '../state/course';
 import { search, TOPICS } from './search';
 
@@ -28,14 +30,67 @@ test.each([
   ['idempotent', 'retry'],
   ['eventual consistency', 'stale'],
   ['anti entropy', 'merkle'],
+  ['no-op', 'overwritten'],
+  ['not sure', 'timeout'],
+  ['Figure 8', 'overwritten'],
 ])('"%s" leads to %s first', (query, section) => {
-  const [first] = search(query);
+  const [first] = search(query).topics;
   expect(first?.entry?.name ?? first?.title).toBe(section);
 });
 
 test('nothing is found for nothing, or for nonsense', () => {
-  expect(['', ' ', '((', 'zzzzqq'].flatMap(search)).toEqual([]);
+  expect(['', ' ', '((', 'zzzzqq'].flatMap((it) => search(it).topics)).toEqual([]);
 });
+
+test('a topic that the book lacks has no match, however common its words are', () => {
+  for (const query of [
+    'two-phase commit',
+    'byzantine failure',
+    'read uncommitted',
+    'CRDT',
+    'B-tree',
+    'lock free',
+    'hunt',
+  ]) {
+    const { topics, areGuesses } = search(query);
+    expect(areGuesses ? [] : topics, query).toEqual([]);
+  }
+});
+
+test('every word on a stage has a match', async () => {
+  const [core, words] = [await loadCore(), new Set<string>()];
+  for (const [path, script] of readLessons('txt')) {
+    if (/^(settings|challenges)/.test(path)) continue;
+    const simulation = new core.Simulation(script, 0);
+    for (let step = 0; step < simulation.scene('hidden').text.steps; step += 1) {
+      simulation.open(step);
+      simulation.act('go');
+      for (let isPlaying = true; isPlaying; simulation.play(20, Infinity)) {
+        const { picture, text } = simulation.scene('hidden');
+        for (const word of wordsOf(picture, simulation.overview().key)) words.add(word);
+        isPlaying = text.phase === 'playing';
+      }
+    }
+    simulation.free();
+  }
+  expect(words.size).toBeGreaterThan(40);
+  expect([...words].filter((word) => search(word).areGuesses)).toEqual([]);
+});
+
+/** The labels of a picture, without numbers, names, keys and values. */
+function wordsOf({ servers, clients, messages }: Picture, key: string): string[] {
+  const labels = [
+    ...servers.flatMap(({ note, slots, badges }) => [note, slots?.goal ?? '', ...badges]),
+    ...clients.flatMap(({ receipt }) => receipt.map(({ status }) => status)),
+    ...messages.flatMap(({ word: { text, tone } }) => (tone === 'new' || tone === 'old' ? [] : text)),
+  ];
+  const plain = (label: string) =>
+    label
+      .replace(key, '')
+      .replace(/\bn?\d[\d.]*( m?s\b)?|^\w\?$|\?/g, '')
+      .trim();
+  return labels.map(plain).filter(Boolean);
+}
 
 test('each term has a section, and only one', () => {
   expect(TOPICS.filter(({ address }) => address === '')).toEqual([]);

@@ -1,4 +1,4 @@
-/** Finds topics of the book by their terms and titles. */
+/** Finds topics of the book by their terms, and by the words on a stage. */
 import MiniSearch from 'minisearch';
 import { anchorOf, CHAPTERS, ENTRIES, sectionOf, type Entry } from '../state/course';
 import { capitalized } from '../state/format';
@@ -31,27 +31,45 @@ export const TOPICS: Topic[] = [
   ),
 ];
 
+/** What leads to each topic: its term, and the words on a stage that its section explains. */
+const NAMES: [string, Topic][] = [
+  ...TOPICS.map((topic): [string, Topic] => [topic.term, topic]),
+  ...ENTRIES.flatMap((entry) =>
+    entry.words.map((word): [string, Topic] => [word, TOPICS.find((topic) => topic.entry === entry)!]),
+  ),
+];
+
 let index: MiniSearch | undefined;
 
-/** The best topics for what a reader has typed, which may be unfinished or misspelt. */
-export function search(query: string): Topic[] {
-  if (index === undefined) {
-    index = new MiniSearch({
-      fields: ['term', 'title'],
-      processTerm: (word) => word.toLowerCase().replace(/(?<=...)s$/, ''),
-      searchOptions: {
-        prefix: true,
-        fuzzy: 0.25,
-        boost: { term: 4 },
-        boostDocument: (id) => (TOPICS[id]?.entry ? 1 : 1.5),
-      },
-    });
-    index.addAll(TOPICS.map(({ term, title }, id) => ({ id, term, title })));
-  }
-  const [all, any] = (['AND', 'OR'] as const).map((combineWith) => index!.search(query, { combineWith }));
-  const exact = TOPICS.filter(({ term }) => [anchorOf(term), `${anchorOf(term)}s`].includes(anchorOf(query)));
-  const found = [...exact, ...(all!.length > 0 ? all! : any!).map(({ id }) => TOPICS[id]!)];
+/**
+ * The topics that have all words of a query, the last of which may be unfinished. If there are none, it offers those
+ * that are spelt much alike, as guesses.
+ */
+export function search(query: string): { topics: Topic[]; areGuesses: boolean } {
+  index ??= createIndex();
+  const find = (fuzzy: boolean) =>
+    index!
+      .search(query, { fuzzy: (word) => fuzzy && word.length > 3 && (word.length > 5 ? 2 : 1) })
+      .map(({ id }) => NAMES[id]![1]);
+  const same = (name: string) => anchorOf(name).replace(/s$/, '') === anchorOf(query).replace(/s$/, '');
+  const matches = [...NAMES.filter(([name]) => same(name)).map(([, topic]) => topic), ...find(false)];
+  const found = matches.length > 0 ? matches : find(true);
   // A section is listed once, under its best term.
   const isFirst = (topic: Topic, at: number) => found.findIndex(({ title }) => title === topic.title) === at;
-  return found.filter(isFirst).slice(0, RESULTS_MAX);
+  return { topics: found.filter(isFirst).slice(0, RESULTS_MAX), areGuesses: matches.length === 0 };
+}
+
+function createIndex(): MiniSearch {
+  const index = new MiniSearch({
+    fields: ['name'],
+    processTerm: (word) =>
+      /^(a|an|the|is|what|how|n?\d+)$/i.test(word) ? null : word.toLowerCase().replace(/(?<=...)s$/, ''),
+    searchOptions: {
+      combineWith: 'AND',
+      prefix: (_, at, all) => at === all.length - 1,
+      boostDocument: (id) => (id >= TOPICS.length ? 0.3 : TOPICS[id]?.entry ? 1 : 1.5),
+    },
+  });
+  index.addAll(NAMES.map(([name], id) => ({ id, name })));
+  return index;
 }

@@ -52,6 +52,9 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
       state: PROCESSES[live?.playground?.nodes[name] ?? 'running'] ?? (presence === 'silent' ? 'silent' : 'up'),
       owns: starring.includes(index),
       chips: [],
+      proposed: [],
+      term: undefined,
+      slots: undefined,
       note: leaving ? 'leaving' : role,
       badges: badgesOf(moment, index),
       leads: leads > 0,
@@ -63,6 +66,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
     from: place(hop.from),
     to: place(hop.to),
     word: { text: String(index + 1), tone: hop.duration_us === null || hop.refusal ? 'failed' : 'new' },
+    term: undefined,
     progress: 500,
     lost: false,
   }));
@@ -70,15 +74,23 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
   const delayed = live?.playground?.links.filter(({ fault }) => fault.delay_ms > 0) ?? [];
   return {
     servers,
+    has_keys: false,
     clients: request
       ? [
           {
             name: 'you',
             node: place(request.trace.node),
-            told: { text: request.told, tone: request.failed ? 'failed' : 'plain' },
+            receipt: [
+              {
+                text: request.told,
+                status: '',
+                verdict: request.failed ? 'refused' : 'plain',
+                icon: undefined,
+                count: undefined,
+              },
+            ],
             note: duration(request.trace.total_us),
             message: undefined,
-            works: false,
             frozen: false,
             cut_off: false,
           },

@@ -1,10 +1,12 @@
 <script lang="ts">
-  // The diagram beside the stage. In the Lab, it has the controls that set its mechanism in motion.
+  // The diagram beside the stage, with the controls that set its mechanism in motion.
   import type { Diagram, Focus, Scene } from 'kv-wasm';
   import { VIEWS } from '../state/demo';
   import { quoted } from '../state/format';
   import type { Figure } from '../figure/state.svelte';
+  import Bloom from './Bloom.svelte';
   import Gossip from './Gossip.svelte';
+  import Leases from './Leases.svelte';
   import Merkle from './Merkle.svelte';
   import RaftLog from './RaftLog.svelte';
   import Ring from './Ring.svelte';
@@ -12,13 +14,20 @@
   import Storage from './Storage.svelte';
   import Versions from './Versions.svelte';
 
-  const { figure, scene, diagram }: { figure: Figure; scene: Scene; diagram: Diagram } = $props();
+  interface Props {
+    figure: Figure;
+    scene: Scene;
+    diagram: Diagram;
+    isTwin?: boolean;
+  }
+  const { figure, scene, diagram, isTwin = false }: Props = $props();
   const run = $derived(figure.run);
 
   // These change with every frame, but their texts do not.
   const serverNames = $derived(scene.picture.servers.map(({ name }) => name).join('\n'));
   const clientNames = $derived(scene.picture.clients.map(({ name }) => name).join('\n'));
   const names = $derived(serverNames.split('\n'));
+  const clients = $derived(clientNames ? clientNames.split('\n') : []);
   const key = $derived(run.overview?.key ?? '');
   const keyspace = $derived(run.overview?.keyspace ?? 'eventual');
   const isOfOneNode = $derived(
@@ -44,27 +53,26 @@
   </select>
 {/snippet}
 
-<section aria-label={VIEWS[diagram.kind]}>
+<section class="diagram {diagram.kind}" aria-label="{VIEWS[diagram.kind]}{isTwin ? ' of the twin' : ''}">
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
-  <div class="drawing scrolls" tabindex="0" role="group" aria-label="Diagram">
+  <div class="drawing" tabindex="0" role="group" aria-label={isTwin ? 'The same for the twin' : 'Diagram'}>
     {#if diagram.kind === 'log'}
-      <RaftLog log={diagram.data} {names} {keyspace} />
+      <RaftLog log={diagram.data} {names} {keyspace} hasLegend={!scene.twin} />
     {:else if diagram.kind === 'space_time'}
-      <SpaceTime
-        diagram={diagram.data}
-        {names}
-        clients={clientNames ? clientNames.split('\n') : []}
-        title={figure.heading} />
+      <SpaceTime diagram={diagram.data} {names} {clients} title={figure.heading} />
     {:else if diagram.kind === 'versions'}
       <Versions versions={diagram.data} />
+    {:else if diagram.kind === 'storage' && scene.text.filters}
+      <Bloom tables={diagram.data.tables} {key} look={(key) => figure.give(`show ${keyspace} ${quoted(key)}`)} />
     {:else if diagram.kind === 'storage'}
-      <Storage
-        storage={diagram.data}
-        name={names[diagram.data.node] ?? ''}
-        {key}
-        showsFilter={figure.hasDrawer || scene.text.filters} />
+      <Storage storage={diagram.data} name={names[diagram.data.node] ?? ''} {key} showsFilter={figure.hasDrawer} />
     {:else if diagram.kind === 'ring'}
-      <Ring ring={diagram.data} {names} {key} {keyspace} />
+      <Ring
+        ring={diagram.data}
+        {names}
+        {key}
+        {keyspace}
+        add={figure.game || (keyspace !== 'eventual' && !figure.hasDrawer) ? undefined : () => figure.give('add')} />
     {:else if diagram.kind === 'merkle' && keyspace !== 'eventual'}
       <p>Merkle trees compare only eventual keys, and this key is {keyspace}.</p>
     {:else if diagram.kind === 'merkle'}
@@ -72,56 +80,71 @@
         trees={diagram.data}
         {names}
         open={(part) => focus({ node: run.part.node, peer: diagram.data.nodes[1], ...part })} />
+    {:else if diagram.kind === 'leases'}
+      <Leases leases={diagram.data} {clients} />
     {:else}
-      <Gossip gossip={diagram.data} {names} />
+      <Gossip gossip={diagram.data} {names} followed={run.part.peer} follow={(peer) => focus({ ...run.part, peer })} />
     {/if}
   </div>
-  <div class="controls">
-    {#if isOfOneNode && names.length > (diagram.kind === 'merkle' ? 2 : 1)}{@render chooser(
-        'Node',
-        [...names.keys()],
-        run.part.node,
-        (node) => focus({ node }),
-      )}{/if}
-    {#if diagram.kind === 'merkle' && diagram.data.peers.length > 1}
-      {@render chooser('Compared with', diagram.data.peers, diagram.data.nodes[1], (peer) =>
-        focus({ node: run.part.node, peer }),
-      )}
-    {/if}
-    {#if figure.hasDrawer && diagram.kind === 'storage'}
-      {@render button('Save 250 keys', `load ${names[diagram.data.node]} 250`)}
-    {:else if figure.hasDrawer && diagram.kind === 'ring'}
-      {@const { members, arcs } = diagram.data}
-      {@render button('Add a server', 'add')}
-      {#if members.length > 1}{@render button('Remove a server', `dismiss ${names[members.at(-1)!]}`)}{/if}
-      {#if members.length > 3}<button class="plain-button" onclick={() => reshard(arcs.length, members.length)}>
-          Reshard
-        </button>{/if}
-      {@render button('Save 250 keys', 'load any 250')}
-    {/if}
-  </div>
+  {#if !isTwin}
+    <div class="controls">
+      {#if isOfOneNode && names.length > (diagram.kind === 'merkle' ? 2 : 1)}{@render chooser(
+          'Node',
+          [...names.keys()],
+          run.part.node,
+          (node) => focus({ node }),
+        )}{/if}
+      {#if diagram.kind === 'merkle' && diagram.data.peers.length > 1}
+        {@render chooser('Compared with', diagram.data.peers, diagram.data.nodes[1], (peer) =>
+          focus({ node: run.part.node, peer }),
+        )}
+      {/if}
+      {#if diagram.kind === 'storage' && !scene.text.filters && !figure.game}
+        {@render button('Fill the memtable', `load ${names[diagram.data.node]} 40 bytes=2000`)}
+      {:else if figure.hasDrawer && diagram.kind === 'ring'}
+        {@const { members, arcs } = diagram.data}
+        {#if members.length > 1}{@render button('Remove a server', `dismiss ${names[members.at(-1)!]}`)}{/if}
+        {#if members.length > 3}<button class="plain-button" onclick={() => reshard(arcs.length, members.length)}>
+            Reshard
+          </button>{/if}
+        {@render button('Save 250 keys', 'load any 250')}
+      {/if}
+    </div>
+  {/if}
 </section>
 
 <style>
   section {
     display: flex;
-    flex: 1;
+    flex: 1 0 auto;
     flex-direction: column;
     justify-content: center;
-    gap: 6px;
-    min-height: 0;
-    padding-top: 4px;
+    gap: 4px;
+    min-width: 0;
     font-size: var(--small);
+    line-height: 1.25;
+    container: diagram / inline-size;
+  }
+  /* Beside a ring of servers, it takes only what it needs. */
+  :global(.stage:not(.outline)) + section {
+    flex-grow: 0;
   }
   .drawing {
     display: flex;
-    flex: 1;
+    flex: 1 0 auto;
     flex-direction: column;
     justify-content: safe center;
-    gap: 0.7em;
-    min-height: 0;
-    overflow: auto;
+    gap: 0.6em;
     outline-offset: -3px;
+  }
+  /* These grow without a limit, and scroll. */
+  .space_time .drawing,
+  :global(.drawn) :is(.storage, .gossip, .versions) .drawing,
+  :global(.embed) .drawing {
+    flex-basis: 0;
+    min-height: calc(16 * var(--least-em));
+    overflow: auto;
+    contain: size;
   }
   .drawing :global(p) {
     color: var(--soft);
@@ -134,14 +157,11 @@
     justify-content: center;
     gap: 4px 6px;
   }
-  @container (max-width: 620px) {
-    section {
-      gap: 2px;
-      font-size: 12px;
-      line-height: 1.25;
-    }
-    .drawing {
+  @container diagram (width < 480px) {
+    .drawing,
+    .controls {
       gap: 0.3em;
+      font-size: 12px;
     }
   }
 </style>

@@ -1,108 +1,158 @@
 <script lang="ts">
-  // The gossip tables: the latest heartbeat that each node has of each other one, and the timer that it has reset.
+  // How the heartbeats of one server spread: which of them each server knows, and the timer that they reset.
+  import Heart from '@lucide/svelte/icons/heart';
   import type { Gossip, Heartbeat } from 'kv-wasm';
 
-  const { gossip, names }: { gossip: Gossip; names: string[] } = $props();
+  interface Props {
+    gossip: Gossip;
+    names: string[];
+    /** The server whose heartbeats are shown; by default, the last one. */
+    followed: number | undefined;
+    follow: (node: number) => void;
+  }
+  const { gossip, names, followed, follow }: Props = $props();
+
+  /** How many of the latest heartbeats are shown. */
+  const BEATS = 6;
   const observers = $derived(gossip.tables.map(([node]) => node));
-  const single = $derived(names.length > 9 ? gossip.tables[0] : undefined);
+  const subject = $derived(observers.find((it) => it === followed) ?? observers.at(-1)!);
+  const known = (node: number) => gossip.tables.find(([it]) => it === node)?.[1].find((it) => it.node === subject);
+  const newest = $derived(Math.max(BEATS, ...observers.map((node) => known(node)?.count ?? 0)));
+  const beats = $derived(Array.from({ length: BEATS }, (_, index) => newest - BEATS + 1 + index));
+  /** In tenths, so that a large table changes seldom. */
+  const silence = ({ silence_ms: [silent, allowed] }: Heartbeat, steps: number) =>
+    allowed && Math.min(steps, Math.floor((steps * silent) / allowed)) / steps;
 </script>
 
-{#snippet cell({ count, silence_ms: [silent, allowed], suspected }: Heartbeat, name = '')}
-  <div class:suspected class:own={allowed === 0} title={suspected ? 'suspected' : undefined}>
-    {#if name}<small>{name}</small>{/if}
-    {count}{suspected ? ' ✕' : ''}
-    {#if allowed > 0}<i style:scale="{Math.min(1, silent / allowed)} 1"></i>{/if}
-  </div>
-{/snippet}
-
-{#if single}
+{#if names.length > 9}
   <div class="many">
-    {#each single[1] as row (row.node)}{@render cell(row, names[row.node])}{/each}
+    {#each gossip.tables[0]?.[1] ?? [] as row (row.node)}
+      <span
+        class:suspected={row.suspected}
+        title={row.suspected ? 'suspected' : undefined}
+        style:--silence={silence(row, 4)}>
+        {names[row.node]}{row.suspected ? ' ✕' : ''}
+      </span>
+    {/each}
   </div>
+  <p>A cell fills while its server is silent. When it is full, that server is suspected.</p>
 {:else}
+  <div class="follow" role="group" aria-label="Whose heartbeats">
+    Heartbeats of
+    {#each observers as node (node)}
+      <button
+        class="plain-button"
+        aria-label="Follow {names[node]}"
+        aria-pressed={node === subject}
+        onclick={() => follow(node)}>
+        {names[node]}
+      </button>
+    {/each}
+  </div>
   <table>
     <thead>
       <tr>
-        <th scope="col">of</th>{#each observers as node (node)}<th scope="col">{names[node]}</th>{/each}
+        <td></td>{#each beats as beat, index (index)}<th scope="col">{beat}</th>{/each}<th scope="col">silence</th>
       </tr>
     </thead>
     <tbody>
-      {#each gossip.tables as [observer, rows] (observer)}
-        <tr>
-          <th scope="row">{names[observer]} has</th>
-          {#each rows.length > 0 ? observers : [] as node (node)}
-            {@const row = rows.find((it) => it.node === node)}
-            <td>
-              {#if row}{@render cell(row)}{/if}
+      {#each [subject, ...observers.filter((it) => it !== subject)] as node (node)}
+        {@const row = known(node)}
+        <tr class:own={node === subject}>
+          <th scope="row">{names[node]} {node === subject ? 'sent' : 'has'}</th>
+          {#if row}
+            {#each beats as beat, index (index)}<td class:known={beat <= row.count}><Heart /></td>{/each}
+            <td class="timer">
+              {#if row.suspected}<b title="suspected">suspected</b>
+              {:else if node !== subject}<div><i style:scale="{silence(row, 40)} 1"></i></div>{/if}
             </td>
-          {:else}
-            <td class="down" colspan={observers.length}>no power</td>
-          {/each}
+          {:else}<td class="down" colspan={BEATS + 1}>no power</td>{/if}
         </tr>
       {/each}
     </tbody>
   </table>
 {/if}
-<p>A higher heartbeat resets the bar. When the bar is full, that server is suspected.</p>
 
 <style>
-  table {
-    width: 100%;
-    max-width: 34em;
-    margin: 0 auto;
-    border-spacing: 4px;
-    table-layout: fixed;
+  .follow {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    justify-content: center;
+    gap: 3px;
+    color: var(--soft);
+    button {
+      padding: 0.25em 0.5em;
+    }
   }
-  th {
-    font-weight: 620;
+  table {
+    width: min(100%, 30em);
+    margin-inline: auto;
+    table-layout: fixed;
+    text-align: center;
     white-space: nowrap;
   }
-  th:first-child {
-    width: 3.6em;
-    color: var(--soft);
-    text-align: right;
+  thead {
+    color: var(--muted);
+    font-variant-numeric: tabular-nums;
+    th {
+      font-weight: 450;
+    }
+    td {
+      width: 4.4em;
+    }
+    th:last-child {
+      width: 6em;
+    }
   }
-  .many {
-    display: grid;
-    grid-template-columns: repeat(auto-fill, minmax(3.3em, 1fr));
-    gap: 3px;
-    font-size: 0.85em;
-    line-height: 1.1;
+  tbody th {
+    font-weight: 620;
+    text-align: left;
+  }
+  td :global(svg) {
+    width: clamp(16px, 4.4cqw, 28px);
+    height: clamp(16px, 4.4cqw, 28px);
+    stroke: var(--cable);
+    vertical-align: middle;
+  }
+  .known :global(svg) {
+    fill: var(--new);
+    stroke: var(--new);
+  }
+  .own .known :global(svg) {
+    fill: var(--term-ink);
+    stroke: var(--term-ink);
   }
   .down {
     color: var(--muted);
-    text-align: center;
   }
-  td > div,
-  .many > div {
-    position: relative;
-    padding: 0.3em 0 0.55em;
+  .timer div {
+    height: 0.6em;
     overflow: hidden;
-    border: 1px solid var(--line);
-    border-radius: 0.45em;
-    background: var(--card);
-    font-variant-numeric: tabular-nums;
-    text-align: center;
-    white-space: nowrap;
+    border-radius: 1em;
+    background: var(--line);
   }
-  div.own {
-    background: var(--new-soft);
-    font-weight: 680;
+  i {
+    display: block;
+    height: 100%;
+    background: var(--old);
+    transform-origin: left;
   }
-  div.suspected {
-    background: var(--old-soft);
+  b,
+  .suspected {
     color: var(--old);
     font-weight: 680;
   }
-  small {
-    display: block;
-    color: var(--soft);
-  }
-  i {
-    position: absolute;
-    inset: auto 0 0;
-    height: 0.3em;
-    background: currentColor;
-    transform-origin: left;
+  .many {
+    display: grid;
+    grid-template-columns: repeat(auto-fill, minmax(3.8em, 1fr));
+    gap: 3px;
+    font-size: 11px;
+    text-align: center;
+    span {
+      padding-block: 0.4em;
+      background: linear-gradient(var(--old-soft) 0 0) left / calc(100% * var(--silence)) no-repeat var(--field);
+      white-space: nowrap;
+    }
   }
 </style>

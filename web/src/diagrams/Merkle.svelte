@@ -1,7 +1,6 @@
 <script lang="ts">
   // The Merkle trees of two nodes, side by side. Both are open along the same path, and a click opens another.
   import type { Focus, Merkle } from 'kv-wasm';
-  import { pressable } from './pressable';
 
   interface Props {
     trees: Merkle;
@@ -11,20 +10,15 @@
   const { trees, names, open }: Props = $props();
 
   const LEVELS = ['partition', 'bucket'];
-  /** The width of a tree, and the distance between two branches and between two levels. */
-  const [TREE, STEP, DROP] = [250, 48, 72];
-
-  const x = (depth: number, place: number) => (place - ((trees.levels[depth]?.branches.length ?? 1) - 1) / 2) * STEP;
+  /** The middle of a branch, in percent of the tree's width. */
+  const x = (depth: number, place: number) => 50 + 20 * (place - (trees.levels[depth]!.branches.length - 1) / 2);
   /** Where the open branch of a level is; the root is above the first. */
-  const parent = (depth: number) => {
+  function parent(depth: number): number {
     const level = trees.levels[depth];
-    return level
-      ? x(
-          depth,
-          level.branches.findIndex(([number]) => number === level.open),
-        )
-      : 0;
-  };
+    const place = level?.branches.findIndex(([number]) => number === level.open);
+    return place === undefined ? 50 : x(depth, place);
+  }
+  const twig = (from: number, to: number) => `M${from} 0C${from} 6 ${to} 4 ${to} 10`;
   const summary = $derived(
     trees.levels.map(({ count: [all, different] }, depth) => `${different || 'none'} of ${all} ${LEVELS[depth]}s`),
   );
@@ -33,93 +27,119 @@
 {#if trees.levels.length === 0}
   <p>{names[trees.nodes[0]]} or all nodes that share keys with it are down.</p>
 {:else}
-  <svg
-    viewBox="0 0 {2 * TREE + 10} {2 * DROP + 78 + 19 * Math.max(trees.keys.length, 1)}"
-    role="group"
-    aria-label="Two Merkle trees">
+  <div class="trees" role="group" aria-label="Two Merkle trees">
     {#each trees.nodes as node, side (side)}
-      <g transform="translate({TREE / 2 + side * (TREE + 10)} 14)">
-        <text class="name">{names[node]}</text>
+      <div class="tree">
+        <b class="root">{names[node]}</b>
         {#each trees.levels as level, depth (depth)}
-          {#each level.branches as [number, ...hashes], place (number)}
-            {@const differs = hashes[0] !== hashes[1]}
-            {@const label = `${LEVELS[depth]} ${number} of ${names[node]}, ${differs ? 'different' : 'equal'}`}
-            {@const part = depth === 0 ? { partition: number } : { partition: trees.levels[0]!.open, bucket: number }}
-            {@const [left, top] = [x(depth, place), DROP * (depth + 1)]}
-            <g class:differs class:open={number === level.open}>
+          <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">
+            {#each level.branches as [number, own, other], place (number)}
               <path
-                d="M{parent(depth - 1)} {top - DROP + (depth ? 18 : 12)}C{parent(depth - 1)} {top - 30} {left} {top
-                  - 42} {left} {top - 18}" />
-              <rect
-                x={left - 22}
-                y={top - 18}
-                width="44"
-                height="36"
-                rx="7"
-                {...pressable(label, 'Open', () => open(part))} />
-              <text class="number" x={left} y={top - 8}>{number}</text>
-              <text x={left} y={top + 7}>{hashes[side]}</text>
-            </g>
-          {/each}
+                class:differs={own !== other}
+                class:open={number === level.open}
+                d={twig(parent(depth - 1), x(depth, place))} />
+            {/each}
+          </svg>
+          <div class="level">
+            {#each level.branches as [number, ...hashes] (number)}
+              {@const differs = hashes[0] !== hashes[1]}
+              <button
+                class:differs
+                class:open={number === level.open}
+                aria-label="{LEVELS[depth]} {number} of {names[node]}, {differs ? 'different' : 'equal'}. Open"
+                onclick={() =>
+                  open(depth === 0 ? { partition: number } : { partition: trees.levels[0]!.open, bucket: number })}>
+                <b>{differs ? '≠' : '='}</b>{hashes[side]}
+              </button>
+            {/each}
+          </div>
         {/each}
-        <path d="M{parent(1)} {2 * DROP + 18}C{parent(1)} {2 * DROP + 38} 0 {2 * DROP + 28} 0 {2 * DROP + 46}" />
-        {#each trees.keys as [key, ...values], row (row)}
-          <text class:differs={values[0] !== values[1]} y={2 * DROP + 58 + 19 * row}>
-            {key}: {values[side] || 'nothing'}
-          </text>
-        {:else}
-          <text class="number" y={2 * DROP + 58}>no keys</text>
-        {/each}
-      </g>
+        <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">
+          <path
+            class="open"
+            class:differs={trees.keys.some(([, own, other]) => own !== other)}
+            d={twig(parent(1), 50)} />
+        </svg>
+        <ul>
+          {#each trees.keys as [key, ...values], row (row)}
+            <li class:differs={values[0] !== values[1]}>
+              {values[0] === values[1] ? '' : '≠'}
+              {key}: {values[side] || 'nothing'}
+            </li>
+          {:else}<li>no keys</li>{/each}
+        </ul>
+      </div>
     {/each}
-  </svg>
+  </div>
   <p>Hashes that differ now: {summary[0]}, and {summary[1]} in partition {trees.levels[0]?.open}.</p>
 {/if}
 
 <style>
+  .trees {
+    display: grid;
+    grid-template-columns: repeat(2, minmax(0, 22em));
+    justify-content: center;
+    gap: 0.6em;
+    font-size: clamp(11px, 2.5cqw, 16px);
+    text-align: center;
+  }
+  .root {
+    display: inline-block;
+    padding: 0.2em 0.9em;
+    border-radius: 0.5em;
+    background: var(--slate);
+    color: #fff;
+    font-size: 1.15em;
+  }
   svg {
-    flex: 0 1 auto;
-    min-height: 120px;
-    max-height: 420px;
-    font-size: 14px;
-    font-weight: 560;
-    text-anchor: middle;
-  }
-  text {
-    fill: var(--ink);
-    dominant-baseline: central;
-    pointer-events: none;
-  }
-  .name {
-    font-size: 18px;
-    font-weight: 680;
-  }
-  .number {
-    fill: var(--soft);
-    font-size: 11px;
-    font-weight: 450;
+    display: block;
+    width: 100%;
+    height: 2em;
   }
   path {
     fill: none;
-    stroke: var(--wire);
+    stroke: var(--cable);
+    stroke-width: 1.5;
+    vector-effect: non-scaling-stroke;
   }
-  rect {
-    fill: var(--card);
-    stroke: var(--wire);
-    cursor: pointer;
-  }
-  .open :is(rect, path) {
+  path.open {
     stroke: var(--ink);
     stroke-width: 2.5;
   }
-  .differs :is(rect, path) {
+  path.differs {
     stroke: var(--old);
   }
-  .differs rect {
-    fill: var(--old-soft);
+  .level {
+    display: flex;
+    justify-content: center;
   }
-  .differs text,
-  text.differs {
-    fill: var(--old);
+  button {
+    display: grid;
+    width: 19%;
+    margin-inline: 0.5%;
+    padding-block: 0.1em;
+    border: 1.5px solid var(--line);
+    border-radius: 0.5em;
+    color: var(--soft);
+    text-align: center;
+  }
+  button:hover,
+  button.open {
+    border-color: var(--ink);
+  }
+  ul {
+    min-height: 5.6em;
+    padding: 0.2em;
+    border-radius: 0.6em;
+    background: var(--field);
+    color: var(--soft);
+    text-align: center;
+  }
+  :is(button, li).differs {
+    border-color: var(--old);
+    border-radius: 0.5em;
+    background: var(--old-soft);
+    color: var(--old);
+    font-weight: 640;
   }
 </style>

@@ -1,11 +1,17 @@
 <script lang="ts">
   // The Raft log of a shard, drawn as in the Raft paper: a row of cells for each replica, coloured by term.
+  import Crown from '@lucide/svelte/icons/crown';
   import type { LogRow, RaftLog } from 'kv-wasm';
+  import { termClass } from '../stage/scenery';
 
-  const { log, names, keyspace }: { log: RaftLog; names: string[]; keyspace: string } = $props();
+  interface Props {
+    log: RaftLog;
+    names: string[];
+    keyspace: string;
+    hasLegend: boolean;
+  }
+  const { log, names, keyspace, hasLegend }: Props = $props();
 
-  /** How many colours the terms take turns with. */
-  const COLOURS = 6;
   /** The fewest columns, so that cells keep their size while a log is short. */
   const COLUMNS_MIN = 4;
 
@@ -15,7 +21,8 @@
   const indices = $derived(Array.from({ length: columns }, (_, offset) => log.first + offset));
   const folded = $derived(log.first - 1);
   const has = (label: string) => cells.some((cell) => cell.label === label && !cell.matters);
-  const colour = (term: number) => `colour-${term % COLOURS}`;
+  const short = (label: string) => (label.length > 7 ? `${label.slice(0, 5)}…` : label);
+  const isLost = (label: string | undefined) => label !== undefined && log.lost.includes(label);
   /** An index among the folded entries is marked at their cell. */
   const isAt = (mark: number | undefined, index: number) => mark !== undefined && Math.max(mark, folded) === index;
 </script>
@@ -31,7 +38,7 @@
 {#if log.rows.length === 0}
   <p>{keyspace === 'causal' ? 'A causal' : 'An eventual'} key has no leader and no Raft log. Only strong keys do.</p>
 {:else}
-  <table class:tall={log.rows.length > 3} style:max-width="{11 + 5.5 * columns}em">
+  <table class:few={columns <= 5} style:max-width="{9 + 6 * columns}em">
     <thead>
       <tr>
         <th scope="col" class="who">index</th>
@@ -44,10 +51,10 @@
     <tbody>
       {#each log.rows as row (row.node)}
         <tr>
-          <th scope="row" class:leads={row.role === 'leader'}>
+          <th scope="row" class={termClass(row.term)} class:off={row.term === undefined} title={row.role}>
             <b>{names[row.node]}</b>
-            {#if row.term !== undefined}<span class="term {colour(row.term)}">term {row.term}</span>{/if}
-            <small>{row.role}</small>
+            {#if row.role === 'leader'}<Crown role="img" aria-label="leader" />{/if}
+            <small>{row.term === undefined ? row.role : `term ${row.term}`}</small>
           </th>
           {#if folded > 0}
             <td>
@@ -63,18 +70,20 @@
             <td>
               {#if cell}
                 <div
-                  class={colour(cell.term)}
+                  class={termClass(cell.term)}
                   class:open={!cell.committed}
+                  class:replaces={cell.replaced}
+                  class:lost={isLost(cell.label) || isLost(cell.replaced)}
                   title={cell.committed ? 'committed' : 'not committed'}>
+                  {#if cell.replaced}<del>{short(cell.replaced)}{isLost(cell.replaced) ? ' lost' : ''}</del>{/if}
                   <span>
-                    {#if cell.replaced}<del class="label">{cell.replaced}</del>{/if}
                     <strong><span class="unseen">term&nbsp;</span>{cell.term}</strong>
+                    <span class:matters={cell.matters}>{short(cell.label)}</span>
                   </span>
-                  <span class="label" class:matters={cell.matters}>{cell.label}</span>
                 </div>
               {:else if index <= row.snapshot}
                 <div class="folded" title="In a snapshot"></div>
-              {:else if index === log.first && row.last > 0 && row.last < index}<small class="end">
+              {:else if index === log.first && row.last > 0 && row.last < folded}<small class="end">
                   ends at {row.last}
                 </small>
               {/if}
@@ -85,30 +94,33 @@
       {/each}
     </tbody>
   </table>
-  <ul aria-label="Legend">
-    <li>Number and colour: term</li>
-    <li><i class="commit"></i> commitIndex</li>
-    {#if log.leader !== undefined && log.rows.length > 1}
-      <li><i class="match"></i> matchIndex and <i class="next"></i> nextIndex at {names[log.leader]}</li>
-    {/if}
-    <li><i class="sample open"></i> not known to be committed</li>
-    <li><i class="sample folded"></i> {log.folds_founding ? 'founding' : 'earlier entries'}</li>
-    {#if has('clock')}<li>clock: the leader’s time, which ends leases</li>{/if}
-  </ul>
+  {#if hasLegend}
+    <ul aria-label="Legend">
+      <li><i class="commit"></i> commitIndex</li>
+      {#if log.leader !== undefined && log.rows.length > 1}
+        <li><i class="match"></i> matchIndex <i class="next"></i> nextIndex</li>
+      {/if}
+      <li><i class="sample open"></i> not committed</li>
+      <li><i class="sample folded"></i> {log.folds_founding ? 'founding' : 'earlier entries'}</li>
+      {#if has('clock')}<li>clock: the leader’s time, which ends leases</li>{/if}
+    </ul>
+  {/if}
 {/if}
 
 <style>
   table {
-    --height: 3.1em;
+    --height: 2.35em;
     width: 100%;
     margin-inline: auto;
     border-spacing: 0;
     table-layout: fixed;
-    line-height: 1.15;
+    font-size: clamp(11px, 2.85cqw, 18px);
+    line-height: 1.05;
     text-align: center;
+    white-space: nowrap;
   }
-  .tall {
-    --height: 2.6em;
+  :global(.outline) table.few {
+    font-size: clamp(11px, min(5.6cqw - 9px, 3.2vh), 26px);
   }
   th {
     color: var(--muted);
@@ -116,81 +128,79 @@
   }
   thead th {
     padding-bottom: 0.3em;
-    white-space: nowrap;
   }
   th:first-child {
+    padding-left: 4px;
     text-align: left;
-    white-space: nowrap;
   }
   tbody th {
-    vertical-align: top;
+    padding-bottom: 0.6em;
+    color: var(--term-ink);
+    :global(svg) {
+      width: 1.15em;
+      height: 1.15em;
+      fill: var(--gold);
+      stroke: #8a6100;
+      stroke-width: 1.4;
+      vertical-align: -0.2em;
+    }
+  }
+  .off {
+    color: var(--muted);
   }
   .who {
-    width: 6.4em;
+    width: 5.2em;
   }
   .narrow {
-    width: 1.8em;
-  }
-  b {
-    color: var(--ink);
-    font-size: 1.1em;
+    width: 1.6em;
   }
   small {
     display: block;
-    color: var(--soft);
-    font-size: 0.85em;
+    font-size: max(11px, 0.86em);
   }
   .end {
+    color: var(--soft);
     line-height: var(--height);
-    white-space: nowrap;
-  }
-  .leads small {
-    color: var(--ink);
-    font-weight: 680;
-  }
-  .term {
-    padding: 0 0.3em;
-    border-radius: 0.3em;
-    background: var(--term);
-    color: var(--ink);
-    font-size: 0.85em;
   }
   td {
     position: relative;
-    height: calc(var(--height) + 0.9em);
-    padding: 0 2px;
+    height: calc(var(--height) + 0.65em);
+    padding: 0 1.5px;
     vertical-align: top;
   }
   div {
     display: grid;
     align-content: center;
     height: var(--height);
-    overflow: hidden;
-    white-space: nowrap;
   }
   div,
   .sample {
-    border: 1.5px solid var(--soft);
-    border-radius: 0.3em;
-    background: var(--term, none);
-    color: var(--ink);
+    border: 1.5px solid var(--term);
+    border-radius: 0.35em;
+    background: var(--term);
+    color: #fff;
   }
-  strong {
-    font-size: 1.25em;
-    line-height: 1;
+  table:not(.few) div:not(.replaces) strong {
+    display: block;
   }
-  .label {
-    font-size: min(0.85em, 2.6cqw);
+  table:not(.few) .replaces span span:last-child {
+    display: none;
   }
   .matters {
     font-weight: 680;
   }
   .open {
-    border: 2px dashed var(--ink);
-    background-clip: padding-box;
+    border: 1.5px dashed var(--term-ink);
+    background: var(--term-soft);
+    color: var(--term-ink);
+  }
+  .lost {
+    border: 1.5px solid var(--harm-fill);
+    background: var(--harm-fill);
+    color: #fff;
   }
   .folded {
-    border-color: var(--wire);
+    border-color: var(--cable);
     background: repeating-linear-gradient(135deg, var(--line) 0 3px, transparent 3px 6px);
   }
   .unseen {
@@ -199,28 +209,27 @@
   }
   i {
     display: inline-block;
-    width: 0.6em;
-    height: 0.6em;
+    width: 0.5em;
+    height: 0.5em;
     background: var(--ink);
   }
   .commit {
-    width: 4px;
+    width: 3px;
     height: 1em;
     border-radius: 2px;
     vertical-align: -0.15em;
   }
   td .commit {
     position: absolute;
-    z-index: 1;
     top: -3px;
-    right: -2px;
+    right: -1.5px;
     height: calc(var(--height) + 6px);
   }
   .match {
     border-radius: 50%;
   }
   .next {
-    width: 0.7em;
+    width: 0.65em;
     clip-path: polygon(50% 0, 100% 100%, 0 100%);
   }
   .progress {
@@ -235,64 +244,12 @@
     height: 1em;
     vertical-align: -0.15em;
   }
-  .sample.open {
-    border-width: 1.5px;
-  }
   ul {
     display: flex;
     flex-wrap: wrap;
     justify-content: center;
-    column-gap: 1.1em;
+    column-gap: 0.8em;
     color: var(--soft);
-    font-size: 0.88em;
-  }
-  .colour-0 {
-    --term: light-dark(#a9e4e0, #14565a);
-  }
-  .colour-1 {
-    --term: light-dark(#ffd0a8, #74401a);
-  }
-  .colour-2 {
-    --term: light-dark(#c4e5b0, #2c5a24);
-  }
-  .colour-3 {
-    --term: light-dark(#dcc9f7, #553c8c);
-  }
-  .colour-4 {
-    --term: light-dark(#fbe680, #6b5900);
-  }
-  .colour-5 {
-    --term: light-dark(#b3d4fb, #1f4c8a);
-  }
-  @container (max-width: 620px) {
-    table {
-      --height: 2.3em;
-    }
-    /* Five rows fit only with one line each. */
-    .tall {
-      --height: 1.5em;
-      font-size: 11px;
-    }
-    .tall .who {
-      width: 10.6em;
-    }
-    .tall small {
-      display: inline;
-    }
-    .tall div {
-      display: flex;
-      align-items: center;
-      justify-content: safe center;
-      gap: 0.25em;
-    }
-    td {
-      height: calc(var(--height) + 0.65em);
-    }
-    strong {
-      font-size: 1.05em;
-    }
-    ul {
-      column-gap: 0.7em;
-    }
+    font-size: max(11px, 0.88em);
   }
 </style>

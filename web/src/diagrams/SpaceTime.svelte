@@ -17,19 +17,18 @@
   const HEAD = 24;
 
   let svg: SVGSVGElement | undefined = $state();
-  let scroller: HTMLElement | undefined = $state();
   const layout = $derived(layOut(diagram, clients.length));
   const height = $derived(layout.height);
   const labels = $derived([...clients, ...diagram.nodes.map((node) => names[node])]);
   const start = $derived(layout.times[0]?.at ?? 0);
 
-  $effect(() => void (height && scroller?.scrollTo(0, scroller.scrollHeight)));
-
   const angle = ({ x1, y1, x2, y2 }: Line) => (Math.atan2(y2 - y1, x2 - x1) * 180) / Math.PI;
-  /** Messages that set out together in one direction with the same words share the label of the first. */
+  /** Messages with the same words share the label of the first if they set out together, or if their labels meet. */
   function hasLabel(line: Line): boolean {
-    const key = ({ x1, y1, x2, word }: Line) => `${x1} ${y1} ${x2 < x1} ${word.text}`;
-    return layout.lines.find((other) => key(other) === key(line)) === line;
+    const key = ({ x1, y1, x2 }: Line) => `${x1} ${y1} ${x2 < x1}`;
+    const { x, y } = labelOf(line);
+    const meets = (other: Line) => Math.abs(labelOf(other).x - x) < 50 && Math.abs(labelOf(other).y - y) < 14;
+    return layout.lines.find((it) => it.word.text === line.word.text && (key(it) === key(line) || meets(it))) === line;
   }
 
   /** A label stands near the end of its arrow, where arrows from one node have parted. */
@@ -54,7 +53,7 @@
 {:else}
   <svg class="heads" viewBox="0 {-HEAD} {WIDTH} {HEAD}" aria-hidden="true">{@render heads()}</svg>
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
-  <div tabindex="0" role="group" aria-label="Requests and messages" bind:this={scroller}>
+  <div tabindex="0" role="group" aria-label="Requests and messages">
     <svg
       viewBox="0 0 {WIDTH} {height}"
       role="img"
@@ -68,7 +67,7 @@
         <text class="failed" x={x1 === x2 ? x1 : x2 - 22} y={y2 - 9}>{label}</text>
       {/each}
       {#each layout.lanes as x, lane (lane)}<path class="lane" d="M{x} 0V{height}" />{/each}
-      {#each layout.times as { at, y } (at)}<text class="time" x="54" {y}>
+      {#each layout.times as { at, y } (at)}<text class="time" x="62" {y}>
           {Math.round((at - start) / 1_000).toLocaleString('en')} ms
         </text>{/each}
       {#each layout.bars as { x, y1, y2, word }, index (index)}
@@ -89,7 +88,10 @@
 {/if}
 
 <style>
+  /* It shows its end, also without scripts. */
   div {
+    display: flex;
+    flex-direction: column-reverse;
     min-height: 0;
     margin-top: -0.7em;
     overflow-y: auto;
@@ -127,7 +129,6 @@
   }
   .time {
     fill: var(--muted);
-    font-size: 11px;
     font-weight: 450;
     text-anchor: end;
   }

@@ -1,7 +1,12 @@
 <script lang="ts">
-  // One node's store: memory above a line and disk below, with the way of a lookup through the Bloom filters.
-  import type { Lookup, Storage } from 'kv-wasm';
+  // The way of a write through one node's store: the commit log, the memtable, and the levels of tables.
+  import ArrowRight from '@lucide/svelte/icons/arrow-right';
+  import HardDrive from '@lucide/svelte/icons/hard-drive';
+  import MemoryStick from '@lucide/svelte/icons/memory-stick';
+  import Zap from '@lucide/svelte/icons/zap';
+  import type { Storage } from 'kv-wasm';
   import { count, formatBytes } from '../state/format';
+  import Bloom from './Bloom.svelte';
 
   interface Props {
     storage: Storage;
@@ -12,206 +17,192 @@
   }
   const { storage, name, key, showsFilter }: Props = $props();
 
-  const MARKS: Record<Exclude<Lookup, 'found'>, string> = {
-    unknown: '',
-    out_of_range: 'out of range',
-    ruled_out: 'ruled out',
-    false_positive: 'read in vain',
-  };
-
   let chosen = $state('');
   const { memory, log, tables } = $derived(storage);
   const entry = $derived(storage.value ? `${key}: ${storage.value}` : key);
   const levels = $derived([...new Set(tables.map(({ level }) => level))]);
   const readable = $derived(showsFilter || chosen ? tables.filter(({ filter }) => filter.length > 0) : []);
   const table = $derived(
-    readable.find(({ name }) => name === chosen)
-      ?? readable.find(({ lookup }) => lookup === 'found')
-      ?? readable.find(({ lookup }) => lookup !== 'out_of_range')
-      ?? readable[0],
+    readable.find(({ name }) => name === chosen) ?? readable.find(({ lookup }) => lookup === 'found') ?? readable[0],
   );
-  const isSet = (bit: number) => ((table?.filter[bit >> 3] ?? 0) >> (bit & 7)) % 2 === 1;
-  const bits = $derived(8 * (table?.filter.length ?? 0));
-  /** The bits in a row. A filter is drawn about eight times as wide as high. */
-  const columns = $derived(8 * Math.max(4, Math.round(Math.sqrt(bits / 8))));
-  const cell = (bit: number) => ({ x: bit % columns, y: Math.floor(bit / columns) });
-  const pattern = $derived(
-    Array.from({ length: bits }, (_, bit) => (isSet(bit) ? `M${cell(bit).x} ${cell(bit).y}h.8v.8h-.8z` : '')).join(''),
-  );
-  const verdicts = $derived<Record<Lookup, string>>({
-    unknown: '',
-    out_of_range: `${key} is outside of its range of keys, so a read skips it.`,
-    ruled_out: `not all bits of ${key} are set, so a read skips it.`,
-    false_positive: `other keys have set all bits of ${key}, so a read looks in vain.`,
-    found: `all bits of ${key} are set, so a read looks, and finds it.`,
-  });
+  const logged = $derived(log.reduce((sum, [, bytes]) => sum + bytes, 0));
+  const fill = (bytes: number) => `${Math.min(100, (100 * bytes) / (memory?.bytes[1] ?? 4 * bytes))}%`;
 </script>
 
-<div class="memory">
-  <h2>
-    Memory of {name}{memory?.unsynced_bytes
-      ? `: ${formatBytes(memory.unsynced_bytes)} of the log is not synced yet`
-      : ''}
-  </h2>
-  {#if memory}
-    <div class="row">
-      <b>Memtable</b>
-      <div class="meter"><i style:width="{Math.min(100, (100 * memory.bytes[0]) / memory.bytes[1])}%"></i></div>
-      <span>{count(memory.versions, 'write')}{memory.has_key ? `, with ${entry}` : ''}</span>
-    </div>
-    {#if memory.waiting > 0}<div class="notes">{count(memory.waiting, 'full memtable')} waiting.</div>{/if}
-  {:else}
-    <div class="erased">Erased: there is no power.</div>
-  {/if}
-</div>
-<div class="disk">
-  <h2>
-    Disk{memory?.jobs[0]
-      ? `: ${count(memory.jobs[0], 'memtable')} flushed, ${count(memory.jobs[1], 'compaction')}`
-      : ''}
-  </h2>
-  <div class="row">
-    <b>Commit log</b>
-    <div class="files">
-      {#each log as [segment, bytes] (segment)}<span class="file">
-          {segment.replace('log ', '')}<small>{bytes.toLocaleString('en')} B</small>
-        </span>{/each}
-    </div>
+{#snippet ownEntry()}{#if memory?.has_key}{#key entry}<span class="chip">{entry}</span>{/key}{/if}{/snippet}
+
+<div class="way">
+  <div class="station">
+    <h2><HardDrive /> Commit log <small>disk</small></h2>
+    <div class="meter tape"><i style:width={fill(logged)}></i></div>
+    <small>
+      {formatBytes(logged)}{memory?.unsynced_bytes ? `, ${formatBytes(memory.unsynced_bytes)} not synced` : ''}
+    </small>
+    {@render ownEntry()}
   </div>
-  {#each levels as level (level)}
-    <div class="row">
-      <b>{level === undefined ? 'SSTables' : `Level ${level}`}</b>
-      <div class="files">
+  <ArrowRight />
+  <div class="station memory" class:erased={!memory}>
+    <h2><MemoryStick /> Memtable <small>memory of {name}</small></h2>
+    {#if memory}
+      <div class="meter"><i style:width={fill(memory.bytes[0])}></i></div>
+      <small>{count(memory.versions, 'write')}{memory.waiting > 0 ? `; ${memory.waiting} full, waiting` : ''}</small>
+      {@render ownEntry()}
+    {:else}<small>Erased: there is no power.</small>{/if}
+  </div>
+  <ArrowRight />
+  <div class="station tables">
+    <h2>
+      <HardDrive /> SSTables
+      <small>disk{memory?.jobs[0] ? `: ${memory.jobs[0]} flushed, ${count(memory.jobs[1], 'compaction')}` : ''}</small>
+    </h2>
+    {#each levels as level (level)}
+      <div class="level">
+        {#if level !== undefined}<small>Level {level}</small>{/if}
         {#each tables.filter((it) => it.level === level) as it (it.name)}
           <button
-            class="file {it.lookup}"
-            class:hidden={it.is_hidden}
+            class="file"
+            class:damaged={it.is_damaged}
             aria-pressed={it === table}
-            onclick={() => (chosen = it.name)}>
-            {it.name}<small>
-              {it.is_hidden
-                ? `older ${key}, hidden`
-                : it.lookup === 'found'
-                  ? entry
-                  : (table && MARKS[it.lookup]) || formatBytes(it.bytes)}
-            </small>
+            onclick={() => (chosen = it === table ? '' : it.name)}>
+            {it.name}
+            {#if it.is_hidden}<span class="chip old">older {key}</span>
+            {:else if it.lookup === 'found'}<span class="chip">{entry}</span>
+            {:else}<small>{formatBytes(it.bytes)}</small>{/if}
+            {#if it.is_damaged}<b><Zap /> flipped bit</b>{/if}
           </button>
         {/each}
       </div>
-    </div>
-  {:else}
-    <div class="row"><b>SSTables</b> <span>None yet. A full memtable becomes one.</span></div>
-  {/each}
+    {:else}<small>None yet. A full memtable becomes one.</small>{/each}
+  </div>
 </div>
-{#if table}
-  <svg
-    viewBox="-1.5 -1.5 {columns + 3} {Math.ceil(bits / columns) + 3}"
-    role="img"
-    aria-label="The {bits} bits of the Bloom filter">
-    <path d={pattern} />
-    {#each table.positions as bit, index (index)}
-      <circle class:set={isSet(bit)} cx={cell(bit).x + 0.4} cy={cell(bit).y + 0.4} r="1.3" />
-    {/each}
-  </svg>
-  <p>The Bloom filter of {table.name}: {verdicts[table.lookup]}</p>
-{/if}
+{#if table}<Bloom tables={[table]} {key} />{/if}
 
 <style>
-  .memory,
-  .disk {
+  .way {
     display: grid;
-    gap: 0.35em;
-  }
-  .disk {
-    padding-top: 0.5em;
-    border-top: 2.5px solid var(--ink);
-  }
-  h2,
-  .notes {
-    color: var(--muted);
-    font-size: 1em;
-    font-weight: 450;
-  }
-  .row {
-    display: flex;
+    grid-template-columns: minmax(0, 1fr) auto minmax(0, 1fr);
     align-items: center;
-    gap: 0.6em;
-    color: var(--soft);
+    gap: 0.15em;
+    > :global(svg) {
+      width: 1.3em;
+      height: 1.3em;
+      color: var(--muted);
+    }
+    > :global(svg:nth-of-type(2)) {
+      grid-area: 2 / 3;
+      justify-self: center;
+      rotate: 90deg;
+    }
   }
-  b {
-    flex: 0 0 6em;
-    color: var(--ink);
-    font-weight: 620;
+  .station {
+    display: grid;
+    align-content: start;
+    align-self: stretch;
+    justify-items: start;
+    gap: 0.3em;
+    min-height: 7.4em;
+    padding: 0.5em 0.6em;
+    border-radius: 12px;
+    background: var(--field);
+  }
+  .tables {
+    grid-column: 1 / -1;
+  }
+  .memory {
+    border: 1.5px solid var(--new);
+    background: none;
   }
   .erased {
-    min-height: 1.5em;
-    color: var(--old);
-    font-weight: 620;
+    border: 1.5px dashed var(--muted);
+  }
+  h2 {
+    font-size: 1em;
+    font-weight: 640;
+    :global(svg) {
+      width: 1.15em;
+      height: 1.15em;
+      vertical-align: -0.2em;
+    }
+  }
+  small {
+    color: var(--soft);
+    font-size: max(11px, 0.88em);
+    font-weight: 450;
   }
   .meter {
-    flex: 0 0 28%;
-    height: 1.2em;
+    width: 100%;
+    height: 1.3em;
     overflow: hidden;
-    border: 1.5px solid var(--new);
-    border-radius: 0.4em;
+    border-radius: 0.35em;
+    background: var(--line);
   }
   i {
     display: block;
     height: 100%;
     background: var(--new);
+    transition: width 200ms;
   }
-  .files {
+  .tape i {
+    background: repeating-linear-gradient(90deg, var(--term-ink) 0 5px, transparent 0 7px);
+  }
+  .chip {
+    max-width: 100%;
+    background: var(--slate);
+    color: #fff;
+    white-space: normal;
+    overflow-wrap: anywhere;
+    animation: arrive 400ms ease-out;
+  }
+  .chip.old {
+    background: var(--old-soft);
+    color: var(--old);
+  }
+  .level {
     display: flex;
     flex-wrap: wrap;
+    align-items: center;
     gap: 4px;
   }
   .file {
-    padding: 0.15em 0.5em;
-    border: 1.5px solid var(--line);
-    border-radius: 0.45em;
+    display: grid;
+    padding: 0.2em 0.5em;
+    border: 1.5px solid var(--wire);
+    border-radius: 0.2em 0.9em 0.2em 0.2em;
     background: var(--card);
-    color: var(--ink);
-    line-height: 1.2;
     text-align: center;
-    animation: drop 400ms;
+    animation: drop 400ms ease-out;
   }
-  .found {
-    background: var(--new-soft);
+  .damaged {
+    border: 2px dashed var(--old);
+    b {
+      color: var(--old);
+    }
+    :global(svg) {
+      width: 1em;
+      height: 1em;
+      vertical-align: -0.15em;
+    }
   }
-  .hidden {
-    border-color: var(--old);
-    border-style: dashed;
-    background: var(--old-soft);
-  }
+  .file:hover,
   [aria-pressed='true'] {
     border-color: var(--ink);
   }
-  small {
-    display: block;
-    color: var(--soft);
-    font-size: 0.85em;
-  }
-  svg {
-    flex: 0 1 auto;
-    min-height: 2em;
-    max-height: 9em;
-  }
-  path {
-    fill: var(--wire);
-  }
-  circle {
-    fill: var(--ground);
-    stroke: var(--old);
-    stroke-width: 0.6;
-  }
-  circle.set {
-    fill: var(--new);
-    stroke: var(--ground);
-    stroke-width: 0.3;
+  @container diagram (width >= 720px) {
+    .way {
+      grid-template-columns: minmax(0, 1fr) auto minmax(0, 1fr) auto minmax(0, 2fr);
+      font-size: 1.1em;
+      > :global(svg:nth-of-type(2)) {
+        grid-area: auto;
+        rotate: none;
+      }
+    }
+    .station {
+      grid-column: auto;
+      min-height: 11em;
+    }
   }
   @keyframes drop {
     from {
-      opacity: 0;
       translate: 0 -2em;
     }
   }

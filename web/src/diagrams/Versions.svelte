@@ -15,6 +15,10 @@
     );
     return rows.filter(({ name }) => names.slice(0, 2).includes(name));
   });
+  /** Up to this count, each write is drawn. */
+  const PIPS_MAX = 6;
+  const highest = $derived(Math.max(0, ...rows.flatMap(({ counters }) => counters)));
+  const SIGNS = { equal: '=', before: '<', after: '>', concurrent: '∥' };
   const verdict = $derived.by(() => {
     if (!first || !second) return '';
     return {
@@ -51,15 +55,25 @@
               {row.name}
             </button>
           </th>
-          <td class="value {row.value.tone}">{row.value.text}</td>
+          <td><span class="chip {row.value.tone}">{row.value.text}</span></td>
           {#each row.counters as counter, writer (writer)}
-            <td><span class:ahead={other && counter > other.counters[writer]!}>{counter || '–'}</span></td>
+            {@const behind = other?.counters[writer] ?? counter}
+            <td>
+              <span class="counter" class:ahead={counter > behind}>
+                {counter || '–'}
+                {#each { length: highest <= PIPS_MAX ? counter : 0 }, write (write)}<i class:only={write >= behind}></i
+                  >{/each}
+              </span>
+            </td>
           {/each}
         </tr>
       {/each}
     </tbody>
   </table>
-  <p class="verdict">{verdict}</p>
+  <p class="relation">
+    {#if first && second}<b>{first.name} {SIGNS[compare(first.counters, second.counters)]} {second.name}</b>{/if}
+    {verdict}
+  </p>
   {#if threshold}<p class="note">
       Each number is the latest write seen from that server. A vector keeps {threshold} of them.
     </p>{/if}
@@ -68,7 +82,8 @@
 <style>
   table {
     margin: 0 auto;
-    border-spacing: 0.7em 0.3em;
+    font-size: clamp(12px, 2.6cqw, 18px);
+    border-spacing: 0.5em 0.2em;
     text-align: center;
   }
   thead th {
@@ -79,32 +94,46 @@
     width: 100%;
     padding-block: 0.15em;
   }
-  .value {
-    color: var(--tone);
-    font-weight: 680;
-  }
-  span {
+  .chip {
     display: inline-block;
-    min-width: 2.2em;
-    border-radius: 0.5em;
+    white-space: normal;
+  }
+  .counter {
+    display: flex;
+    align-items: center;
+    gap: 2px;
+    padding-inline: 0.4em;
+    border-radius: 0.4em;
     color: var(--muted);
     font-size: 1.15em;
     font-variant-numeric: tabular-nums;
   }
-  .compared span {
+  .compared .counter {
     color: var(--ink);
     font-weight: 680;
   }
-  .compared .ahead {
+  i {
+    width: 0.4em;
+    height: 0.9em;
+    border-radius: 2px;
+    background: var(--wire);
+  }
+  .only {
+    height: 1.15em;
     background: var(--new);
-    color: var(--ground);
   }
-  p.verdict {
-    min-height: 2.6em;
+  .ahead {
+    background: var(--new-soft);
+  }
+  p.relation {
+    min-height: 4em;
+  }
+  b {
+    display: block;
     color: var(--ink);
-    font-weight: 560;
+    font-size: 1.3em;
   }
-  @container (max-width: 620px) {
+  @container diagram (width < 480px) {
     .note {
       display: none;
     }

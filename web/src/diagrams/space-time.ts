@@ -4,9 +4,9 @@
  */
 import type { SpaceTime, Word } from 'kv-wasm';
 
-export const [WIDTH, TOP, ROW] = [480, 14, 27];
+export const [WIDTH, TOP, ROW] = [420, 14, 27];
 /** The room for the times, on the left. */
-const GUTTER = 62;
+const GUTTER = 66;
 
 export interface Line {
   x1: number;

@@ -44,6 +44,7 @@
   class="run {size}"
   class:drawn={hasDrawer}
   data-live={scene !== null && run.source !== null && !run.isWorking}
+  data-changed={figure.changes > 0 || Boolean(scene?.frame)}
   data-running={run.isRunning}
   data-phase={scene?.text.phase}
   data-frame={scene?.frame}
@@ -136,12 +137,15 @@
   }
   :is(.full, .embed) .screen {
     padding: 6px;
+    overflow-y: auto;
   }
   .full:not(.drawn) {
     --small: max(14px, 1.05vw);
     font-size: max(16px, min(1.45vw, 2.7vh));
   }
   .embed {
+    --least-em: 0px;
+    --fine: 0.9em;
     --small: clamp(11px, 2.2vw, 14px);
     font-size: clamp(12px, 2.4vw, 16px);
   }
@@ -174,7 +178,6 @@
       column-gap: 14px;
     }
     .run:has(.side) {
-      --stage: 300px;
       flex-direction: column;
       padding-top: 28px;
       overflow-y: auto;
@@ -186,7 +189,7 @@
       overflow: visible;
     }
     /* The stage stays in view while the list scrolls, unless a twin or a diagram needs the room. */
-    .run.drawn:not(:has(:global(.pane + .pane))) .side {
+    .run.drawn:not(:has(:global(.pane + .pane), :global(.diagram))) .side {
       flex: 1;
       min-height: 120px;
       overflow-y: auto;

@@ -1,8 +1,10 @@
 <script lang="ts">
-  // What there is to watch: the stage with its twin or a diagram, and the sentence.
-  import type { Scene, Word } from 'kv-wasm';
+  // What there is to watch: the stage with its diagram, the same of its twin, and the sentence.
+  import CircleX from '@lucide/svelte/icons/circle-x';
+  import type { Picture, Scene, Word } from 'kv-wasm';
   import Diagram from '../diagrams/Diagram.svelte';
   import Rich from '../lessons/Rich.svelte';
+  import { isHarm } from '../stage/Receipt.svelte';
   import Stage from '../stage/Stage.svelte';
   import { captionAt } from '../state/demo';
   import { unbroken } from '../state/format';
@@ -16,9 +18,18 @@
   const twinHand = $derived({ ...hand, inspect: () => run.refuse('Only the first cluster can be inspected.') });
   const caption = $derived(captionAt(figure, scene.frame));
   const marked = $derived(run.inspected ?? (text.target === undefined || figure.game ? null : { server: text.target }));
+  const isOutline = $derived(text.outline && diagram !== null && !figure.hasDrawer);
+  const hurts = ({ picture, sentence }: Pick<Scene, 'picture' | 'sentence'>) =>
+    sentence.some(({ tone }) => tone === 'old') || picture.clients.some(({ receipt }) => receipt.some(isHarm));
+  const atRest = (picture: Picture) => ({
+    ...picture,
+    messages: picture.messages.filter((it) => Math.abs(it.progress - 500) < 200),
+  });
   /** The message that is inspected may be too routine to be drawn otherwise. */
   const picture = $derived.by(() => {
     const [flight, { messages }] = [run.inspection?.flight, scene.picture];
+    // Where a script has ended, a message that has only just set out would stay on top of its sender.
+    if (text.phase === 'done' && !scene.moving && !flight) return atRest(scene.picture);
     return !flight || messages.some((it) => it.number === flight.number)
       ? scene.picture
       : { ...scene.picture, messages: [...messages, flight] };
@@ -29,22 +40,36 @@
   {#each sentence as { text, tone }, index (index)}<span class:harm={tone === 'old'}>{unbroken(text)}</span>{' '}{/each}
 {/snippet}
 
-<div class="pictures" style:--panes={1 + Number(Boolean(twin)) + Number(Boolean(diagram))}>
-  <div class="pane">
-    {#if twin || (scene.without && figure.hasDrawer)}<b>{twin?.settings[0] ?? scene.without}</b>{/if}
-    <Stage {picture} {hand} {value} {marked} />
-    {#if offer && !figure.game}<button class="plain-button offer" onclick={() => figure.give(offer.command)}>
-        {offer.label}
-      </button>{/if}
+{#snippet verdict(setting: string, sentence: Word[], isHarmed: boolean)}
+  <p class="verdict" role="status">
+    <b class:harm={isHarmed}>
+      {#if isHarmed}<CircleX role="img" aria-label="Harm" />{/if}{setting}:
+    </b>
+    {@render say(sentence)}
+  </p>
+{/snippet}
+
+<div class="pictures" class:twins={twin}>
+  <div class="pane" class:broken={twin && hurts(scene)}>
+    {#if twin}{@render verdict(twin.settings[0], scene.sentence, hurts(scene))}
+    {:else if scene.without && figure.hasDrawer}<b class="without">{scene.without}</b>{/if}
+    <div class="views" class:outline={isOutline} class:first={text.diagram_first}>
+      <Stage {picture} {hand} {value} {marked} {isOutline} />
+      {#if diagram}<Diagram {figure} {scene} {diagram} />{/if}
+    </div>
   </div>
   {#if twin}
-    <div class="pane">
-      <b>{twin.settings[1]}</b><Stage picture={twin.picture} label="The twin" hand={twinHand} {value} />
-    </div>
-  {/if}
-  {#if diagram}
-    <div class="pane diagram" class:first={text.diagram_first}>
-      {#if twin}<b>{twin.settings[0]}</b>{/if}<Diagram {figure} {scene} {diagram} />
+    <div class="pane" class:broken={hurts(twin)}>
+      {@render verdict(twin.settings[1], twin.sentence, hurts(twin))}
+      <div class="views" class:outline={isOutline}>
+        <Stage
+          picture={scene.moving ? twin.picture : atRest(twin.picture)}
+          label="The twin"
+          hand={twinHand}
+          {value}
+          {isOutline} />
+        {#if diagram && run.twinDiagram}<Diagram {figure} {scene} diagram={run.twinDiagram} isTwin />{/if}
+      </div>
     </div>
   {/if}
   {#if run.inspected && run.inspection}<Inspector
@@ -53,52 +78,72 @@
       inspected={run.inspected}
       inspection={run.inspection} />{/if}
 </div>
-<p class="sentence" role="status">
+<p class="sentence" class:short={twin} role="status">
   {#if caption}<span class="caption"><Rich text={caption} /></span>{/if}
   {#if run.refusal}{run.refusal}
   {:else}
-    {#if twin || scene.held}<b>{twin?.settings[0] ?? scene.held}:</b>{/if}
-    {@render say(scene.sentence)}
-    {#if twin}<br /><b>{twin.settings[1]}:</b> {@render say(twin.sentence)}{/if}
+    {#if !twin}{#if scene.held}<b>{scene.held}:</b>{/if}
+      {@render say(scene.sentence)}{/if}
     <span class="advice">{text.advice}</span>
   {/if}
+  {#if offer && !figure.game}<button class="plain-button offer" onclick={() => figure.give(offer.command)}>
+      {offer.label}
+    </button>{/if}
 </p>
 
 <style>
   .pictures {
     position: relative;
     display: flex;
-    flex: auto;
-    gap: 12px;
-    height: var(--stage);
-    min-height: 0;
-    content-visibility: auto;
+    flex: 1 0 auto;
+    gap: 6px 12px;
+    min-height: var(--stage);
   }
-  .pane {
-    position: relative;
+  .pane,
+  .views {
     display: flex;
-    flex: 1;
+    flex: 1 1 auto;
     flex-direction: column;
+    gap: 4px 12px;
     min-width: 0;
-    min-height: 0;
   }
-  .first {
-    flex-grow: 1.2;
+  .twins .pane {
+    flex-basis: 0;
+    padding: 6px;
+    border: 2px solid var(--line);
+    border-radius: 16px;
+    transition: border-color 200ms;
   }
-  .pane > b {
+  .twins .broken {
+    border-color: var(--harm-fill);
+    box-shadow: 0 0 0 1px var(--harm-fill);
+  }
+  .verdict {
+    height: 3lh;
+    align-content: center;
+    padding-inline: 6px;
+    overflow-y: auto;
+    font-size: var(--small);
+    line-height: 1.25;
+    :global(svg) {
+      width: 1.2em;
+      height: 1.2em;
+      margin-right: 0.2em;
+      vertical-align: -0.25em;
+    }
+  }
+  .without {
     font-size: var(--small);
     text-align: center;
   }
   .offer {
-    position: absolute;
-    bottom: 6px;
-    left: 6px;
+    padding-block: 0.1em;
     font-size: 13px;
   }
   .sentence {
     flex: none;
     align-content: center;
-    min-height: calc(2lh + 4px);
+    min-height: calc(2lh + 8px);
     font-weight: 480;
     line-height: 1.3;
     text-align: center;
@@ -115,20 +160,47 @@
   .caption {
     display: block;
   }
-  @media screen and (max-width: 680px) {
-    :global(.run:not(.embed)) .pictures {
+  @container (width >= 700px) {
+    .pictures:not(.twins) .views:not(.outline) {
+      flex-direction: row;
+      > :global(*) {
+        flex: 1 1 0;
+      }
+      > :global(.stage) {
+        min-width: 378px;
+      }
+    }
+    .first > :global(.diagram) {
+      flex-grow: 1.25 !important;
+    }
+  }
+  @container (width < 790px) {
+    :global(.run:not(.embed)) .twins {
       flex-direction: column;
-      gap: 4px;
-      height: calc(var(--panes) * 360px);
+      .pane {
+        flex-basis: auto;
+        gap: 2px;
+        padding: 0;
+        border: 0;
+        outline: 2px solid var(--line);
+        outline-offset: 1px;
+        border-radius: 12px;
+        box-shadow: none;
+      }
+      .broken {
+        outline: 3px solid var(--harm-fill);
+      }
+      .pane + .pane {
+        margin-top: 4px;
+      }
     }
-    :global(.run:not(.embed)) .pictures:has(.diagram) {
-      height: calc(var(--panes) * 370px - 110px);
-    }
-    :global(.run:not(.embed)) .diagram {
-      flex: 0.7;
-    }
+  }
+  @media screen and (max-width: 680px) {
     :global(.run:not(.embed)) .sentence {
-      min-height: calc(3lh + 4px);
+      min-height: calc(3lh + 8px);
     }
+  }
+  .sentence.short {
+    min-height: calc(1lh + 12px) !important;
   }
 </style>

@@ -3,6 +3,7 @@ import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, T
 import type { Simulated } from '../source/simulated';
 import { Crashed, FRAMES_PER_SECOND, type Snapshot } from '../source/source';
 import { messageOf } from '../state/format';
+import { reuse } from './reuse';
 
 type Call = (source: Simulated) => Promise<unknown>;
 
@@ -17,6 +18,7 @@ export class Playback {
   scene = $state.raw<Scene | null>(null);
   overview = $state.raw<Overview | null>(null);
   diagram = $state.raw<Diagram | null>(null);
+  twinDiagram = $state.raw<Diagram | null>(null);
   details = $state.raw<Details | null>(null);
   /** What the reader inspects while time stands still, and what there is to see of it. */
   inspected = $state.raw<Inspected | null>(null);
@@ -56,12 +58,13 @@ export class Playback {
   }
 
   /** The diagram follows the script whenever that chooses another one. */
-  show({ scene, overview, diagram, details, inspection }: Snapshot): void {
+  show({ scene, overview, diagram, twinDiagram, details, inspection }: Snapshot): void {
     if (String(scene.text.view) !== String(this.scene?.text.view))
       this.focus(scene.text.view?.[0] ?? null, { node: scene.text.view?.[1] ?? 0 });
-    this.scene = scene;
-    this.overview = overview ?? this.overview;
-    this.diagram = diagram ?? this.diagram;
+    this.scene = reuse(this.scene, scene);
+    if (overview) this.overview = reuse(this.overview, overview);
+    if (diagram) this.diagram = reuse(this.diagram, diagram);
+    if (diagram) this.twinDiagram = reuse(this.twinDiagram, twinDiagram ?? null);
     this.details = details ?? this.details;
     this.inspection = (this.inspected && inspection) ?? null;
   }

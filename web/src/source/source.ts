@@ -16,6 +16,7 @@ export interface Snapshot {
   scene: Scene;
   overview: Overview | undefined;
   diagram: Diagram | undefined;
+  twinDiagram?: Diagram | undefined;
   details?: Details | undefined;
   inspection?: Inspection | undefined;
 }

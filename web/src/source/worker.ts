@@ -34,6 +34,7 @@ const calls = {
       scene: running.scene(traffic),
       overview: overview ? running.overview() : undefined,
       diagram: focus && running.diagram(focus),
+      twinDiagram: focus && running.twin_diagram(focus),
       details: details ? running.details() : undefined,
       inspection: inspected && running.inspect(inspected),
     };

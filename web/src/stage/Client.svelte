@@ -1,33 +1,54 @@
 <script lang="ts">
-  // A client: what its user was told last, and the buttons that this user has.
+  // A client, as its user sees it: a receipt on which harm shows, and the buttons that this user has.
+  import Laptop from '@lucide/svelte/icons/laptop';
+  import ReceiptText from '@lucide/svelte/icons/receipt-text';
+  import Smartphone from '@lucide/svelte/icons/smartphone';
+  import Snowflake from '@lucide/svelte/icons/snowflake';
+  import Tablet from '@lucide/svelte/icons/tablet';
+  import User from '@lucide/svelte/icons/user-round';
   import type { Device } from 'kv-wasm';
   import { ACTS, type Hand } from './acts';
+  import Receipt, { isHarm } from './Receipt.svelte';
 
   interface Props {
     client: Device;
     hand: Hand | undefined;
     /** What it would save next. */
-    value: string | undefined;
-    isCrowded: boolean;
+    value?: string | undefined;
+    /** How much room it has. On a narrow stage, all but `crowded` ones are flat. */
+    shape: 'tall' | 'short' | 'crowded' | 'flat';
   }
-  const { client, hand, value, isCrowded }: Props = $props();
-  const { name, told, note } = $derived(client);
+  const { client, hand, value = '', shape }: Props = $props();
+  const { name, receipt, note } = $derived(client);
+
+  const ICONS = new Map([
+    ['phone', Smartphone],
+    ['laptop', Laptop],
+    ['tablet', Tablet],
+    ['Billing', ReceiptText],
+  ]);
+  const Icon = $derived(client.frozen ? Snowflake : (ICONS.get(name) ?? User));
 </script>
 
 <div
-  class="client"
-  class:harmed={told?.tone === 'old'}
-  class:crowded={isCrowded}
+  class="client {shape}"
+  class:machine={name === 'laptop' || name === 'Billing'}
+  class:harmed={receipt.some(isHarm)}
   class:away={client.frozen || client.cut_off}
   role="group"
   aria-label={name}>
-  <b>{name}</b>
-  <p><strong class={told?.tone}>{told?.text}</strong> <small>{note}</small></p>
-  <div>
+  <div class="who"><Icon /> <b>{name}</b> <small>{note}</small></div>
+  <Receipt lines={receipt} />
+  <div class="keys">
     {#each ['write', 'read'] as const as verb (verb)}
       {#if hand?.can(verb, name)}
-        <button class={verb} data-move="{verb} {name}" onclick={() => hand.make(verb, name)}>
-          {ACTS[verb].label}{verb === 'write' && !isCrowded ? ` ${value}` : ''}
+        {@const label = ACTS[verb].label}
+        <button
+          class={verb}
+          aria-label={verb === 'write' ? `${label} ${value}` : label}
+          data-move="{verb} {name}"
+          onclick={() => hand.make(verb, name)}>
+          {label}{#if verb === 'write'}<span>&nbsp;{value}</span>{/if}
         </button>
       {/if}
     {/each}
@@ -36,87 +57,126 @@
 
 <style>
   .client {
+    --rows: 3;
+    position: relative;
     display: grid;
-    gap: 0.25em;
-    width: 8.6em;
-    padding: 0.5em;
-    border: 0.15em solid var(--ink);
-    border-radius: 1em;
+    grid-template-columns: minmax(0, 1fr);
+    gap: 0.15em;
+    width: 10.4em;
+    padding: 0.3em 0.35em 0.4em;
+    border: 0.16em solid var(--ink);
+    border-radius: 1.1em;
     background: var(--card);
     box-shadow: var(--shadow);
+    transition: border-color 200ms;
+  }
+  .client > :global(ul) {
+    grid-column: 1;
+  }
+  .machine {
+    border-bottom-width: 0.4em;
+    border-radius: 0.5em 0.5em 0.2em 0.2em;
   }
   .away {
     border-style: dashed;
   }
-  b,
-  p {
-    padding-inline: 0.3em;
+  .harmed {
+    border-color: var(--harm-fill);
   }
-  p {
-    display: grid;
-    align-content: center;
-    min-height: 2.7em;
-    border-radius: 0.4em;
+  .who {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: center;
+    column-gap: 0.2em;
+    padding-inline: 0.2em;
     overflow-wrap: anywhere;
-  }
-  strong {
-    color: var(--tone);
-    font-size: 1.1em;
+    :global(svg) {
+      width: 1.05em;
+      height: 1.05em;
+    }
   }
   small {
-    color: var(--soft);
-    font-size: 0.88em;
+    margin-left: auto;
+    color: var(--muted);
+    font-size: var(--fine);
   }
-  .harmed p {
-    background: var(--harm-fill);
-  }
-  .harmed p * {
-    color: #fff;
-  }
-  div div {
+  .keys {
     display: grid;
-    gap: 0.25em;
+    grid-auto-flow: column;
+    gap: 0.2em;
   }
   button {
-    min-height: max(1.8em, 24px);
-    padding: 0 0.4em;
+    min-height: max(1.8em, 2 * var(--least-em));
+    padding: 0 0.35em;
     border: 1px solid var(--wire);
-    border-radius: 0.5em;
+    border-radius: 0.55em;
     font-weight: 600;
     text-align: center;
     white-space: nowrap;
   }
-  .write,
-  button:hover {
+  button span {
+    display: none;
+  }
+  .write {
     border-color: var(--ink);
     background: var(--ink);
     color: var(--ground);
   }
-  .crowded {
-    gap: 0;
-    padding: 0.15em 0.3em 0.3em;
+  button:hover {
+    border-color: var(--new);
+    background: var(--new);
+    color: var(--ground);
   }
-  .crowded p {
-    min-height: 2.3em;
+  button:active {
+    scale: 0.95;
   }
-  .crowded div {
-    grid-auto-flow: column;
-  }
-  @container (max-height: 220px) {
-    button {
-      min-height: 1.6em;
-    }
-  }
-  @container (max-aspect-ratio: 8 / 5) {
-    .client:not(.crowded) {
-      grid-template-columns: minmax(0, 1fr) auto;
-      gap: 0 0.2em;
-      width: 14em;
-      padding: 0.3em;
-    }
-    .client:not(.crowded) div {
+  .flat {
+    grid-template-columns: minmax(0, 1fr) auto;
+    width: 15em;
+    padding: 0.2em 0.3em;
+    .keys {
       grid-area: 1 / 2 / 3;
+      grid-auto-flow: row;
       align-content: center;
+    }
+  }
+  @container stage (width < 660px) {
+    .tall,
+    .short {
+      grid-template-columns: minmax(0, 1fr) auto;
+      width: 15.2em;
+      padding: 0.2em 0.3em;
+      .keys {
+        grid-area: 1 / 2 / 3;
+        grid-auto-flow: row;
+        align-content: center;
+      }
+    }
+    .crowded {
+      width: calc(30.6em / var(--clients));
+      padding-inline: 0.15em;
+    }
+  }
+  @container stage (width >= 660px) {
+    .tall {
+      --rows: 3.6;
+      padding-top: 1em;
+      .keys {
+        grid-auto-flow: row;
+      }
+      button span {
+        display: inline;
+      }
+    }
+    .tall:not(.machine)::before {
+      position: absolute;
+      top: 0.35em;
+      left: calc(50% - 1.2em);
+      width: 2.4em;
+      height: 0.3em;
+      border-radius: 1em;
+      background: var(--ink);
+      content: '';
     }
   }
 </style>

@@ -1,174 +1,314 @@
 <script lang="ts">
-  // A server with the values that it holds. A click breaks or repairs it, and its handle opens the rest.
+  // A server in the colour of its term, with what its disk holds. A click breaks or repairs it, and its handle opens
+  // the rest. With less room it shows less, and its text keeps its size.
+  import Crown from '@lucide/svelte/icons/crown';
+  import Power from '@lucide/svelte/icons/power';
   import type { Server } from 'kv-wasm';
+  import { fitted, widthOf } from '../state/format';
   import { ACTS, clickOn, type Hand } from './acts';
+  import { termClass } from './scenery';
 
   interface Props {
     server: Server;
     node: number;
     hand: Hand | undefined;
-    /** The quorums that it was part of. */
-    quorums?: string;
+    detail?: 'all' | 'value' | 'name' | 'number';
+    hasDisk?: boolean;
+    /** Whether it was part of the latest quorums. */
+    isWritten?: boolean;
+    isRead?: boolean;
     isMarked?: boolean;
-    /** Whether it is one of the crowd of a large cluster, and shows only its number. */
-    isSmall?: boolean;
   }
-  const { server, node, hand, quorums = '', isMarked = false, isSmall = false }: Props = $props();
-  const { name, zone, state, chips, badges, timer } = $derived(server);
-  const note = $derived(
-    [state === 'up' ? '' : state === 'down' ? 'crashed' : state, server.note || quorums].filter(Boolean).join(', '),
+  const {
+    server,
+    node,
+    hand,
+    detail = 'all',
+    hasDisk = true,
+    isWritten = false,
+    isRead = false,
+    isMarked = false,
+  }: Props = $props();
+  const { name, zone, state, chips, proposed, term, slots, badges, timer, leads } = $derived(server);
+
+  /** How many letters fit into a row of values. */
+  const ROW = { all: 11.5, value: 6.5, name: 0, number: 0 };
+  const trouble = $derived(state === 'up' ? '' : state === 'down' ? 'crashed' : state);
+  const quorums = $derived([isWritten && 'written', isRead && 'read'].filter(Boolean).join(' + '));
+  const values = $derived([...chips, ...proposed.map((text) => ({ text, tone: 'proposed' }))]);
+  const label = $derived(
+    [
+      [name, zone],
+      values.map(({ text, tone }) =>
+        tone === 'proposed' ? `proposed ${text}` : `has ${text}${tone === 'old' ? ' (old)' : ''}`,
+      ),
+      [trouble, server.note, term !== undefined && `term ${term}`, quorums],
+      slots && `${slots.filled} of ${slots.needed} ${slots.goal}`,
+      badges,
+    ]
+      .flat()
+      .filter(Boolean)
+      .join(', '),
   );
-  const values = $derived(chips.map(({ text, tone }) => `has ${text}${tone === 'old' ? ' (old)' : ''}`));
-  const label = $derived([name, zone, ...values, note, ...badges].filter(Boolean).join(', '));
+  const subtitle = $derived(
+    trouble || (term !== undefined ? `term ${term}` : zone.length <= 7 && name.length <= 3 ? zone : ''),
+  );
+  const note = $derived(
+    (detail === 'all'
+      ? [zone === subtitle ? '' : zone, slots && term !== undefined ? '' : server.note, quorums]
+      : [trouble || (term === undefined || leads ? '' : server.note.split(' ').at(-1))]
+    )
+      .filter(Boolean)
+      .join(' · '),
+  );
+  /** The values that fit, and at least one. Only at full size are there two rows. */
+  const shown = $derived.by(() => {
+    const [room, rows] = [ROW[detail], [0]];
+    const fitting = values.filter(({ text }) => {
+      if (rows.at(-1)! > 0 && rows.at(-1)! + widthOf(text) > room) rows.push(0);
+      rows[rows.length - 1]! += widthOf(text) + 1.9;
+      return rows.length <= (detail === 'all' ? 2 : 1);
+    });
+    // The last one leaves room for the number of the others.
+    const roomOf = (index: number) =>
+      index === fitting.length - 1 && fitting.length < values.length ? room - 2.6 : room;
+    const kept = fitting.length > 2 && fitting.length < values.length ? fitting.slice(0, -1) : fitting;
+    return kept.map(({ text, tone }, index) => ({ tone, text: fitted(text, roomOf(index)) }));
+  });
   const verb = $derived(hand?.can(clickOn(state), name) ? clickOn(state) : null);
   const action = $derived(verb ? ACTS[verb].label : 'Inspect');
   const inspect = () => hand?.inspect({ server: node });
 </script>
 
-<div class="server {state}" class:leads={server.leads} class:marked={isMarked} class:small={isSmall}>
+<div class="server {state} shows-{detail} {termClass(term)}" class:marked={isMarked}>
   <button
     class="press"
     aria-label="{label}. {action}"
     title="{action} {name}"
     data-move={verb && `${verb} ${name}`}
     onclick={() => (verb ? hand?.make(verb, name) : inspect())}></button>
-  <div class="box" aria-hidden="true">
-    <b>
-      {#if verb && !isSmall}<svg viewBox="0 0 16 16"><path d="M8 1.5v6M4.5 4a5.6 5.6 0 1 0 7 0" /></svg>{/if}
-      {isSmall ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}
-    </b>
-    {#if !isSmall}
-      <span class="disk">
-        {#each chips.slice(0, chips.length > 3 ? 2 : 3) as { text, tone }, index (index + text)}<span
-            class="chip {tone}">
-            {text}
-          </span>{/each}
-        {#if chips.length > 3}+{chips.length - 2}{/if}
-      </span>
-      {#if note || zone}<small>{[zone, note].filter(Boolean).join(' · ')}</small>{/if}
+  <div class="box" class:written={isWritten} class:read={isRead} aria-hidden="true">
+    <div class="head" class:alone={!hasDisk}>
+      {#if verb && (detail === 'all' || detail === 'name')}<Power />{/if}
+      <b>{detail === 'number' ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}</b>
+      {#if detail === 'all'}<small>{subtitle}</small>{/if}
+      {#if leads && ROW[detail] === 0}<Crown />{/if}
+    </div>
+    {#if ROW[detail] > 0 && hasDisk}
+      <div class="disk">
+        {#each shown as { text, tone }, index (index + text)}<span class="chip {tone}">{text}</span>{/each}
+        {#if values.length > shown.length}<small>+{values.length - shown.length}</small>{/if}
+      </div>
+      {#if timer !== undefined}<i class="timer" style:scale="{timer / 1_000} 1"></i>{/if}
+    {/if}
+  </div>
+  {#if ROW[detail] > 0}
+    {#if leads}<span class="crown"><Crown /></span>{/if}
+    <div class="notes" aria-hidden="true">
+      {#if slots && (slots.filled < slots.needed || (!note && shown.length < 2))}
+        <small class="slots">
+          {#each { length: Math.min(slots.needed, 5) }, index (index)}<i class:filled={index < slots.filled}></i>{/each}
+          {#if detail === 'all'}{slots.filled} of {slots.needed} {slots.goal}{/if}
+        </small>
+      {/if}
+      {#if note}<small>{note}</small>{/if}
       {#if badges.length > 0}<small class="fault">
           {badges.length > 1 ? `${badges.length} faults` : badges[0]}
         </small>{/if}
-      {#if timer !== undefined}<i style:scale="{timer / 1_000} 1"></i>{/if}
-    {/if}
-  </div>
-  {#if hand && !isSmall}<button class="handle" aria-label="Inspect {name}" onclick={inspect}>···</button>{/if}
+    </div>
+    {#if hand}<button class="handle" aria-label="Inspect {name}" onclick={inspect}>···</button>{/if}
+  {/if}
 </div>
 
 <style>
   .server {
-    --head: var(--slate);
     position: relative;
+    width: max-content;
     color: #fff;
   }
-  .leads {
-    --head: #2356d0;
+  .shows-all {
+    width: 8.6em;
+  }
+  .shows-value {
+    width: 5.6em;
   }
   .box {
     position: relative;
-    display: grid;
-    width: max-content;
-    min-width: 6.2em;
-    max-width: 8.8em;
     overflow: hidden;
-    border: 0.1em solid var(--head);
-    border-radius: 0.6em;
+    border: 0.12em solid var(--term);
+    border-radius: 0.65em;
     background: var(--card);
     box-shadow: var(--shadow);
-    text-align: center;
-    transition: scale 100ms;
+    transition:
+      scale 120ms,
+      border-color 250ms;
   }
   .press {
     position: absolute;
     z-index: 1;
     width: 100%;
     height: 100%;
-    border-radius: 0.6em;
+    border-radius: 0.65em;
   }
   .press:hover + .box {
     scale: 1.04;
   }
+  .press:active + .box {
+    scale: 0.96;
+  }
   .marked .box {
-    box-shadow: 0 0 0 0.3em color-mix(in srgb, var(--new) 35%, transparent);
+    box-shadow: 0 0 0 0.35em color-mix(in srgb, var(--new) 35%, transparent);
+  }
+  .written {
+    box-shadow: 0 0 0 0.22em var(--good);
+  }
+  .read {
+    outline: 0.2em dotted var(--new);
+    outline-offset: 0.3em;
+  }
+  .head {
+    display: flex;
+    align-items: center;
+    gap: 0.25em;
+    height: 1.65em;
+    padding: 0 1.25em 0 0.3em;
+    background: var(--term);
+    white-space: nowrap;
+    transition: background 250ms;
+    :global(svg) {
+      flex: none;
+      width: 0.9em;
+      height: 0.9em;
+      stroke-width: 2.8;
+    }
+  }
+  .alone {
+    height: 2.6em;
+  }
+  .box:has(.alone) ~ .handle {
+    height: 2.8em;
   }
   b {
-    padding: 0.2em 1.5em 0.25em 0.4em;
+    min-width: 1.2em;
     overflow: hidden;
-    background: var(--head);
-    text-align: left;
     text-overflow: ellipsis;
-    white-space: nowrap;
   }
-  svg {
-    width: 0.95em;
-    fill: none;
-    stroke: currentColor;
-    stroke-width: 1.8;
-    stroke-linecap: round;
-    vertical-align: -0.1em;
+  small {
+    font-size: var(--fine);
   }
   .handle {
-    z-index: 1;
     position: absolute;
+    z-index: 1;
     top: 0;
     right: 0;
     width: max(1.9em, 24px);
-    height: max(1.75em, 24px);
+    height: max(1.8em, 24px);
+    padding: 0 0.35em 0.2em 0;
     font-weight: 700;
-    text-align: center;
+    letter-spacing: -0.02em;
+    text-align: right;
   }
   .disk {
     display: flex;
     flex-wrap: wrap;
-    justify-content: center;
+    align-items: center;
     gap: 0.2em;
-    min-height: 2em;
+    min-height: 2.1em;
     padding: 0.3em;
     color: var(--soft);
   }
-  .chip {
-    padding: 0.05em 0.4em;
-    border: 1px solid transparent;
-    border-radius: 0.35em;
-    background: var(--new-soft);
-    color: var(--tone);
-    font-weight: 640;
-  }
-  .chip.old {
-    border: 1px dashed;
-    background: var(--old-soft);
-  }
-  small {
-    margin-top: -0.15em;
-    padding: 0 0.3em 0.3em;
-    color: var(--soft);
-    font-size: 0.88em;
-  }
-  .fault {
-    color: var(--old);
-  }
-  i {
+  .timer {
     position: absolute;
     inset: auto 0 0;
     height: 0.2em;
-    background: var(--new);
+    background: var(--term-ink);
     transform-origin: left;
+    will-change: scale;
+  }
+  .crown {
+    position: absolute;
+    bottom: calc(100% - 0.15em);
+    left: calc(50% - 0.95em);
+    height: 1.75em;
+    animation: arrive 400ms ease-out;
+    :global(svg) {
+      width: 1.9em;
+      height: 1.9em;
+      fill: var(--gold);
+      stroke: light-dark(#8a6100, #ffc933);
+      stroke-width: 1.2;
+    }
+  }
+  .notes {
+    position: absolute;
+    top: calc(100% + 0.12em);
+    left: 50%;
+    display: grid;
+    justify-items: center;
+    width: max-content;
+    max-width: 10.6em;
+    color: var(--soft);
+    text-align: center;
+    translate: -50%;
+    pointer-events: none;
+    small {
+      padding: 0 0.35em;
+      border-radius: 0.7em;
+      background: var(--field);
+    }
+  }
+  .shows-value .notes {
+    max-width: 6.6em;
+  }
+  .slots {
+    display: flex;
+    align-items: center;
+    gap: 0.15em;
+    white-space: nowrap;
+    i {
+      width: 0.75em;
+      height: 0.75em;
+      border: 0.13em solid var(--term-ink);
+      border-radius: 50%;
+      transition: background 200ms;
+    }
+    i:last-child {
+      margin-right: 0.15em;
+    }
+    .filled {
+      background: var(--term-ink);
+    }
+  }
+  .fault {
+    color: var(--old);
+    font-weight: 600;
   }
   .server:not(.up) {
-    --head: var(--field);
+    --term: transparent;
+    --term-ink: var(--soft);
+    --term-soft: var(--line);
     color: var(--soft);
+    .box {
+      border: 0.12em dashed var(--muted);
+      background: var(--field);
+      box-shadow: none;
+    }
+    .chip {
+      background: var(--line);
+      color: var(--soft);
+    }
   }
-  .server:not(.up) .box {
-    border: 0.1em dashed var(--muted);
-    background: var(--field);
-    box-shadow: none;
+  .frozen .box {
+    border-style: dotted;
   }
-  .small .box {
-    min-width: 24px;
+  :is(.shows-name, .shows-number) .head {
+    justify-content: center;
+    min-width: 22px;
+    height: 22px;
+    padding: 0 0.4em;
+  }
+  .shows-number .head {
+    padding: 0 1px;
     font-size: 11px;
-  }
-  .small b {
-    padding: 3px 1px;
-    text-align: center;
   }
 </style>

@@ -10,6 +10,8 @@ export interface Entry {
   readonly steps: number;
   /** What the field calls its subjects, the main one first. */
   readonly terms: string[];
+  /** Other words that lead to it, such as those on a stage that it explains. */
+  readonly words: string[];
   /** The index of its chapter, from the first digit of its file name; -1 for a setting. */
   readonly chapter: number;
   readonly path: string;
@@ -24,10 +26,11 @@ const KINDS: Record<string, Entry['kind']> = {
   'challenges/': 'challenge',
 };
 
-export const ENTRIES = scripts.map(([path, title, steps, term]): Entry => {
+export const ENTRIES = scripts.map(([path, title, steps, term, others]): Entry => {
   const [, folder = '', digit = '0', name = ''] = /^(\w+\/)?(?:(\d)\d*-)?(.*)\.txt$/.exec(path) ?? [];
-  const [kind, terms] = [KINDS[folder] ?? 'lesson', term ? term.split(/\s*;\s*/) : []];
-  return { kind, name, title, steps, terms, chapter: Number(digit) - 1, path: `./${path}` };
+  const split = (list: string) => (list ? list.split(/\s*;\s*/) : []);
+  const [kind, terms, words] = [KINDS[folder] ?? 'lesson', split(term), split(others)];
+  return { kind, name, title, steps, terms, words, chapter: Number(digit) - 1, path: `./${path}` };
 });
 /** The name of the script of the home page. */
 export const HOME = 'home';

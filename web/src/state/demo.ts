@@ -28,6 +28,7 @@ export const VIEWS: Readonly<Record<View, string>> = {
   ring: 'Ring',
   merkle: 'Merkle',
   gossip: 'Gossip',
+  leases: 'Leases',
 };
 
 /** The most characters of a title and of a caption. */

@@ -28,7 +28,7 @@ export async function wholePage(title: string, fragment: string): Promise<string
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark"><title>${escapeHtml(title)}</title></head>
-<body class="app"><p class="waiting">If this text stays, the file is incomplete, or JavaScript is switched off.</p>
+<body class="app"><p class="unloaded">If this text stays, the file is incomplete, or JavaScript is switched off.</p>
 <style>${styles}</style>
 <script type="text/plain" id="${ADDRESS_ID}">${fragment.replaceAll('<', '')}</script>
 <script type="text/plain" id="${TEXTS_ID}">${JSON.stringify(await loadTexts()).replaceAll('<', '\\u003c')}</script>

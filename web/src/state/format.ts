@@ -1,5 +1,20 @@
 /** Puts numbers and errors into words. */
 
+/** About how many ordinary letters have the width of a text. Pictures are laid out without measuring. */
+export function widthOf(text: string): number {
+  const of = (letter: string) =>
+    /[^ -\u2030]|[WMmw@%…]/u.test(letter) ? 1.85 : /[A-Z]/.test(letter) ? 1.3 : /[ilt .,:1]/.test(letter) ? 0.6 : 1;
+  return [...text].reduce((sum, letter) => sum + of(letter), 0);
+}
+
+/** Shortens a text to the width of this many ordinary letters. */
+export function fitted(text: string, room: number): string {
+  const letters = [...text];
+  if (widthOf(text) <= room) return text;
+  while (letters.length > 1 && widthOf(`${letters.join('')}…`) > room) letters.pop();
+  return `${letters.join('')}…`;
+}
+
 export function count(number: number, noun: string): string {
   return `${number.toLocaleString('en')} ${noun}${number === 1 ? '' : 's'}`;
 }

@@ -83,6 +83,7 @@ impl Player {
             sliders: self.variables.names().chain(&cluster.setup.sliders).cloned().collect(),
             view: cluster.setup.view,
             diagram_first: cluster.has(Extra::Diagram),
+            outline: cluster.has(Extra::Outline),
             filters: cluster.has(Extra::Filters),
         }
     }

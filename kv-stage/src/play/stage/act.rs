@@ -8,7 +8,7 @@ use super::{Role, Stage, Twin};
 use crate::claim::{Change, Claim};
 use crate::run::faults::faulty_nodes;
 use crate::run::rules::{self, Rule};
-use crate::run::{Checkers, Fault, Knob, click_actions, events};
+use crate::run::{Checkers, Disks, Fault, Knob, Promises, click_actions, events};
 use crate::scene::State;
 use crate::script::command::Command;
 use crate::view::measure::measure;
@@ -21,7 +21,7 @@ impl Stage {
                 self.purposes.check_free(&self.clients, client)?;
                 return self.clients.request(&self.cluster, client, request);
             }
-            Command::Twin(knob, value) => return self.start_twin(knob, value),
+            Command::Twin(ref sliders) => return self.start_twin(sliders),
             Command::TwinWithRules => return self.start_twin_with_rules(),
             Command::Without(ref rules) => return self.run_without(rules),
             _ => self.act_here(command)?,
@@ -65,6 +65,7 @@ impl Stage {
                 clients.forget_requests();
                 self.purposes.forget_ended();
                 self.story.forget_headline();
+                (self.disks, self.promises) = (Disks::default(), Promises::default());
             }
             Command::With(ref extras) => setup.extras.clone_from(extras),
             Command::Sliders(ref names) => setup.sliders.clone_from(names),
@@ -113,6 +114,9 @@ impl Stage {
         self.members.before(&self.cluster.world, &action);
         self.logs.remember(&self.cluster, &action);
         self.cluster.world.act(action.clone())?;
+        if let Action::Crash { node } | Action::Wipe { node } = action {
+            self.disks.forget(node);
+        }
         self.tell(events::done(&self.cluster, &action));
         Ok(())
     }
@@ -194,9 +198,21 @@ impl Stage {
         if self.cluster.cuts().is_empty() { Ok(()) } else { self.perform(Action::Heal) }
     }
 
-    /// Holds a slider at a value, and lets time pass until that is in force.
+    /// Holds a slider at a value, and lets time pass until that is in force. A twin follows, unless it differs in that.
     pub(crate) fn pin(&mut self, name: &str, value: u64) -> Result<(), ActionRefused> {
-        self.pins.hold(&mut self.cluster, &mut self.members, (Knob::named(name)?, value))?;
+        let knob = Knob::named(name)?;
+        self.pins.hold(&mut self.cluster, &mut self.members, (knob, value))?;
+        if let Role::Original(twin) = &mut self.role {
+            let Self { pins, cluster, members, .. } = &mut twin.stage;
+            let is_own = twin.knob.map_or_else(
+                || name != "write_quorum" && Rule::named(name).is_ok(),
+                |it| it.name == name,
+            );
+            if !is_own {
+                // What is impossible there is left out.
+                drop(pins.hold(cluster, members, (knob, value)));
+            }
+        }
         let end = self.world().now() + Micros::from_millis(30_000);
         while name == "replicas" && self.world().now() < end && self.members.is_busy(&self.cluster)
         {
@@ -210,10 +226,14 @@ impl Stage {
         Ok(())
     }
 
-    fn start_twin(&mut self, knob: &'static Knob, value: u64) -> Result<(), ActionRefused> {
+    /// The first of the sliders names the twin.
+    fn start_twin(&mut self, sliders: &[(&'static Knob, u64)]) -> Result<(), ActionRefused> {
         let mut stage = Self { role: Role::Twin, ..self.clone() };
-        stage.pins.hold(&mut stage.cluster, &mut stage.members, (knob, value))?;
-        self.role = Role::Original(Box::new(Twin { stage, knob: Some(knob) }));
+        for slider in sliders {
+            stage.pins.hold(&mut stage.cluster, &mut stage.members, *slider)?;
+        }
+        let knob = sliders.first().map(|it| it.0);
+        self.role = Role::Original(Box::new(Twin { stage, knob }));
         Ok(())
     }
 

@@ -28,13 +28,16 @@ impl Stage {
         let (frame, sent) = (self.frame(), self.messages.counts().sent);
         self.meter.sample(&self.cluster.world, frame, sent);
         self.observe_members();
+        let commit = self.commits.follow(&self.cluster);
+        self.tell(commit);
         self.run_checkers();
+        let evidence = self.promises.follow(&self.cluster, &self.clients, &self.disks);
+        self.tell(evidence.map(Claim::Broken));
         let news = self.purposes.follow(&self.cluster);
         self.tell(news);
         self.cluster.follow_founding();
         self.logs.follow(&self.cluster);
-        let commit = self.commits.follow(&self.cluster);
-        self.tell(commit);
+        self.leases.follow(&self.cluster, &self.clients, &self.purposes);
         if let Role::Original(twin) = &mut self.role {
             twin.stage.pace.set_frame(frame);
             twin.stage.move_client_messages();
@@ -73,10 +76,11 @@ impl Stage {
             self.checkers = Some(Checkers::default());
         }
 
-        let Self { checkers: Some(checkers), cluster, messages, clients, .. } = self else {
+        let Self { checkers: Some(checkers), cluster, messages, clients, commits, .. } = self
+        else {
             return;
         };
-        for evidence in checkers.check(cluster, messages, clients) {
+        for evidence in checkers.check(cluster, messages, clients, commits) {
             self.tell(Some(Claim::Broken(evidence)));
         }
     }

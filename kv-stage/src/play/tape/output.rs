@@ -9,11 +9,11 @@ use crate::run::faults::FAULTS;
 use crate::run::meter::merged;
 use crate::run::rules;
 use crate::scene::{Overview, Phase, Scene, Traffic};
-use crate::script::moves::unused_value;
 use crate::view::details::{Check, Details};
 use crate::view::diagram::{Diagram, Focus};
 use crate::view::inspection::{Inspected, Inspection, inspect};
 use crate::view::picture::picture;
+use crate::view::twin::Twins;
 use crate::words::keyspace_name;
 
 /// The most points of a chart.
@@ -26,16 +26,12 @@ impl Tape {
         Scene {
             text: self.player.text(),
             picture: picture(&sight, traffic),
-            twin: self
-                .player
-                .stage()
-                .twins()
-                .map(|twins| twins.comparison(traffic, &self.player.claims(&twins.twin))),
+            twin: self.twins().map(|it| it.comparison(traffic, &self.player.claims(&it.twin))),
             without: (!rules::missing(sight.world.bugs()).is_empty())
                 .then(|| rules::caption(sight.world)),
             sentence: self.claims().iter().map(Claim::sentence).collect(),
             held: self.pins.last().map(|pin| self.player.variables().describe(pin)),
-            value: (!self.player.gives_orders()).then(|| unused_value(&sight)),
+            value: self.player.next_value(),
             marks: self.marks(),
             offer: (self.phase() != Phase::Playing)
                 .then(|| sight.faults.offer(sight.cluster))
@@ -74,6 +70,12 @@ impl Tape {
         self.player.stage().diagram(focus)
     }
 
+    /// The same of the twin, if that is shown.
+    #[must_use]
+    pub fn twin_diagram(&self, focus: &Focus) -> Option<Diagram> {
+        self.twins().and_then(|_| self.player.stage().twin_diagram(focus))
+    }
+
     /// What the checkers and an operator would say.
     pub fn details(&mut self) -> Details {
         let (sight, branch) = (self.player.sight(), &mut self.branches[self.branch]);
@@ -99,6 +101,14 @@ impl Tape {
     pub fn inspect(&self, inspected: Inspected) -> Option<Inspection> {
         // A copy of the receiver handles the message, and must lack the same rules.
         self.world().bugs().during(|| inspect(&self.player.sight(), inspected))
+    }
+
+    /// The twin of a script has nothing to show once the reader has made the original like it.
+    fn twins(&self) -> Option<Twins<'_>> {
+        self.player.stage().twins().filter(|twins| {
+            let (original, twin) = twins.captions();
+            original != twin || self.twin.is_some() || self.phase() == Phase::Free
+        })
     }
 
     /// The latest known frame of the branch.

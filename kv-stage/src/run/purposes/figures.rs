@@ -17,11 +17,10 @@ impl Purposes {
             Purpose::Shop => Tally::Cart {
                 key: ledger.key_names().concat(),
                 saved: ledger.items.clone(),
-                found: ledger.items_found(cluster),
+                found: (ledger.items.len() - ledger.missing_items(cluster).len()) as u64,
             },
             _ => {
-                let (found, (least, most)) = (ledger.sum(cluster), ledger.bounds);
-                let expected = found.min(ledger.opening + most).max(ledger.opening + least);
+                let (found, expected) = ledger.balance(cluster);
                 Tally::Sum { keys: ledger.key_names(), found, expected }
             }
         });

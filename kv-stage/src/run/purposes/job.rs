@@ -26,10 +26,20 @@ pub(super) struct Job {
     /// The rounds that it has ended, and those that it should play.
     rounds: (u32, u32),
     wait: Wait,
-    /// What its latest answer meant.
-    told: Option<Word>,
-    /// How long that answer took, unless it was a failure.
+    record: Record,
+}
+
+/// What a client has been told so far.
+#[derive(Clone, Default)]
+pub(super) struct Record {
+    /// What its latest answer meant, and how long that took unless it was a failure.
+    pub(super) told: Option<Word>,
     took: Option<Micros>,
+    /// How many of its changes were confirmed, and how many of its requests were not.
+    pub(super) saved: u64,
+    pub(super) unconfirmed: u64,
+    /// The items that it has saved in a cart.
+    pub(super) items: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -76,8 +86,7 @@ impl Job {
             routine,
             rounds: (0, rounds),
             wait: Wait::Until(cluster.world.now()),
-            told: None,
-            took: None,
+            record: Record::default(),
         }
     }
 
@@ -97,22 +106,28 @@ impl Job {
         if let Routine::Watch(watcher) = &self.routine { Some(watcher) } else { None }
     }
 
-    pub(super) fn holds_lock(&self) -> bool {
-        self.is_active() && matches!(&self.routine, Routine::Lock(locker) if locker.holds())
+    pub(super) fn locker(&self) -> Option<&Locker> {
+        if let Routine::Lock(locker) = &self.routine { Some(locker) } else { None }
     }
 
-    /// What it was last told, and a few words on what it is doing.
-    pub(super) fn status(&self) -> (Option<Word>, String) {
+    pub(super) fn record(&self) -> &Record {
+        &self.record
+    }
+
+    pub(super) fn holds_lock(&self) -> bool {
+        self.is_active() && self.locker().is_some_and(Locker::holds)
+    }
+
+    /// A word or two on what it is doing, or how long its last write took.
+    pub(super) fn note(&self) -> String {
         let (ended, all) = self.rounds;
-        let note = match (&self.routine, self.took) {
-            (Routine::Update(_), Some(took)) if ended == all => format!("after {}", span(took)),
-            _ if !self.is_active() => if ended == all { "finished" } else { "stopped" }.into(),
-            (Routine::Update(_), _) => format!("round {} of {all}", ended + 1),
-            (Routine::Lock(locker), _) if locker.holds() => "holds the lock".into(),
-            (Routine::Lock(_), _) => "waiting…".into(),
-            (Routine::Watch(_), _) => "watching".into(),
-        };
-        (self.told.clone(), note)
+        match (&self.routine, self.record.took) {
+            (Routine::Update(_), Some(took)) if ended == all => span(took),
+            (Routine::Update(_), _) if self.is_active() => format!("{} of {all}", ended + 1),
+            (Routine::Watch(_), _) if self.is_active() => "watching".into(),
+            _ if !self.is_active() && ended < all => "stopped".into(),
+            _ => String::new(),
+        }
     }
 
     /// Sends its next request. It stops instead if the reader would soon have no actions left.
@@ -150,14 +165,19 @@ impl Job {
         let habits = cluster.setup.habits;
         let (told, next) = match (&mut self.routine, ledger) {
             (Routine::Update(updater), Some(ledger)) => {
-                updater.answer(outcome, took, ledger, habits)
+                let (saved, items) = (ledger.saved, ledger.items.len());
+                let answered = updater.answer(outcome, took, ledger, habits);
+                self.record.saved += ledger.saved - saved;
+                self.record.items.extend_from_slice(&ledger.items[items..]);
+                answered
             }
             (Routine::Lock(locker), Some(ledger)) => locker.answer(outcome, ledger, habits),
             (Routine::Watch(watcher), _) => watcher.answer(outcome, habits),
             (_, None) => return self.stop(),
         };
+        self.record.unconfirmed += u64::from(outcome.is_err());
         if let Some(told) = told {
-            (self.told, self.took) = (Some(told), outcome.is_ok().then_some(took));
+            (self.record.told, self.record.took) = (Some(told), outcome.is_ok().then_some(took));
         }
         let pause = match next {
             Next::Request => Micros(1),

@@ -20,11 +20,11 @@ pub(super) struct Ledger {
     pub(super) keyspace: Keyspace,
     keys: Vec<Bytes>,
     /// The sum of the numbers under the keys when the books were opened.
-    pub(super) opening: i64,
+    opening: i64,
     /// How many changes were acknowledged.
     pub(super) saved: u64,
     /// The least and the most by which the sum may have changed, if no change works twice and no saved one is lost.
-    pub(super) bounds: (i64, i64),
+    bounds: (i64, i64),
     /// The acknowledged items of a cart, and how many were chosen.
     pub(super) items: Vec<String>,
     chosen: usize,
@@ -128,6 +128,11 @@ impl Ledger {
         self.guarded.iter().fold((0, 0), tally).1
     }
 
+    /// Whether a write with a lower token has followed one with this token.
+    pub(super) fn is_overwritten(&self, token: u64) -> bool {
+        self.guarded.iter().skip_while(|it| it.1 != token).any(|it| it.1 < token)
+    }
+
     /// The number that these values of a key stand for. Of siblings, the highest counts.
     pub(super) fn number(&self, values: &[Bytes]) -> i64 {
         let numbers = values.iter().filter_map(|it| str::from_utf8(it).ok()?.parse::<i32>().ok());
@@ -136,14 +141,20 @@ impl Ledger {
     }
 
     /// The sum of the numbers that the running nodes hold under the keys.
-    pub(super) fn sum(&self, cluster: &Cluster) -> i64 {
+    fn sum(&self, cluster: &Cluster) -> i64 {
         (0..self.keys.len()).map(|position| self.number(&self.stored(cluster, position))).sum()
     }
 
-    /// How many of the acknowledged items the running nodes hold.
-    pub(super) fn items_found(&self, cluster: &Cluster) -> u64 {
+    /// The sum on the running nodes, and the nearest one that the answers to the clients allow.
+    pub(super) fn balance(&self, cluster: &Cluster) -> (i64, i64) {
+        let (found, (least, most)) = (self.sum(cluster), self.bounds);
+        (found, found.min(self.opening + most).max(self.opening + least))
+    }
+
+    /// The acknowledged items that no running node holds.
+    pub(super) fn missing_items(&self, cluster: &Cluster) -> Vec<&String> {
         let held = items(&self.stored(cluster, 0));
-        self.items.iter().filter(|item| held.binary_search(item).is_ok()).count() as u64
+        self.items.iter().filter(|item| held.binary_search(item).is_err()).collect()
     }
 
     /// The newest values of a key on all running nodes together.

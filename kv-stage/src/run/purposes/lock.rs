@@ -29,6 +29,10 @@ pub(super) struct Locker {
     token: Option<u64>,
     has_worked: bool,
     step: Step,
+    /// Its latest token, and whether its latest write with that was accepted.
+    latest: Option<(u64, Option<bool>)>,
+    /// How many of its writes were accepted, and how many refused.
+    writes: (u32, u32),
 }
 
 /// How far a write to the resource has come.
@@ -42,11 +46,20 @@ enum Step {
 
 impl Locker {
     pub(super) fn new(name: &str) -> Self {
-        Self { name: name.into(), token: None, has_worked: false, step: Step::Unchecked }
+        let (name, step) = (name.into(), Step::Unchecked);
+        Self { name, token: None, has_worked: false, step, latest: None, writes: (0, 0) }
     }
 
     pub(super) fn holds(&self) -> bool {
         self.token.is_some()
+    }
+
+    pub(super) fn latest(&self) -> Option<(u64, Option<bool>)> {
+        self.latest
+    }
+
+    pub(super) fn writes(&self) -> (u32, u32) {
+        self.writes
     }
 
     pub(super) fn request(&mut self, ledger: &Ledger, habits: Habits) -> ClientOperation {
@@ -77,12 +90,13 @@ impl Locker {
                 (Some(outcome_word(matches!(step, Step::Checking), outcome)), Next::Pause(BACKOFF))
             }
             (Ok(Reply::Strong(StrongReply::Written { revision, .. })), None) => {
-                self.token = Some(revision.0);
+                (self.token, self.latest) = (Some(revision.0), Some((revision.0, None)));
                 (Some(Tone::New.word(format!("token {}", revision.0))), Next::Request)
             }
             (Ok(_), None) => (Some(Tone::Plain.word("taken")), Next::Pause(BACKOFF)),
             (Ok(Reply::Strong(StrongReply::Written { revision, .. })), Some(token)) => {
                 ledger.note_guarded(*revision, token);
+                (self.latest, self.writes.0) = (Some((token, Some(true))), self.writes.0 + 1);
                 if std::mem::replace(&mut self.has_worked, true) {
                     (Some(Tone::New.word("saved")), self.leave(habits))
                 } else {
@@ -94,6 +108,7 @@ impl Locker {
                 let (values, revision) = read(reply);
                 if values.first().and_then(|value| token_of(value)) > Some(token) {
                     ledger.note_refusal();
+                    (self.latest, self.writes.1) = (Some((token, Some(false))), self.writes.1 + 1);
                     return (Some(Tone::Failed.word("refused")), self.leave(habits));
                 }
                 self.step = Step::Checked(revision);

@@ -13,7 +13,7 @@ use crate::scene::State;
 const WIDTH: u64 = 6;
 
 /// The latest entries of all replicas. There are no rows unless the key is strong.
-#[derive(Serialize, Tsify)]
+#[derive(Default, Serialize, Tsify)]
 pub struct RaftLog {
     /// The index of the first cell of each row. All earlier entries are folded into one cell.
     pub first: u64,
@@ -23,6 +23,8 @@ pub struct RaftLog {
     pub leader: Option<u16>,
     /// One for each replica.
     pub rows: Vec<LogRow>,
+    /// The values that were committed, and that a later leader lacked.
+    pub lost: Vec<String>,
 }
 
 /// The log of one replica.
@@ -117,7 +119,7 @@ impl Logs {
 
     pub(super) fn raft_log(&self, cluster: &Cluster) -> RaftLog {
         let Some(id) = cluster.group_id() else {
-            return RaftLog { first: 1, folds_founding: false, leader: None, rows: Vec::new() };
+            return RaftLog { first: 1, ..RaftLog::default() };
         };
         let running = cluster.nodes().filter_map(|node| Some(cluster.group(node)?.last.index.0));
         let is_down = |node| cluster.state(node) == State::Down;
@@ -142,6 +144,7 @@ impl Logs {
             folds_founding: first == founded + 1,
             leader,
             rows: nodes.map(row).collect(),
+            lost: Vec::new(),
         }
     }
 

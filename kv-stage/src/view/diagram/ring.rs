@@ -37,6 +37,8 @@ pub struct RingArc {
     pub owners: Vec<u16>,
     /// Whether it had other owners before the latest change.
     pub moved: bool,
+    /// The number of its keys.
+    pub keys: u64,
 }
 
 pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
@@ -54,14 +56,6 @@ pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
         Keyspace::Strong => layout.shards.len().max(1),
     };
     let bound = |part: usize| (part * usize::from(TURN)).div_ceil(parts) as u16;
-    let arc = |part| {
-        let span = (bound(part), bound(part + 1));
-        let ids = owners(layout, keyspace, span.0).into_iter();
-        let nodes: Vec<u16> = ids.filter_map(|id| world.index_of(id)).collect();
-        let owners = if nodes.is_empty() { cluster.owners() } else { nodes };
-        RingArc { span, owners, moved: has_moved(span.0) }
-    };
-    let arcs: Vec<RingArc> = (0..parts).map(arc).collect();
     // The number of keys at some positions.
     let keys: Vec<(u16, u64)> = match keyspace {
         Keyspace::Eventual => {
@@ -75,6 +69,15 @@ pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
             known.map(|key| (position(keyspace, &key), 1)).collect()
         }
     };
+    let arc = |part| {
+        let span = (bound(part), bound(part + 1));
+        let ids = owners(layout, keyspace, span.0).into_iter();
+        let nodes: Vec<u16> = ids.filter_map(|id| world.index_of(id)).collect();
+        let owners = if nodes.is_empty() { cluster.owners() } else { nodes };
+        let keys = keys.iter().filter(|it| (span.0..span.1).contains(&it.0)).map(|it| it.1).sum();
+        RingArc { span, owners, moved: has_moved(span.0), keys }
+    };
+    let arcs: Vec<RingArc> = (0..parts).map(arc).collect();
     Ring {
         arcs,
         position: position(keyspace, cluster.key()),

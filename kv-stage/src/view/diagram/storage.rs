@@ -2,8 +2,8 @@
 
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::storage::Probe;
-use kv_sim::ActionRefused;
 use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused};
 use serde::Serialize;
 use tsify::Tsify;
 
@@ -60,6 +60,8 @@ pub struct Table {
     pub lookup: Lookup,
     /// Whether it has a version of the key that a newer one hides.
     pub is_hidden: bool,
+    /// Whether a bit of it was flipped.
+    pub is_damaged: bool,
     /// The bits of its Bloom filter, the lowest bit of each byte first.
     pub filter: Vec<u8>,
     /// The positions of the bits that the key sets.
@@ -139,7 +141,9 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
     };
     let tables = tables.map(|(level, view)| {
         let probe = probes.iter().find(|it| it.file == view.file);
-        table((view.file.to_string(), view.bytes), Some(level), probe)
+        let hits = |it: &Action| matches!(*it, Action::Flip { node: at, file, .. } if (at, file) == (node, view.file));
+        let is_damaged = world.actions().iter().any(|it| hits(&it.action));
+        Table { is_damaged, ..table((view.file.to_string(), view.bytes), Some(level), probe) }
     });
     let mut tables: Vec<Table> = tables.collect();
     let with_key = tables.iter_mut().filter(|it| it.lookup == Lookup::Found);
@@ -165,5 +169,5 @@ fn table((name, bytes): (String, u64), level: Option<usize>, probe: Option<&Prob
     let probe = probe.filter(|probe| probe.bits.len() <= FILTER_MAX);
     let (filter, positions) =
         probe.map(|it| (it.bits.to_vec(), it.positions.clone())).unwrap_or_default();
-    Table { name, bytes, level, lookup, is_hidden: false, filter, positions }
+    Table { name, bytes, level, lookup, is_hidden: false, is_damaged: false, filter, positions }
 }

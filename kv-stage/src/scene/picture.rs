@@ -1,0 +1,203 @@
+//! A cluster and its clients, as they are drawn.
+//!
+//! Nothing here presumes a simulation. Nodes are referred to by their positions in [`Picture::servers`].
+
+use serde::{Deserialize, Serialize};
+use tsify::Tsify;
+
+use super::Word;
+
+/// A cluster and its clients.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Picture {
+    /// All nodes, running or not.
+    pub servers: Vec<Server>,
+    /// Whether any key is shown, so that the servers can have values.
+    pub has_keys: bool,
+    /// The clients that have names.
+    pub clients: Vec<Device>,
+    /// The messages that matter to the keys that are shown.
+    pub messages: Vec<Flight>,
+    /// Other messages, each as its sender, its receiver, and how far it has come, in thousandths.
+    pub traffic: Vec<(u16, u16, u64)>,
+    /// The directions of links that are cut. If there are many, only those between owners and the nodes of clients.
+    pub cuts: Vec<(u16, u16)>,
+    /// The directions that have their own latency and loss, each with a description.
+    pub tuned: Vec<(u16, u16, String)>,
+    /// The nodes that confirmed the latest write, if quorums are drawn.
+    pub written: Vec<u16>,
+    /// The nodes that answered the latest read, if quorums are drawn.
+    pub read: Vec<u16>,
+    /// What must hold for the clients with a purpose, such as "28 of 40 saved items", and what is measured.
+    pub figures: Vec<Word>,
+    /// Each pair of zones that are regions, with the milliseconds that a message takes between them.
+    pub distances: Vec<(String, String, u64)>,
+}
+
+/// Which messages are in [`Picture::traffic`].
+#[derive(Clone, Copy, Default, Deserialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Traffic {
+    /// None.
+    #[default]
+    Hidden,
+    /// All but heartbeats.
+    Data,
+    /// All.
+    All,
+}
+
+/// A node.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Server {
+    /// Its name in the cluster.
+    pub name: String,
+    /// Its zone; empty if it has none.
+    pub zone: String,
+    /// Whether it runs.
+    pub state: State,
+    /// Whether it should have a copy of the first key that is shown.
+    pub owns: bool,
+    /// The values that it holds under the keys that are shown. Without power, those that it would start with.
+    pub chips: Vec<Word>,
+    /// The values for these keys that are in its Raft log, and that it does not know to be committed.
+    pub proposed: Vec<String>,
+    /// Its term in the shard of the key that is shown.
+    pub term: Option<u64>,
+    /// The quorum that it waits for, or has last waited for.
+    pub slots: Option<Slots>,
+    /// A few words on what it is doing; may be empty.
+    pub note: String,
+    /// The faults of its clock and its disk.
+    pub badges: Vec<String>,
+    /// Whether it believes that it leads the shard of the key that is shown.
+    pub leads: bool,
+    /// How much of its election timer is left, in thousandths.
+    pub timer: Option<u64>,
+}
+
+/// A quorum that fills.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Slots {
+    /// How many servers have answered, itself included; at most `needed`.
+    pub filled: u64,
+    /// How many must.
+    pub needed: u64,
+    /// What their answers are for.
+    #[tsify(type = "'to save' | 'to read' | 'to lead' | 'to commit'")]
+    pub goal: &'static str,
+}
+
+/// Whether a node runs.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// It runs.
+    Up,
+    /// It has no power.
+    Down,
+    /// Its process is suspended.
+    Frozen,
+    /// It has stopped by itself, or cannot start from its disk.
+    Halted,
+    /// It is no longer a member.
+    Removed,
+    /// A real node that nobody reaches, for whatever reason.
+    Silent,
+}
+
+/// A client, and what it was told.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Device {
+    /// Its name, such as "phone".
+    pub name: String,
+    /// The node that it talks to.
+    pub node: u16,
+    /// What its user sees: at most three lines, oldest first.
+    pub receipt: Vec<Line>,
+    /// How long its latest answer took, or what it is doing.
+    pub note: String,
+    /// Its request or answer, and how far that is from the client, in thousandths of the way to the node.
+    pub message: Option<(Word, u32)>,
+    /// Whether its process is suspended.
+    pub frozen: bool,
+    /// Whether it cannot reach any node.
+    pub cut_off: bool,
+}
+
+/// A line on the screen of a client.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Line {
+    /// What it is about, such as "eggs". It may come from a reader or a link.
+    pub text: String,
+    /// What has become of that, such as "saved"; may be empty.
+    pub status: String,
+    /// Whether that is good or bad.
+    pub verdict: Verdict,
+    /// The kind of thing, if it has a picture.
+    pub icon: Option<Icon>,
+    /// If things are counted: how many are right, and to how many the verdict applies.
+    pub count: Option<(u64, u64)>,
+}
+
+/// How a line of a receipt has turned out.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It only informs.
+    Plain,
+    /// No answer has come yet.
+    Waiting,
+    /// It was confirmed.
+    Done,
+    /// It was not confirmed, and the user knows that.
+    Refused,
+    /// Harm: something that was confirmed is not there.
+    Missing,
+    /// Harm: something is there too often or again, or has failed without need.
+    Wrong,
+}
+
+/// A thing that a client works with.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Icon {
+    Cart,
+    Lock,
+    File,
+    Charge,
+    Item,
+    Failure,
+}
+
+impl Verdict {
+    pub(crate) fn line(self, text: impl Into<String>, status: impl Into<String>) -> Line {
+        Line { text: text.into(), status: status.into(), verdict: self, icon: None, count: None }
+    }
+
+    /// Whether a client has suffered.
+    #[must_use]
+    pub fn is_harm(self) -> bool {
+        matches!(self, Self::Missing | Self::Wrong)
+    }
+}
+
+/// A message between two nodes.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Flight {
+    /// Its number in the run.
+    pub number: u64,
+    /// The sender.
+    pub from: u16,
+    /// The receiver.
+    pub to: u16,
+    /// What it says.
+    pub word: Word,
+    /// Its term, if it is a message of Raft.
+    pub term: Option<u64>,
+    /// How far it has come, in thousandths.
+    pub progress: u64,
+    /// Whether it will not arrive.
+    pub lost: bool,
+}

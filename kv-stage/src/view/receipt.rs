@@ -1,0 +1,100 @@
+//! Draws a client: what its user was told, and which of that has proved false.
+
+use crate::claim::{Claim, Told, Violation};
+use crate::run::answer::Answer;
+use crate::run::answer_anomalies::is_read;
+use crate::run::{Client, Sight};
+use crate::scene::{Device, Icon, Line, Verdict};
+use crate::words::{span, text};
+
+/// The most lines of a receipt.
+const LINES_MAX: usize = 3;
+/// The most siblings that a line names.
+const SIBLINGS_MAX: usize = 2;
+
+pub(super) fn device(sight: &Sight<'_>, index: usize, client: &Client) -> Device {
+    let is_blank = client.answer.is_none() && !client.is_busy();
+    let (mut receipt, note) = sight
+        .purposes
+        .receipt(sight.cluster, index, is_blank)
+        .unwrap_or_else(|| (lines(sight, client), latency(client)));
+    if sight.checkers.is_some_and(|it| it.has_needless_election()) {
+        let failures = receipt.iter_mut().filter(|it| it.icon == Some(Icon::Failure));
+        for line in failures {
+            line.status = format!("{} {}", line.text, line.status);
+            (line.text, line.verdict) = ("outage".into(), Verdict::Wrong);
+        }
+    }
+    // Harm stays in view for as long as there is anything else to drop.
+    while receipt.len() > LINES_MAX {
+        let older = &receipt[..receipt.len() - 1];
+        receipt.remove(older.iter().position(|it| !it.verdict.is_harm()).unwrap_or(0));
+    }
+    let (frozen, cut_off) = sight.purposes.faults(index);
+    let note = match (frozen, cut_off) {
+        (true, _) => "frozen".into(),
+        (_, true) => "cut off".into(),
+        _ => note,
+    };
+    let (name, node, message) = (client.name.clone(), client.node(), client.message());
+    Device { name, node, receipt, note, message, frozen, cut_off }
+}
+
+fn latency(client: &Client) -> String {
+    match &client.answer {
+        Some(it) if it.ended == it.record.called => "at once".into(),
+        Some(it) => span(it.ended - it.record.called),
+        None => String::new(),
+    }
+}
+
+/// Its writes, and then its latest read or the request that it waits for.
+fn lines(sight: &Sight<'_>, client: &Client) -> Vec<Line> {
+    let writes = client.receipt().filter(|it| !is_read(&it.record));
+    let read = client.answer.as_deref().filter(|it| is_read(&it.record));
+    let pending = client.pending().filter(|_| client.answer.is_none()).map(|request| {
+        let what = request.value().map(|it| text(it));
+        let verb = if request.name().ends_with("delete") { "delete" } else { "read" };
+        Verdict::Waiting.line(what.unwrap_or_else(|| verb.into()), "waiting")
+    });
+    writes.chain(read).flat_map(|answer| of_answer(sight, answer)).chain(pending).collect()
+}
+
+fn of_answer(sight: &Sight<'_>, answer: &Answer) -> Vec<Line> {
+    let Claim::Answered { told, .. } = &answer.claim else { unreachable!("it is an answer") };
+    let written = |value: &Option<String>| value.clone().unwrap_or_else(|| "delete".into());
+    let is_lost = |value| sight.checkers.is_some_and(|it| it.lost().contains(value));
+    vec![match told {
+        Told::Read { values, missed: None, .. } => Verdict::Plain.line(siblings(values), "read"),
+        Told::Read { values, missed: Some(None), .. } => {
+            Verdict::Wrong.line(siblings(values), "is back")
+        }
+        Told::Read { values, missed: Some(Some(missed)), .. } => {
+            let read = Verdict::Plain.line(siblings(values), "read");
+            return vec![read, Verdict::Missing.line(missed, "missing")];
+        }
+        Told::Saved { value: None, .. } => {
+            Verdict::Done.line(text(answer.record.operation.key()), "deleted")
+        }
+        Told::Saved { value: Some(value), .. } => {
+            match sight.promises.evidence(answer.record.number) {
+                Some(Violation::UsedTwice { key, .. }) => Verdict::Wrong.line(key, "used twice"),
+                None if !is_lost(value) => Verdict::Done.line(value, "saved"),
+                _ => Verdict::Missing.line(value, "lost"),
+            }
+        }
+        Told::ReadFailed(_) => Verdict::Refused.line("read", "error"),
+        Told::TooLate { value } | Told::WriteFailed { value, .. } => {
+            Verdict::Refused.line(written(value), &answer.word.text)
+        }
+    }]
+}
+
+fn siblings(values: &str) -> String {
+    match values.split(" + ").collect::<Vec<_>>() {
+        all if all.len() > SIBLINGS_MAX + 1 => {
+            format!("{} + {} more", all[..SIBLINGS_MAX].join(" + "), all.len() - SIBLINGS_MAX)
+        }
+        _ => values.into(),
+    }
+}

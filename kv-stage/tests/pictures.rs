@@ -1,0 +1,100 @@
+//! What the stage draws of a run: receipts, disks and quorums.
+
+use kv_stage::Tape;
+use kv_stage::diagram::leases::GuardedWrite;
+use kv_stage::diagram::{Diagram, Focus, View};
+use kv_stage::scene::Scene;
+
+use crate::{Reader, assert_has, lab, said, script};
+
+fn receipt(scene: &Scene, client: usize) -> String {
+    let lines = scene.picture.clients[client].receipt.iter();
+    lines.map(|it| format!("{} {}", it.text, it.status)).collect::<Vec<_>>().join("; ")
+}
+
+fn disk(scene: &Scene, node: usize) -> Vec<&str> {
+    scene.picture.servers[node].chips.iter().map(|it| &*it.text).collect()
+}
+
+fn slots(scene: &Scene) -> Vec<String> {
+    let all = scene.picture.servers.iter().filter_map(|it| it.slots.as_ref());
+    all.map(|it| format!("{} of {} {}", it.filled, it.needed, it.goal)).collect()
+}
+
+#[test]
+fn a_saved_write_is_lost_only_once_no_disk_has_it() {
+    let mut tape = lab(3);
+    tape.give("slide write_quorum 1; partition n1; phone: save eggs", 4_000);
+    let scene = tape.give("power n1", 500);
+    assert_eq!((&*receipt(&scene, 0), disk(&scene, 0)), ("milk saved; eggs saved", vec!["eggs"]));
+    let scene = tape.give("wipe n1", 100);
+    assert_eq!((&*receipt(&scene, 0), disk(&scene, 0)), ("milk saved; eggs lost", vec![]));
+    assert_has(&tape.story(), "“eggs” was saved, and then no server had it.");
+}
+
+#[test]
+fn a_write_that_was_replaced_or_deleted_is_not_lost() {
+    for keyspace in ["eventual", "causal", "strong"] {
+        let mut tape = lab(3);
+        tape.give(&format!("show {keyspace} cart; phone: save eggs; laptop: save tea"), 2_000);
+        let scene = tape.give("laptop: erase; power n1; power n2; power n3", 1_000);
+        assert!(receipt(&scene, 0).ends_with("eggs saved"), "{keyspace}");
+        assert!(!tape.story().contains("no server had it"), "{keyspace}");
+    }
+}
+
+#[test]
+fn a_disk_lacks_what_was_never_synced() {
+    let mut tape = Tape::new(&script("lessons/failures", "failed-sync"), 0).unwrap();
+    tape.act("failsync n1").unwrap();
+    let scene = tape.give("phone: save eggs", 500);
+    assert_eq!(disk(&scene, 0), ["eggs"]);
+    assert_eq!(disk(&tape.give("power n1", 0), 0), ["milk"]);
+}
+
+#[test]
+fn answers_fill_the_slots_of_a_write_one_by_one() {
+    let mut tape = lab(3);
+    tape.give("slide write_quorum 3", 3_000);
+    tape.act("phone: save eggs").unwrap();
+    let mut seen = Vec::new();
+    while !receipt(&tape.look(), 0).ends_with("eggs saved") {
+        tape.play().unwrap();
+        seen.extend(slots(&tape.look()).into_iter().filter(|it| it.ends_with("save")));
+    }
+    seen.dedup();
+    assert_eq!(seen, ["1 of 3 to save", "2 of 3 to save", "3 of 3 to save"]);
+}
+
+#[test]
+fn a_leader_without_a_majority_shows_what_it_waits_for() {
+    let scene = crate::step("405-log", 1).finish();
+    let leader = scene.picture.servers.iter().find(|it| it.leads).unwrap();
+    assert_eq!(
+        (slots(&scene), &leader.proposed),
+        (vec!["1 of 2 to commit".into()], &vec!["eggs".into()])
+    );
+    assert_eq!(receipt(&scene, 0), "eggs waiting");
+}
+
+#[test]
+fn only_a_pause_past_the_end_of_the_lease_leads_to_a_stale_write() {
+    let mut tape = Tape::new(&script("lessons/failures", "lock"), 0).unwrap();
+    for (seconds, is_stale) in [(2, false), (12, true)] {
+        tape.pin("pause", seconds).unwrap();
+        let scene = tape.catch_up();
+        let focus =
+            Focus { view: View::Leases, node: 0, peer: None, partition: None, bucket: None };
+        let Diagram::Leases(leases) = tape.diagram(&focus) else { panic!("another view") };
+        let ann = &leases.lanes[0];
+        assert_eq!(ann.frozen[0].1 > ann.leased[0].1, is_stale);
+        assert_eq!(ann.writes.iter().any(|it| it.1 == GuardedWrite::Stale), is_stale);
+        assert_eq!(receipt(&scene, 1).contains("overwritten"), is_stale);
+    }
+}
+
+#[test]
+fn all_acts_of_one_frame_are_told() {
+    let scene = lab(3).give("power n1; toggle n2 n3", 0);
+    assert_eq!(said(&scene), "n1 crashed. The cable between n2 and n3 was cut.");
+}

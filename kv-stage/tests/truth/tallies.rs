@@ -1,0 +1,164 @@
+//! Counts again what the clients with a purpose have got, from the operations and the servers alone.
+
+use std::collections::BTreeMap;
+
+use kv_core::model::id::Revision;
+use kv_core::model::request::Reply;
+use kv_core::model::request::strong::StrongReply;
+use kv_sim::{ClientOperation, OperationRecord, Verb, World};
+use kv_stage::claim::Tally;
+
+use super::answer;
+
+/// The operations of each client, as far as it has taken their answers.
+type Taken<'a> = Vec<&'a [&'a OperationRecord]>;
+
+/// `stored` gives the values of a key on a server.
+pub(super) fn adds_up(
+    world: &World,
+    tally: &Tally,
+    stored: &dyn Fn(u16, &str) -> Vec<String>,
+) -> bool {
+    let everywhere = |key: &str| -> Vec<String> {
+        (0..world.nodes()).flat_map(|node| stored(node, key)).collect()
+    };
+    let lists = |list: &str, item: &str| list.split(',').any(|it| it == item);
+    match tally {
+        Tally::Sum { keys, found, expected } => {
+            let add = |sums: Vec<i64>, key: &String| {
+                let mut numbers: Vec<i64> =
+                    everywhere(key).iter().filter_map(|it| it.parse().ok()).collect();
+                numbers.extend(numbers.is_empty().then_some(if keys.len() > 1 { 100 } else { 0 }));
+                sums.iter().flat_map(|sum| numbers.iter().map(move |it| sum + it)).collect()
+            };
+            keys.iter().fold(vec![0], add).contains(found)
+                && for_some_answers(world, &|taken| {
+                    is_expected(world, taken, keys, *found, *expected)
+                })
+        }
+        Tally::Cart { key, saved, found } => {
+            let writes = || world.operations().filter(|it| answer(it) == "saved");
+            let held = saved.iter().filter(|item| everywhere(key).iter().any(|it| lists(it, item)));
+            saved.iter().all(|item| writes().any(|it| lists(&value(it), item)))
+                && held.count() as u64 == *found
+        }
+        Tally::Lock { holders, accepted, refused } => {
+            for_some_answers(world, &|taken| lock(taken) == (*holders, *accepted, *refused))
+        }
+        Tally::Watch { seen, skipped } => for_some_answers(world, &|taken| {
+            taken.iter().any(|own| watch(world, own) == (*seen, *skipped))
+        }),
+    }
+}
+
+/// A client that is frozen or stopped has not taken its last answer, so each is tried with and without that.
+fn for_some_answers(world: &World, holds: &dyn Fn(&Taken<'_>) -> bool) -> bool {
+    let mut clients: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for record in world.operations().filter(|it| has_purpose(it)) {
+        clients.entry(record.client).or_default().push(record);
+    }
+    (0..1 << clients.len()).any(|behind: usize| {
+        let all = clients.values().enumerate();
+        holds(&all.map(|(index, own)| &own[..own.len() - (behind >> index & 1)]).collect())
+    })
+}
+
+fn is_expected(
+    world: &World,
+    taken: &Taken<'_>,
+    keys: &[String],
+    found: i64,
+    expected: i64,
+) -> bool {
+    let is_write = |it: &&OperationRecord| {
+        it.operation.value().is_some() && keys.iter().any(|key| key == it.operation.key())
+    };
+    let saved = taken.iter().flat_map(|own| own.iter().copied()).filter(is_write);
+    let saved = saved.filter(|it| answer(it) == "saved").count() as i64;
+    let possible = world.operations().filter(is_write).filter(|it| has_purpose(it));
+    let possible =
+        possible.filter(|it| ["saved", "not sure", ""].contains(&&*answer(it))).count() as i64;
+    if keys.len() > 1 {
+        // Each client can have one transfer under way, and each unknown outcome can leave one half done.
+        return (expected - 200).abs() <= 10 * (taken.len() as i64 + possible - saved);
+    }
+    let opening = world.operations().filter(is_write).filter(|it| !has_purpose(it)).last();
+    let opening = opening.map_or(0, |it| value(it).parse().unwrap_or(0));
+    match found.cmp(&expected) {
+        std::cmp::Ordering::Less => expected == opening + saved,
+        // Only an attempt that was repeated can count too often.
+        std::cmp::Ordering::Greater => expected >= opening + saved && found <= opening + possible,
+        std::cmp::Ordering::Equal => (saved..=possible).contains(&(found - opening)),
+    }
+}
+
+/// The holders, the stale writes and the refusals.
+fn lock(taken: &Taken<'_>) -> (u64, u64, u64) {
+    let (mut holders, mut refused, mut writes) = (0, 0, Vec::new());
+    for own in taken {
+        // The token, and how often it was used.
+        let mut held = None;
+        for record in *own {
+            held = match (reply(record), held) {
+                (Some(StrongReply::Written { revision, .. }), None) => {
+                    matches!(record.operation.verb(), Verb::Claim(..)).then_some((revision.0, 0))
+                }
+                (Some(StrongReply::Written { revision, .. }), Some((token, used))) => {
+                    writes.push((*revision, token));
+                    (used == 0).then_some((token, 1))
+                }
+                (Some(StrongReply::Value { .. }), Some((token, _)))
+                    if token_in(&answer(record)) > token =>
+                {
+                    refused += 1;
+                    None
+                }
+                _ => held,
+            };
+        }
+        holders += u64::from(held.is_some());
+    }
+    let stale =
+        writes.iter().filter(|it| writes.iter().any(|other| other.0 < it.0 && other.1 > it.1));
+    (holders, stale.count() as u64, refused)
+}
+
+/// The acknowledged writes that a watcher has seen, and those that it has passed over.
+fn watch(world: &World, own: &[&OperationRecord]) -> (u64, u64) {
+    let (mut seen, mut reached) = (Vec::new(), Vec::new());
+    for (index, record) in own.iter().enumerate() {
+        let Some(StrongReply::Changes { changes, upto }) = reply(record) else { continue };
+        // An answer that was lost on its way is not where the next request continues.
+        let continues = |next: &&OperationRecord| matches!(next.operation.verb(), Verb::Watch(_, at) if *at == Some(*upto));
+        if own.get(index + 1).is_none_or(continues) {
+            seen.extend(changes.iter().map(|it| it.revision));
+            reached.push(*upto);
+        }
+    }
+    let (Some(first), Some(last)) = (reached.first(), reached.last()) else { return (0, 0) };
+    let written = world.operations().filter_map(|it| match reply(it)? {
+        StrongReply::Written { revision, .. } if it.operation.key() == own[0].operation.key() => {
+            Some(revision)
+        }
+        _ => None,
+    });
+    let (shown, unseen): (Vec<&Revision>, Vec<&Revision>) =
+        written.filter(|it| *it > first).partition(|it| seen.contains(*it));
+    (shown.len() as u64, unseen.into_iter().filter(|it| *it <= last).count() as u64)
+}
+
+pub(super) fn has_purpose(record: &OperationRecord) -> bool {
+    record.client >= Some(ClientOperation::FIRST_CAREFUL_CLIENT)
+}
+
+fn reply(record: &OperationRecord) -> Option<&StrongReply> {
+    if let Some((_, Ok(Reply::Strong(reply)))) = &record.outcome { Some(reply) } else { None }
+}
+
+fn value(record: &OperationRecord) -> String {
+    String::from_utf8_lossy(record.operation.value().map_or(&[], |it| it)).into()
+}
+
+fn token_in(value: &str) -> u64 {
+    value.trim_start_matches('#').split(' ').next().and_then(|it| it.parse().ok()).unwrap_or(0)
+}

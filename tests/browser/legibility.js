@@ -1,0 +1,63 @@
+/** Measures whether every label of a figure can be read. */
+
+export const SIZES = [
+  { width: 390, height: 664 },
+  { width: 1280, height: 720 },
+  { width: 1440, height: 900 },
+];
+
+/** Runs in the page: the texts below these elements that are smaller than 11 px, cut off, or covered. */
+export function illegible(roots) {
+  const SOLID = '.box, .client, .crown, .notes small, .message:not(.routine)';
+  const isShown = (it) => it.checkVisibility({ visibilityProperty: true, opacityProperty: true });
+  const overlap = (a, b) =>
+    Math.min(
+      Math.min(a.right, b.right) - Math.max(a.left, b.left),
+      Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top),
+    );
+
+  function labelsOf(root) {
+    const [labels, walker, range] = [[], document.createTreeWalker(root, NodeFilter.SHOW_TEXT), new Range()];
+    while (walker.nextNode()) {
+      const [text, element] = [walker.currentNode.data.trim(), walker.currentNode.parentElement];
+      if (!text || !isShown(element) || element.closest('.unseen, .handle, title, option')) continue;
+      const size = parseFloat(getComputedStyle(element).fontSize) * (element.getScreenCTM?.().a ?? 1);
+      range.selectNodeContents(walker.currentNode);
+      // A line is higher than its letters.
+      for (const { left, right, top, bottom } of range.getClientRects())
+        if (right - left > 1)
+          labels.push({ text, element, size, left, right, top: top + 0.2 * size, bottom: bottom - 0.2 * size });
+    }
+    return labels;
+  }
+
+  /** The whole figure and a time line may scroll, but nothing else may hide a part of a label. */
+  function isCutOff({ element, left, right, top, bottom }) {
+    for (let it = element; !it.matches('.screen, .ending'); it = it.parentElement) {
+      const [box, isTimeLine] = [it.getBoundingClientRect(), it.closest('.space_time')];
+      if (getComputedStyle(it).overflow === 'visible' && !it.matches('.client, .box, td > div')) continue;
+      if (left < box.left - 1 || right > box.right + 1) return true;
+      if (!isTimeLine && (top < box.top - 1 || bottom > box.bottom + 1)) return true;
+    }
+    return left < 0 || right > innerWidth;
+  }
+
+  return roots.flatMap((root) => {
+    const hasScrolled = ({ element, top }) => top < element.closest('.space_time div div')?.getBoundingClientRect().top;
+    const labels = labelsOf(root).filter((it) => !hasScrolled(it));
+    const solids = [...root.querySelectorAll(SOLID)].filter(isShown);
+    const name =
+      root.closest('.figure')?.querySelector('[data-figure]').dataset.figure ?? location.hash.replace(/=.*/, '');
+    const problems = labels.flatMap((label) => {
+      const other = labels.find((it) => it.element !== label.element && overlap(it, label) > 1);
+      const solid = solids.find((it) => !it.contains(label.element) && overlap(it.getBoundingClientRect(), label) > 2);
+      return [
+        label.size < 10.95 && `has ${label.size.toFixed(1)} px`,
+        isCutOff(label) && 'is cut off',
+        other && `overlaps “${other.text}”`,
+        solid && !label.element.closest('.message') && `is under ${solid.classList[0]} ${solid.classList[1]}`,
+      ].flatMap((problem) => (problem ? `${name}: “${label.text.slice(0, 30)}” ${problem}` : []));
+    });
+    return [...new Set(problems)];
+  });
+}

@@ -1,0 +1,122 @@
+<script lang="ts">
+  // The time line of a lock: each client's lease, how long it believes in that, its pauses and its writes.
+  import Check from '@lucide/svelte/icons/check';
+  import Ban from '@lucide/svelte/icons/ban';
+  import Zap from '@lucide/svelte/icons/zap';
+  import type { Leases } from 'kv-wasm';
+
+  const { leases, clients }: { leases: Leases; clients: string[] } = $props();
+  const ICONS = { saved: Check, refused: Ban, stale: Zap };
+  /** The time line shows at least this many milliseconds, and at most. */
+  const [SPAN_MIN, SPAN_MAX] = [10_000, 30_000];
+  const start = $derived(Math.max(0, leases.now - SPAN_MAX));
+  const end = $derived(Math.max(SPAN_MIN, 1.06 * leases.now - 0.06 * start));
+  const at = (time: number) => Math.max(0, (100 * (time - start)) / (end - start));
+  const width = ([from, to]: [number, number]) => at(to) - at(from);
+</script>
+
+{#snippet spans(kind: string, all: [number, number][] = [])}
+  {#each all as span, index (index)}
+    <span class="span {kind}" style:left="{at(span[0])}%" style:width="{width(span)}%">
+      {width(span) > 16 && kind !== 'believed' ? kind : ''}
+    </span>
+  {/each}
+{/snippet}
+
+<div class="lanes">
+  {#each clients as name, index (name)}
+    {@const lane = leases.lanes[index]}
+    <b>{name}</b>
+    <div class="lane">
+      {@render spans('believed', lane?.believed)}{@render spans('lease', lane?.leased)}
+      {@render spans('frozen', lane?.frozen)}
+      {#each lane?.writes.filter(([time]) => time >= start) ?? [] as [time, result], index (index)}
+        {@const Icon = ICONS[result]}
+        <span class="write {result}" style:left="{at(time)}%" role="img" aria-label="{result} write"><Icon /></span>
+      {/each}
+    </div>
+  {/each}
+</div>
+<ul aria-label="Legend">
+  <li><i class="believed"></i> believes in its lease</li>
+  <li><Check /> write</li>
+  <li><Zap /> stale write</li>
+  <li><Ban /> refused</li>
+</ul>
+
+<style>
+  .lanes {
+    display: grid;
+    grid-template-columns: auto 1fr;
+    align-items: center;
+    gap: 0.4em 0.9em;
+    padding-inline: 6px;
+  }
+  .lane {
+    position: relative;
+    height: clamp(2.5em, 9cqw, 3.6em);
+    border-bottom: 1px solid var(--line);
+  }
+  .span {
+    position: absolute;
+    display: grid;
+    place-items: center;
+    height: 50%;
+    border-radius: 0.35em;
+    font-size: max(11px, 0.9em);
+    font-weight: 600;
+    line-height: 1;
+  }
+  .lease {
+    background: var(--slate);
+    color: #fff;
+  }
+  .believed {
+    border: 1.5px dashed var(--soft);
+  }
+  .frozen {
+    top: 50%;
+    background: var(--new-soft);
+    color: var(--new);
+  }
+  .write {
+    position: absolute;
+    top: 25%;
+    display: grid;
+    padding: 0.15em;
+    border: 1.5px solid;
+    border-radius: 50%;
+    background: var(--card);
+    color: var(--good);
+    translate: -50% -50%;
+  }
+  .refused {
+    color: var(--muted);
+  }
+  .stale {
+    border-color: var(--harm-fill);
+    background: var(--harm-fill);
+    color: #fff;
+    scale: 1.35;
+  }
+  :is(.write, li) :global(svg) {
+    width: 1em;
+    height: 1em;
+    vertical-align: -0.15em;
+    stroke-width: 2.6;
+  }
+  ul {
+    display: flex;
+    flex-wrap: wrap;
+    justify-content: center;
+    column-gap: 0.8em;
+    color: var(--soft);
+    font-size: max(11px, 0.88em);
+  }
+  i {
+    display: inline-block;
+    width: 1.4em;
+    height: 0.8em;
+    border-radius: 0.25em;
+  }
+</style>

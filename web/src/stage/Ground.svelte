@@ -1,0 +1,305 @@
+<script lang="ts">
+  // The ring of servers with its clients, cables and messages, and the line with which a reader splits it.
+  import Scissors from '@lucide/svelte/icons/scissors';
+  import Unplug from '@lucide/svelte/icons/unplug';
+  import type { Flight, Inspected, Picture } from 'kv-wasm';
+  import { MediaQuery } from 'svelte/reactivity';
+  import { ACTS, type Hand } from './acts';
+  import Client from './Client.svelte';
+  import { DETAILED, FORMS, sideOf, type Point } from './layout';
+  import { joins, Scenery, termClass } from './scenery';
+  import Server from './Server.svelte';
+  import Wires from './Wires.svelte';
+
+  interface Props {
+    picture: Picture;
+    hand: Hand | undefined;
+    value: string | undefined;
+    marked: Inspected | null;
+  }
+  const { picture, hand, value, marked }: Props = $props();
+  const { servers, clients, messages, cuts, tuned, written, read } = $derived(picture);
+
+  /** A drag of fewer pixels is not a line. */
+  const LINE_MIN = 60;
+  const reducedMotion = new MediaQuery('prefers-reduced-motion: reduce');
+  let frame: HTMLElement;
+  /** In pixels. */
+  let line = $state.raw<[Point, Point] | null>(null);
+
+  const key = $derived(Scenery.keyOf(picture));
+  const scenery = $derived(new Scenery(key));
+  const isDense = $derived(scenery.cast.length > DETAILED);
+  const names = $derived(servers.map(({ name }) => name).join('\n'));
+  const name = (node: number) => names.split('\n')[node] ?? '';
+  const isCut = (a: number, b: number) => cuts.some(joins(a, b));
+  const hasNeighbour = (client: number) =>
+    scenery.plans.wide.seats.filter(({ x }) => x === scenery.plans.wide.seats[client]!.x).length > 1;
+  /** With reduced motion, a message stands near its sender and then near its receiver. */
+  const share = (progress: number) =>
+    0.25 + 0.5 * (reducedMotion.current ? Math.round(progress / 1_000) : progress / 1_000);
+
+  function verbOf(a: number, b: number) {
+    const verb = isCut(a, b) ? 'repair' : 'cut';
+    return hand?.can(verb, name(a), name(b)) ? verb : null;
+  }
+
+  function pressCable(a: number, b: number) {
+    const verb = verbOf(a, b);
+    if (verb) hand?.make(verb, name(a), name(b));
+    else hand?.inspect({ cable: [a, b] });
+  }
+
+  /** What is special about a cable, other than being cut in both directions. */
+  function remark(a: number, b: number): string | undefined {
+    const [only, other] = cuts.filter(joins(a, b));
+    return only && !other ? `${name(only[0])} to ${name(only[1])}` : tuned.find(joins(a, b))?.[2];
+  }
+
+  /** Messages on one cable keep apart, and those on a cut one get no further than the cut. */
+  function position({ number, from, to, progress, lost, word }: Flight) {
+    const place = scenery.along(from, to, share(progress * (lost && isCut(from, to) ? 0.4 : 1)));
+    const isAhead = (it: Flight) => joins(from, to)([it.from, it.to]) && it.number < number;
+    const ahead = messages.filter((it) => isAhead(it) && it.word.tone !== 'routine' && word.tone !== 'routine');
+    return `${place};margin-top:${1.6 * ahead.length}em`;
+  }
+
+  function drag({ type, target, pointerId, clientX, clientY }: PointerEvent) {
+    if (type === 'pointerdown' ? !hand?.can('split') || (target as Element).closest('.seat') : !line) return;
+    const { x, y } = frame.getBoundingClientRect();
+    const to = { x: clientX - x, y: clientY - y };
+    const from = (type !== 'pointerdown' && line?.[0]) || to;
+    line = type === 'pointerdown' || type === 'pointermove' ? [from, to] : null;
+    if (Math.hypot(to.x - from.x, to.y - from.y) < LINE_MIN) return;
+    if (line) return frame.setPointerCapture(pointerId);
+    const boxes = [...frame.querySelectorAll('.server')].map((it) => it.getBoundingClientRect());
+    const middles = boxes.map((it) => ({ x: it.x + it.width / 2 - x, y: it.y + it.height / 2 - y }));
+    const side = sideOf(middles, from, to).map((it) => name(scenery.cast[it]!));
+    if (type === 'pointerup' && side.length > 0) hand?.make('split', side.join('-'));
+  }
+</script>
+
+<!-- svelte-ignore a11y_no_static_element_interactions (for the keyboard, each server has Cut off) -->
+<div
+  class="frame"
+  style={scenery.sizes}
+  bind:this={frame}
+  onpointerdown={drag}
+  onpointermove={drag}
+  onpointerup={drag}
+  onpointercancel={drag}
+  onpointerleave={drag}>
+  <div class="room">
+    <div class="ground" class:dense={isDense} class:bare={!picture.has_keys} style:--clients={clients.length}>
+      {#each FORMS as form (form)}<Wires {form} {scenery} {picture} press={pressCable} />{/each}
+      {#each clients as client, index (client.name)}
+        <div class="at seat" style={scenery.fromSeat(index, client.node, 0)}>
+          <Client
+            {client}
+            {hand}
+            {value}
+            shape={clients.length > 2 ? 'crowded' : hasNeighbour(index) ? 'short' : 'tall'} />
+        </div>
+      {/each}
+      {#each scenery.cast as node (node)}
+        <div class="at seat place" style={scenery.along(node, node, 0)}>
+          <Server
+            server={servers[node]!}
+            {node}
+            {hand}
+            detail={isDense ? 'value' : 'all'}
+            hasDisk={picture.has_keys}
+            isWritten={written.includes(node)}
+            isRead={read.includes(node)}
+            isMarked={marked !== null && 'server' in marked && marked.server === node} />
+        </div>
+      {/each}
+      {#each scenery.cables as [a, b] (`${a}-${b}`)}
+        {@const verb = verbOf(a, b)}
+        {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${name(a)} and ${name(b)}`}
+        {@const place = scenery.along(a, b, scenery.knobOf(a, b))}
+        <button
+          class="at knob"
+          class:cut={isCut(a, b)}
+          class:apart={scenery.areApart(a, b)}
+          style={place}
+          aria-label={action}
+          title={action}
+          data-move={verb && `${verb} ${name(a)} ${name(b)}`}
+          onclick={() => pressCable(a, b)}>
+          {#if isCut(a, b)}<Unplug />{:else if verb}<Scissors />{/if}
+        </button>{#if remark(a, b)}<small class="at" style={place}>{remark(a, b)}</small>{/if}
+      {/each}
+      {#each messages as flight (flight.number)}
+        {@const { number, word, from, to } = flight}
+        {@const isLost = flight.lost && flight.progress > 600}
+        <button
+          class="at message {word.tone} {termClass(flight.term)}"
+          class:lost={isLost}
+          class:marked={marked && 'message' in marked && marked.message === number}
+          style={position(flight)}
+          tabindex="-1"
+          aria-label="Inspect “{word.text}” from {name(from)} to {name(to)}{isLost ? ', lost' : ''}"
+          onclick={() => hand?.inspect({ message: number })}>
+          {word.tone === 'routine' ? '' : isLost ? 'lost' : word.text}
+        </button>
+      {/each}
+      {#each clients as { message, node }, index (index)}
+        {#if message}<span
+            class="at message {message[0].tone}"
+            style={scenery.fromSeat(index, node, share(message[1]))}>
+            {message[0].text}
+          </span>{/if}
+      {/each}
+    </div>
+  </div>
+  {#if line}<svg class="knife"><path d="M{line[0].x} {line[0].y}L{line[1].x} {line[1].y}" /></svg>{/if}
+</div>
+
+<style>
+  .frame {
+    --w: var(--narrow-w);
+    --h: var(--narrow-h);
+    position: relative;
+    flex: 1;
+    min-height: calc(var(--h) * var(--least-em));
+    touch-action: pan-y pinch-zoom;
+  }
+  .room {
+    position: absolute;
+    inset: 0;
+    container-type: size;
+    content-visibility: auto;
+  }
+  .ground {
+    --width: min(100cqw, var(--w) * 1.2 * var(--em));
+    --height: min(100cqh, var(--h) * 1.45 * var(--em));
+    --em: min(100cqw / var(--w), 100cqh / var(--h), 24px);
+    position: absolute;
+    inset: 0;
+    width: var(--width);
+    height: var(--height);
+    margin: auto;
+    font-size: var(--em);
+    isolation: isolate;
+  }
+  .at {
+    position: absolute;
+    translate: calc(var(--x) * var(--width) / 100 - 50%) calc(var(--y) * var(--height) / 100 - var(--lift, 50%));
+  }
+  @container stage (min-width: 660px) {
+    .frame {
+      --w: var(--wide-w);
+      --h: var(--wide-h);
+    }
+    .at {
+      translate: calc(var(--wx) * var(--width) / 100 - 50%) calc(var(--wy) * var(--height) / 100 - var(--lift, 50%));
+    }
+  }
+  .seat {
+    z-index: 1;
+  }
+  /* A server grows downwards, so that its button stays under the pointer. */
+  .place {
+    --lift: 2em;
+  }
+  .bare .place {
+    --lift: 1.4em;
+  }
+  .knife {
+    position: absolute;
+    inset: 0;
+    width: 100%;
+    height: 100%;
+    stroke: var(--ink);
+    stroke-width: 3;
+    stroke-dasharray: 3 8;
+    stroke-linecap: round;
+    pointer-events: none;
+  }
+  .knob {
+    display: grid;
+    place-items: center;
+    width: max(1.6em, 24px);
+    aspect-ratio: 1;
+    border-radius: 50%;
+    color: var(--soft);
+    :global(svg) {
+      box-sizing: content-box;
+      width: 0.8em;
+      height: 0.8em;
+      padding: 0.22em;
+      border-radius: 50%;
+      background: var(--field);
+      transition: scale 120ms;
+    }
+  }
+  .knob.cut :global(svg) {
+    background: var(--ground);
+    color: var(--ink);
+    scale: 1.25;
+  }
+  .dense .knob:not(.cut),
+  .apart {
+    opacity: 0;
+  }
+  .ground .knob:is(:hover, :focus-visible) {
+    z-index: 1;
+    opacity: 1;
+    :global(svg) {
+      background: var(--ink);
+      color: var(--ground);
+      scale: 1.5;
+    }
+  }
+  small {
+    z-index: 1;
+    padding-inline: 0.3em;
+    border-radius: 0.5em;
+    background: var(--field);
+    color: var(--soft);
+    font-size: var(--fine);
+    white-space: nowrap;
+    pointer-events: none;
+  }
+  .message {
+    z-index: 2;
+    padding: 0.12em 0.55em;
+    border: 1.5px solid var(--field);
+    border-radius: 1em;
+    background: var(--term);
+    color: #fff;
+    font-size: var(--fine);
+    font-weight: 620;
+    white-space: nowrap;
+  }
+  .message:is(.plain, .failed, .old, .lost) {
+    border-color: var(--term-ink);
+    background: var(--card);
+    color: var(--term-ink);
+  }
+  .message.old {
+    --term-ink: var(--old);
+  }
+  .message:is(.failed, .lost) {
+    --term-ink: var(--muted);
+    border-style: dashed;
+  }
+  .message.routine {
+    z-index: 0;
+    width: 1.5em;
+    height: 1.5em;
+    padding: 0.5em;
+    border: 0;
+    background: var(--term-ink) content-box;
+    opacity: 0.55;
+  }
+  /* A passing message must not take the click that was meant for a server or a cable. */
+  span.message,
+  :global([data-running='true']) .message {
+    pointer-events: none;
+  }
+  .marked {
+    outline: 2px solid var(--ink);
+  }
+</style>

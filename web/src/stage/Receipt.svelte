@@ -1,0 +1,129 @@
+<script module lang="ts">
+  import type { Line } from 'kv-wasm';
+
+  export const isHarm = ({ verdict }: Line) => verdict === 'missing' || verdict === 'wrong';
+</script>
+
+<script lang="ts">
+  // What a client was told. Harm is red, and always has a word; what is missing is also struck out.
+  import Check from '@lucide/svelte/icons/check';
+  import CreditCard from '@lucide/svelte/icons/credit-card';
+  import FileText from '@lucide/svelte/icons/file-text';
+  import Lock from '@lucide/svelte/icons/lock-keyhole';
+  import Package from '@lucide/svelte/icons/package';
+  import ShoppingCart from '@lucide/svelte/icons/shopping-cart';
+  import X from '@lucide/svelte/icons/x';
+  import { fitted, widthOf } from '../state/format';
+
+  const { lines }: { lines: Line[] } = $props();
+  const ICONS = { cart: ShoppingCart, lock: Lock, file: FileText, charge: CreditCard, item: Package, failure: X };
+  /** More things than this are only a number. */
+  const COUNT_MAX = 12;
+  /** A list of values may take two rows. */
+  const roomOf = ({ text, status }: Line) => Math.max(7, (/ /.test(text) ? 26 : 14) - 0.9 * widthOf(status));
+  const isDrawn = ({ count, verdict }: Line) => count && verdict !== 'refused' && count[0] + count[1] <= COUNT_MAX;
+</script>
+
+<ul>
+  {#each lines as line, index (`${index} ${line.verdict}`)}
+    {@const { status, verdict, count, icon } = line}
+    {@const text = fitted(line.text, roomOf(line))}
+    {@const Icon = icon && ICONS[icon]}
+    <li class={verdict} class:hurts={isHarm(line)}>
+      {#if count && isDrawn(line)}
+        <span class="count" class:many={count[0] + count[1] > 6} aria-hidden="true">
+          {#each { length: count[0] + count[1] }, place (place)}<Icon class={place < count[0] ? '' : 'odd'} />{/each}
+        </span>
+      {/if}
+      <strong>
+        {#if Icon && !isDrawn(line)}<Icon />{/if}{#if verdict === 'missing' && !count}<del>
+            {text}
+          </del>{:else}{text}{/if}
+      </strong>
+      <small>
+        {#if verdict === 'done'}<Check />{/if}{status}
+      </small>
+    </li>
+  {/each}
+</ul>
+
+<style>
+  ul {
+    display: grid;
+    align-content: start;
+    min-height: calc(var(--rows) * 1.36em);
+  }
+  li {
+    display: flex;
+    flex-wrap: wrap;
+    align-items: baseline;
+    padding: 0.08em 0.25em;
+    border-radius: 0.4em;
+    overflow-wrap: anywhere;
+    animation: arrive 300ms ease-out;
+    :global(svg) {
+      width: 1em;
+      height: 1em;
+      margin-right: 0.15em;
+      vertical-align: -0.14em;
+    }
+  }
+  strong {
+    font-weight: 560;
+  }
+  small {
+    margin-left: auto;
+    padding-left: 0.2em;
+    color: var(--muted);
+    font-size: var(--fine);
+    font-weight: 600;
+  }
+  .done small {
+    color: var(--good);
+    :global(svg) {
+      stroke-width: 3.2;
+    }
+  }
+  .waiting,
+  .refused {
+    color: var(--muted);
+  }
+  .hurts {
+    background: var(--harm-fill);
+    color: #fff;
+    animation: hurt 500ms ease-out;
+    * {
+      color: #fff;
+      font-weight: 680;
+    }
+  }
+  del {
+    text-decoration-thickness: 0.1em;
+  }
+  .count {
+    display: flex;
+    flex: 100%;
+    font-size: 1.3em;
+    :global(svg) {
+      min-width: 0;
+    }
+  }
+  .many {
+    font-size: 0.9em;
+    :global(svg) {
+      margin: 0;
+    }
+  }
+  .missing :global(.odd) {
+    opacity: 0.5;
+    stroke-dasharray: 2 3;
+  }
+  .wrong :global(.odd) {
+    fill: #fff5;
+  }
+  @keyframes hurt {
+    30% {
+      scale: 1.18;
+    }
+  }
+</style>

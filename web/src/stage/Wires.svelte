@@ -1,0 +1,132 @@
+<script lang="ts">
+  // What lies on the ground: regions, quorums, the gaps of a split, cables, and the messages that have no words.
+  import type { Picture } from 'kv-wasm';
+  import { between, cracks, type Form, type Point } from './layout';
+  import { joins, type Scenery } from './scenery';
+
+  interface Props {
+    form: Form;
+    scenery: Scenery;
+    picture: Picture;
+    press: (a: number, b: number) => void;
+  }
+  const { form, scenery, picture, press }: Props = $props();
+  const { servers, clients, cuts, distances, read, written, traffic } = $derived(picture);
+  const plan = $derived(scenery.plans[form]);
+  const regions = $derived([...new Set(distances.flatMap(([a, b]) => [a, b]))]);
+
+  const place = (node: number) => scenery.place(form, node);
+  const path = (...points: Point[]) => points.map(({ x, y }, index) => `${index ? 'L' : 'M'}${x} ${y}`).join('');
+  const hull = (nodes: number[]) => path(...[...nodes, ...nodes.slice(0, 1)].map(place));
+
+  /** A cut cable has a gap. */
+  function cable(a: number, b: number): string {
+    const [from, to, knob] = [place(a), place(b), scenery.knobOf(a, b)];
+    if (!cuts.some(joins(a, b))) return path(from, to);
+    return path(from, between(from, to, knob - 0.08)) + path(between(from, to, knob + 0.08), to);
+  }
+</script>
+
+<svg class={form} viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
+  {#each regions as region (region)}<path
+      class="hull"
+      d={hull(scenery.cast.filter((it) => servers[it]?.zone === region))} />{/each}
+  {#if written.length > 0}<path class="hull written" d={hull(written)} />{/if}
+  {#if read.length > 0}<path class="hull read" d={hull(read)} />{/if}
+  {#each cracks(plan, scenery.islands) as crack, index (index)}<path class="crack" d={path(...crack)} />{/each}
+  {#each scenery.cables as [a, b] (`${a}-${b}`)}
+    <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions (its knob is a button) -->
+    <path class="grip" d={path(place(a), place(b))} onclick={() => press(a, b)} />
+    <path class:cut={cuts.some(joins(a, b))} class:apart={scenery.areApart(a, b)} d={cable(a, b)} />
+  {/each}
+  {#each clients as client, index (client.name)}<path
+      class="own"
+      class:cut={client.cut_off}
+      d={path(plan.seats[index]!, place(client.node))} />{/each}
+  {#if traffic.length > 0}
+    <path
+      class="dots"
+      d={traffic
+        .map(([from, to, progress]) => `${path(between(place(from), place(to), progress / 1_000))}h0`)
+        .join('')} />
+  {/if}
+</svg>
+
+<style>
+  svg {
+    position: absolute;
+    width: 100%;
+    height: 100%;
+    overflow: visible;
+    pointer-events: none;
+  }
+  .wide {
+    display: none;
+  }
+  @container stage (min-width: 660px) {
+    .wide {
+      display: block;
+    }
+    .narrow {
+      display: none;
+    }
+  }
+  path {
+    fill: none;
+    stroke: var(--cable);
+    stroke-width: 1.5;
+    stroke-linecap: round;
+    stroke-linejoin: round;
+    vector-effect: non-scaling-stroke;
+  }
+  .own {
+    stroke: var(--wire);
+  }
+  .cut {
+    stroke: var(--wire);
+    stroke-dasharray: 2 5;
+  }
+  .apart {
+    opacity: 0.45;
+  }
+  .grip {
+    stroke: transparent;
+    stroke-width: 16;
+    cursor: pointer;
+    pointer-events: stroke;
+  }
+  .grip:hover + path {
+    stroke: var(--ink);
+    stroke-width: 2.5;
+  }
+  .crack {
+    stroke: var(--ground);
+    stroke-width: 1.15em;
+    stroke-linejoin: miter;
+    animation: open 350ms ease-out;
+  }
+  .hull {
+    fill: var(--hull);
+    stroke: var(--hull);
+    --hull: var(--muted);
+    stroke-width: 8em;
+    opacity: 0.14;
+  }
+  .written {
+    --hull: var(--good);
+    opacity: 0.2;
+  }
+  .read {
+    --hull: var(--new);
+    opacity: 0.2;
+  }
+  .dots {
+    stroke: var(--wire);
+    stroke-width: 5;
+  }
+  @keyframes open {
+    from {
+      stroke-width: 0;
+    }
+  }
+</style>

@@ -1,0 +1,72 @@
+/** The places of everything in a picture, in both forms of the stage. It changes far less often than the picture. */
+import type { Picture } from 'kv-wasm';
+import { between, castOf, FORMS, islandsOf, planOf, ringOrder, type Form, type Plan, type Point } from './layout';
+
+export class Scenery {
+  /** The servers in the ring, ascending, and each pair of them. */
+  readonly cast: number[];
+  readonly cables: (readonly [number, number])[];
+  /** The island of each place in the ring. */
+  readonly islands: number[];
+  readonly plans: Record<Form, Plan>;
+  private readonly order: number[];
+
+  /** Two pictures with the same key have the same scenery. */
+  static keyOf(picture: Picture): string {
+    return JSON.stringify([castOf(picture), picture.clients.map(({ node }) => node), picture.cuts]);
+  }
+
+  constructor(key: string) {
+    const [cast, homes, cuts]: [number[], number[], Picture['cuts']] = JSON.parse(key);
+    const islands = islandsOf(cast, cuts);
+    this.cast = cast;
+    this.cables = cast.flatMap((b, index) => cast.slice(0, index).map((a) => [a, b] as const));
+    this.order = ringOrder(cast, islands, homes);
+    this.islands = this.order.map((node) => islands[cast.indexOf(node)]!);
+    const places = homes.map((node) => this.order.indexOf(node));
+    this.plans = { narrow: planOf('narrow', cast.length, places), wide: planOf('wide', cast.length, places) };
+  }
+
+  /** A server that is not in the ring is in the crowd below it. */
+  place(form: Form, node: number): Point {
+    return this.plans[form].places[this.order.indexOf(node)] ?? { x: 50, y: 100 };
+  }
+
+  areApart(a: number, b: number): boolean {
+    return this.islands[this.order.indexOf(a)] !== this.islands[this.order.indexOf(b)];
+  }
+
+  /** Where a cable is cut. Those through the middle of the ring would all meet there. */
+  knobOf(a: number, b: number): number {
+    const steps = Math.abs(this.order.indexOf(a) - this.order.indexOf(b));
+    return this.cast.length > 2 && 2 * steps === this.cast.length ? 0.39 : 0.5;
+  }
+
+  /** The style that puts something on the way from one server to another. */
+  along(from: number, to: number, share: number): string {
+    return styleOf((form) => between(this.place(form, from), this.place(form, to), share));
+  }
+
+  /** The same for the way from a client to a server. */
+  fromSeat(client: number, to: number, share: number): string {
+    return styleOf((form) => between(this.plans[form].seats[client]!, this.place(form, to), share));
+  }
+
+  get sizes(): string {
+    return FORMS.map((form) => `--${form}-w:${this.plans[form].size.x};--${form}-h:${this.plans[form].size.y}`).join(
+      ';',
+    );
+  }
+}
+
+function styleOf(pointIn: (form: Form) => Point): string {
+  const [narrow, wide] = [pointIn('narrow'), pointIn('wide')];
+  return `--x:${narrow.x};--y:${narrow.y};--wx:${wide.x};--wy:${wide.y}`;
+}
+
+/** Whether a link, in either direction, is the cable between two servers. */
+export const joins = (a: number, b: number) => (link: readonly unknown[]) =>
+  [a, b].every((it) => link[0] === it || link[1] === it);
+
+/** The class that gives something the colour of a term. Six colours take turns. */
+export const termClass = (term: number | undefined) => (term === undefined ? '' : `term-${term % 6}`);
