@@ -6,12 +6,13 @@ import { book } from './build/book.ts';
 import { consolePage } from './build/console.ts';
 import { course } from './build/course.ts';
 import { delivery } from './build/delivery.ts';
+import { icons } from './build/icons.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 export default defineConfig({
   base: './',
-  plugins: [svelte(), course(), book(), consolePage(), delivery()],
+  plugins: [svelte(), course(), icons(), book(), consolePage(), delivery()],
   resolve: { alias: { 'kv-wasm': at('../kv-wasm/pkg/kv_wasm.js') } },
   // The package is built beside this folder, not in it.
   server: { fs: { allow: [at('..')] } },

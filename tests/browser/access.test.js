@@ -84,7 +84,7 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
       expect(await seriousFindings(page)).toEqual([]);
       for (const view of VIEWS) {
         await choose(page, view);
-        await page.locator('.diagram').getByRole('region', { name: view }).waitFor();
+        await page.locator('.pictures').getByRole('region', { name: view }).waitFor();
         expect(await seriousFindings(page), view).toEqual([]);
       }
     });

@@ -75,7 +75,8 @@ function clickFirstServer() {
     return performance.now();
   }
   globalThis.times = drawn('[aria-label^="n2,"]').then(async () => {
-    document.querySelector('[aria-label^="n2,"]').dispatchEvent(new MouseEvent('click', { bubbles: true }));
+    // A live figure comes after its picture, and hides it.
+    [...document.querySelectorAll('.window [aria-label^="n2,"]')].at(-1).click();
     const works = await drawn('[aria-label^="n2, crashed"]');
     return { shown: performance.getEntriesByName('first-contentful-paint')[0].startTime, works };
   });

@@ -31,7 +31,9 @@ test.describe('without scripts', () => {
       expect(existsSync(join(PAGE, folder, await page.locator('[property="og:image"]').getAttribute('content')))).toBe(
         true,
       );
-      await expect(page.locator('.ending:visible:has(.server)')).toHaveCount(await page.locator('.figure').count());
+      await expect(page.locator('.figure .ending:visible:has(.server)')).toHaveCount(
+        await page.locator('.figure').count(),
+      );
       await expect(page.locator('main')).not.toContainText(/[{}]|\*\*/, { useInnerText: true });
       const ids = await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => id));
       expect(new Set(ids).size, folder).toBe(ids.length);
@@ -62,6 +64,8 @@ test('figures run only in view, move nothing, and give their workers back', asyn
   await page.goto(`${server.url}replication/`);
   const places = () =>
     page.locator('h2').evaluateAll((all) => all.map((it) => it.getBoundingClientRect().top + scrollY));
+  // Sections that were never in view have only an estimated height.
+  await page.addStyleTag({ content: 'section { content-visibility: visible !important }' });
   await page.evaluate(() => document.fonts.ready);
   const before = await places();
 
@@ -133,7 +137,7 @@ test('in the playground, a write is replicated, a timer runs out, and a message 
   await button(figure, 'Inspect n3').press('Enter');
   await expect(figure.getByLabel('Inspector')).toContainText('currentTerm');
   await button(figure, 'Time out now').click();
-  await expect(figure.getByRole('heading')).toContainText('→');
+  await expect(figure.getByRole('heading')).toContainText('Vote');
   await button(figure, 'Drop').click();
   await expect(button(figure, 'Drop')).toHaveCount(0);
   await figure.getByRole('switch', { name: 'Pre-vote' }).click();

@@ -29,7 +29,7 @@ test('a paused server shows its state, and a forced timeout can be followed by k
 test('a message that waits in a challenge is inspected, and half of the goal is ticked', async ({ page, open }) => {
   await open('#challenge/figure-8');
   await page
-    .getByRole('button', { name: /^Inspect “elected”/ })
+    .getByRole('button', { name: /^Inspect “no-op”/ })
     .last()
     .click();
   await expect(inspector(page)).toContainText(/AppendEntries.*On arrival.*prevLogIndex/s);

@@ -66,7 +66,8 @@ test('a line across the stage splits the cluster', async ({ page }) => {
   await page.mouse.down();
   await page.mouse.move(x + width - 10, y + 2 * height);
   await page.mouse.up();
-  await expect(button(page, /^Repair the cable between n1/)).toHaveCount(4);
+  await expect(button(page, /^Repair the cable between n[12] and n[345]/)).toHaveCount(6);
+  await expect(run(page).locator('.wide .crack')).toHaveCount(2);
   await button(page, 'Repair all').click();
   await expect(button(page, /^Repair the cable/)).toHaveCount(0);
 });

@@ -11,6 +11,7 @@ import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { build, type Plugin } from 'vite';
 import { loadCore, readLessons } from './core.ts';
 import { course } from './course.ts';
+import { icons } from './icons.ts';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
@@ -22,7 +23,12 @@ export function book(): Plugin {
       sequential: true,
       async handler({ dir = '.' }, bundle) {
         const file = (pattern: RegExp) => Object.keys(bundle).find((name) => pattern.test(name))!;
-        const assets = { script: file(/index-.*\.js$/), styles: file(/\.css$/), core: file(/\.wasm$/) };
+        const assets = {
+          script: file(/index-.*\.js$/),
+          styles: file(/\.css$/),
+          core: file(/\.wasm$/),
+          font: file(/\.woff2$/),
+        };
         const { renderBook } = await compileRenderer();
         const sources = { core: await loadCore(), scripts: readLessons('txt'), chapters: readLessons('md') };
         for (const [folder, html] of renderBook(sources, { ...assets, site: process.env['KV_SITE'] })) {
@@ -46,7 +52,7 @@ async function compileRenderer(): Promise<typeof import('../src/book/render.ts')
     configFile: false,
     root: at('..'),
     logLevel: 'warn',
-    plugins: [noWorker, svelte(), course()],
+    plugins: [noWorker, svelte(), course(), icons()],
     build: {
       ssr: 'src/book/render.ts',
       outDir,

@@ -7,7 +7,7 @@ use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
-use kv_sim::{Action, ClientOperation, OperationRecord, Outcome};
+use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
 use super::answer_anomalies::{is_read, missed_write, sources};
 use super::cluster::Cluster;
@@ -73,10 +73,9 @@ fn unsynced(cluster: &Cluster, record: &OperationRecord, nodes: &[u16]) -> Vec<u
     let (world, key) = (&cluster.world, record.operation.key());
     // Opening the store on a disk is slow, and needless if all is synced and no sync has failed.
     let is_synced = |node| {
-        world.actions().iter().all(|it| it.action != Action::FailSync { node })
+        cluster.is_synced(node)
             && world.node(node).zip(world.disk(node)).is_some_and(|(running, disk)| {
-                running.store().durable() == running.store().end()
-                    && disk.inspect(|disk| running.has_seen(key, *dot, disk))
+                disk.inspect(|disk| running.has_seen(key, *dot, disk))
             })
     };
     nodes

@@ -100,6 +100,12 @@ impl Cluster {
         self.nodes().filter(|node| self.is_awake(*node))
     }
 
+    /// Whether a node runs, and its disk has all that it has written.
+    pub(crate) fn is_synced(&self, node: u16) -> bool {
+        self.world.node(node).is_some_and(|it| it.store().durable() == it.store().end())
+            && self.world.actions().iter().all(|it| it.action != Action::FailSync { node })
+    }
+
     /// How much longer a node waits for its leader.
     pub(crate) fn time_left(&self, node: u16, group: &GroupView) -> Option<Micros> {
         let deadline = self.world.clocks(node)?.truth(group.deadline?);

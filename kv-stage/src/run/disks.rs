@@ -1,7 +1,7 @@
 //! What the servers without power have on their disks.
 //!
-//! Only a start tells what a crash has left, so a copy of the cluster starts the server. That is slow, so it is done
-//! once, and only if somebody looks.
+//! Unless all was synced, only a start tells what a crash has left, so a copy of the cluster starts the server. That is
+//! slow, so it is done once, and only if somebody looks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -24,24 +24,30 @@ pub(crate) struct Holdings {
 pub(crate) struct Disks(RefCell<BTreeMap<u16, Holdings>>);
 
 impl Disks {
-    /// Must be called when a server crashes or is wiped.
-    pub(crate) fn forget(&mut self, node: u16) {
-        self.0.get_mut().remove(&node);
+    /// Must be called before each action.
+    pub(crate) fn before(&mut self, cluster: &Cluster, action: &Action) {
+        match *action {
+            Action::Crash { node } if cluster.is_synced(node) => {
+                self.0.get_mut().insert(node, read(cluster, node));
+            }
+            Action::Crash { node } | Action::Wipe { node } => drop(self.0.get_mut().remove(&node)),
+            _ => {}
+        }
     }
 
     /// What a server holds or, without power, would start with.
     pub(crate) fn holdings(&self, cluster: &Cluster, node: u16) -> Holdings {
-        let read = |cluster: &Cluster| Holdings {
-            applied: cluster.labelled_chips(node),
-            proposed: proposed(cluster, node),
-        };
         if cluster.state(node) != State::Down || cluster.key().is_empty() {
-            return read(cluster);
+            return read(cluster, node);
         }
         let start = || {
             let mut copy = cluster.clone();
-            copy.world.act(Action::Restart { node }).map(|()| read(&copy)).unwrap_or_default()
+            copy.world.act(Action::Restart { node }).map(|()| read(&copy, node)).unwrap_or_default()
         };
         self.0.borrow_mut().entry(node).or_insert_with(start).clone()
     }
+}
+
+fn read(cluster: &Cluster, node: u16) -> Holdings {
+    Holdings { applied: cluster.labelled_chips(node), proposed: proposed(cluster, node) }
 }

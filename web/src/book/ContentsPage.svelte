@@ -4,6 +4,7 @@
   import Banner from './Banner.svelte';
   import type { Chapter } from './outline';
   import { TOPICS } from './search';
+  import Still from './Still.svelte';
 
   const { title, summary, chapters }: { title: string; summary: string; chapters: Chapter[] } = $props();
 
@@ -20,6 +21,9 @@
 <main class="reader">
   <h1>{title}</h1>
   <p class="summary">{summary}</p>
+  <a class="cover" href="../replication/#stale">
+    <Still step={parts.find(({ entry }) => entry.name === 'stale')!.played.steps[1]!} />
+  </a>
   <p>
     Read it in order, or look up <a class="link" href="#index">a term</a>. Any figure can be enlarged, and the arrow
     keys then walk through the book as slides.

@@ -18,7 +18,7 @@
 <main class="reader home">
   <h1>{step.text.title}</h1>
   <p class="summary">Click a server to crash it, or draw a line to split the network.</p>
-  <figure class="figure"><Still name={HOME} {step} /></figure>
+  <figure class="figure"><Still name={HOME} {step} isFirst /></figure>
   <nav class="doors" aria-label="Where to go on">
     <a href="raft/#playground">
       <div inert>

@@ -55,7 +55,7 @@
   input {
     width: 100%;
     font-size: 16px;
-    font-weight: 450;
+    font-weight: 400;
   }
   input:placeholder-shown::-webkit-search-cancel-button {
     display: none;
@@ -71,7 +71,7 @@
     background: var(--card);
     box-shadow: 0 8px 24px #0003;
     font-size: 14px;
-    font-weight: 450;
+    font-weight: 400;
     line-height: 1.3;
     white-space: normal;
   }
@@ -96,6 +96,6 @@
   b {
     display: block;
     color: var(--ink);
-    font-weight: 620;
+    font-weight: 600;
   }
 </style>

@@ -24,7 +24,7 @@
 {:else if text.question}<p>{@html inline(text.question, tones)}</p>{/if}
 <figure class="figure" class:double={last.scene.twin || last.diagram}>
   <figcaption>Figure {number}<span>{text.button && `: ${text.button}`}</span></figcaption>
-  <Still {name} {step} />
+  <Still {name} {step} isFirst={number.endsWith('.1')} />
 </figure>
 {#each text.explanation as paragraph, index (index)}<p>{@html inline(paragraph, tones)}</p>{/each}
 {#if text.takeaway}<p class="conclusion">{@html inline(text.takeaway, tones)}</p>{/if}

@@ -2,11 +2,11 @@
 import { flushSync, mount, unmount } from 'svelte';
 import FigureView from '../figure/Figure.svelte';
 import type { Figure } from '../figure/state.svelte';
-import { open } from '../figure/open';
+import { open, openDrawn } from '../figure/open';
 import { figureAddress, parseAddress, type RunAddress } from '../state/address';
 
 /** How many figures that are out of view keep their workers. */
-const KEPT_MAX = 2;
+const KEPT_MAX = 1;
 /** For how long a figure must be in view before it loads, so that scrolling past it costs nothing. */
 const DWELL_MS = 120;
 const CONTROLS = 'button:not(.message), input, .grip';
@@ -36,7 +36,12 @@ class Slot {
   }
 
   wake(): Figure {
-    return (this.figure ??= open(parseAddress(this.fragment) as RunAddress));
+    if (this.figure) return this.figure;
+    const address = parseAddress(this.fragment) as RunAddress & { kind: 'figure' };
+    const opening = this.frame.querySelector(':scope > script');
+    opening?.remove();
+    const isDrawn = opening && !address.packed;
+    return (this.figure = isDrawn ? openDrawn(address, JSON.parse(opening.textContent)) : open(address));
   }
 
   async sleep(): Promise<void> {
@@ -81,6 +86,8 @@ export class InlineFigures {
       timer = window.setTimeout(() => this.wakeVisible(), this.awake.size > 0 ? DWELL_MS : 0);
     });
     for (const { frame } of this.slots) observer.observe(frame);
+    // Most readers begin at the top, and the first figure can load while the page is laid out.
+    if (!location.hash && !location.search && this.slots[0]) this.wake(this.slots[0]);
   }
 
   /** The figure of this page that an address names. The run in a link takes its place. */

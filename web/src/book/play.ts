@@ -7,6 +7,8 @@ export type Core = typeof import('kv-wasm');
 export interface Step {
   /** The texts before and after the question. */
   text: Text;
+  /** The text of the whole script. */
+  script: string;
   /** How it begins, and how it ends. */
   first: Snapshot;
   last: Snapshot;
@@ -27,9 +29,10 @@ export function play(core: Core, path: string, source: string): Played {
       return { steps: [], references: undefined };
     }
     const simulation = new core.Simulation(source, 0);
-    const steps = Array.from({ length: simulation.scene('hidden').text.steps }, (_, step) =>
-      playStep(simulation, step),
-    );
+    const steps = Array.from({ length: simulation.scene('hidden').text.steps }, (_, step) => ({
+      ...playStep(simulation, step),
+      script: source,
+    }));
     simulation.free();
     return { steps, references: steps.at(-1)?.text.references };
   } catch (error) {
@@ -37,7 +40,7 @@ export function play(core: Core, path: string, source: string): Played {
   }
 }
 
-function playStep(simulation: InstanceType<Core['Simulation']>, step: number): Step {
+function playStep(simulation: InstanceType<Core['Simulation']>, step: number): Omit<Step, 'script'> {
   const look = (): Snapshot => {
     const scene = simulation.scene('hidden');
     const [view, node = 0] = scene.text.view ?? [];

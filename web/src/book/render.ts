@@ -27,6 +27,7 @@ export interface Assets {
   script: string;
   styles: string;
   core: string;
+  font: string;
   site: string | undefined;
 }
 
@@ -75,6 +76,7 @@ function document(page: { folder: string; title: string; summary: string; body: 
 <meta property="og:image" content="${escapeHtml(assets.site?.replace(/\/?$/, '/') ?? root)}previews/${page.folder || 'book'}.png">
 <meta name="twitter:card" content="summary_large_image">
 ${shared}
+<link rel="preload" href="${root}${assets.font}" as="font" crossorigin>
 <link rel="stylesheet" crossorigin href="${root}${assets.styles}">
 <script type="module" crossorigin src="${root}${assets.script}"></script>
 </head>

@@ -149,14 +149,14 @@
   }
   b {
     color: var(--tone, var(--ink));
-    font-weight: 680;
+    font-weight: 700;
   }
   .goal {
     padding: 0.55em 0.8em;
     border: 1.5px solid var(--tone, var(--ink));
     border-radius: 0.7em;
     background: var(--card);
-    font-weight: 560;
+    font-weight: 600;
   }
   .solved {
     --tone: var(--new);
@@ -164,7 +164,7 @@
   }
   small {
     color: var(--soft);
-    font-weight: 450;
+    font-weight: 400;
     white-space: nowrap;
   }
   .parts {
@@ -172,11 +172,11 @@
     flex-wrap: wrap;
     column-gap: 1em;
     font-size: 0.92em;
-    font-weight: 450;
+    font-weight: 400;
   }
   .parts .new {
     color: var(--tone);
-    font-weight: 620;
+    font-weight: 600;
   }
   .verdict {
     color: var(--tone, var(--new));
@@ -213,7 +213,7 @@
   }
   .takeaway {
     color: var(--ink);
-    font-weight: 620;
+    font-weight: 600;
   }
   .main {
     display: inline-block;

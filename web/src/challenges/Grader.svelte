@@ -128,7 +128,7 @@
     display: grid;
     gap: 4px;
     font-size: var(--small);
-    font-weight: 560;
+    font-weight: 600;
   }
   .links {
     white-space: pre;
@@ -175,6 +175,6 @@
   .new,
   .failed {
     color: var(--tone);
-    font-weight: 620;
+    font-weight: 600;
   }
 </style>

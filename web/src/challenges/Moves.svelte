@@ -92,7 +92,7 @@
   span {
     flex: 0 0 4em;
     color: var(--ink);
-    font-weight: 620;
+    font-weight: 600;
   }
   .message span {
     flex: 1;

@@ -177,7 +177,7 @@
     padding: 11px 9px 9px;
     border-bottom: 2px solid transparent;
     color: var(--soft);
-    font-weight: 560;
+    font-weight: 600;
     white-space: nowrap;
   }
   nav [aria-pressed='true'] {

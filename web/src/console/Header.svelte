@@ -104,12 +104,12 @@
     color: var(--soft);
   }
   header > a {
-    font-weight: 550;
+    font-weight: 600;
   }
   .name {
     color: var(--ink);
     font-size: 20px;
-    font-weight: 800;
+    font-weight: 700;
     letter-spacing: -0.03em;
   }
   .kind {

@@ -56,7 +56,7 @@
     background: var(--tone);
     color: var(--ground);
     font-style: normal;
-    font-weight: 620;
+    font-weight: 600;
     text-align: center;
     align-self: start;
   }

@@ -116,35 +116,34 @@
 <style>
   section {
     display: flex;
-    flex: 1 0 auto;
+    flex: var(--fill);
     flex-direction: column;
     justify-content: center;
     gap: 4px;
     min-width: 0;
+    min-height: 0;
     font-size: var(--small);
     line-height: 1.25;
     container: diagram / inline-size;
   }
-  /* Beside a ring of servers, it takes only what it needs. */
+  /* Below a ring of servers, it leaves that the larger part. */
   :global(.stage:not(.outline)) + section {
-    flex-grow: 0;
+    max-height: var(--lesser-part, 42%);
   }
   .drawing {
     display: flex;
-    flex: 1 0 auto;
+    flex: var(--fill);
     flex-direction: column;
     justify-content: safe center;
     gap: 0.6em;
+    min-height: 0;
+    overflow: var(--excess, auto);
     outline-offset: -3px;
   }
-  /* These grow without a limit, and scroll. */
-  .space_time .drawing,
-  :global(.drawn) :is(.storage, .gossip, .versions) .drawing,
-  :global(.embed) .drawing {
-    flex-basis: 0;
-    min-height: calc(16 * var(--least-em));
-    overflow: auto;
-    contain: size;
+  /* It grows without a limit, and scrolls. */
+  .space_time .drawing {
+    height: max(190px, var(--stage, 0px));
+    contain: strict;
   }
   .drawing :global(p) {
     color: var(--soft);

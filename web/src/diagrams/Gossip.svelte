@@ -1,7 +1,7 @@
 <script lang="ts">
   // How the heartbeats of one server spread: which of them each server knows, and the timer that they reset.
-  import Heart from '@lucide/svelte/icons/heart';
   import type { Gossip, Heartbeat } from 'kv-wasm';
+  import Icon from '../stage/Icon.svelte';
 
   interface Props {
     gossip: Gossip;
@@ -61,7 +61,7 @@
         <tr class:own={node === subject}>
           <th scope="row">{names[node]} {node === subject ? 'sent' : 'has'}</th>
           {#if row}
-            {#each beats as beat, index (index)}<td class:known={beat <= row.count}><Heart /></td>{/each}
+            {#each beats as beat, index (index)}<td class:known={beat <= row.count}><Icon name="heart" /></td>{/each}
             <td class="timer">
               {#if row.suspected}<b title="suspected">suspected</b>
               {:else if node !== subject}<div><i style:scale="{silence(row, 40)} 1"></i></div>{/if}
@@ -96,7 +96,7 @@
     color: var(--muted);
     font-variant-numeric: tabular-nums;
     th {
-      font-weight: 450;
+      font-weight: 400;
     }
     td {
       width: 4.4em;
@@ -106,7 +106,7 @@
     }
   }
   tbody th {
-    font-weight: 620;
+    font-weight: 600;
     text-align: left;
   }
   td :global(svg) {
@@ -141,7 +141,7 @@
   b,
   .suspected {
     color: var(--old);
-    font-weight: 680;
+    font-weight: 700;
   }
   .many {
     display: grid;

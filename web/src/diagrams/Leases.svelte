@@ -1,12 +1,10 @@
 <script lang="ts">
   // The time line of a lock: each client's lease, how long it believes in that, its pauses and its writes.
-  import Check from '@lucide/svelte/icons/check';
-  import Ban from '@lucide/svelte/icons/ban';
-  import Zap from '@lucide/svelte/icons/zap';
   import type { Leases } from 'kv-wasm';
+  import Icon from '../stage/Icon.svelte';
 
   const { leases, clients }: { leases: Leases; clients: string[] } = $props();
-  const ICONS = { saved: Check, refused: Ban, stale: Zap };
+  const ICONS = { saved: 'check', refused: 'ban', stale: 'zap' } as const;
   /** The time line shows at least this many milliseconds, and at most. */
   const [SPAN_MIN, SPAN_MAX] = [10_000, 30_000];
   const start = $derived(Math.max(0, leases.now - SPAN_MAX));
@@ -31,17 +29,18 @@
       {@render spans('believed', lane?.believed)}{@render spans('lease', lane?.leased)}
       {@render spans('frozen', lane?.frozen)}
       {#each lane?.writes.filter(([time]) => time >= start) ?? [] as [time, result], index (index)}
-        {@const Icon = ICONS[result]}
-        <span class="write {result}" style:left="{at(time)}%" role="img" aria-label="{result} write"><Icon /></span>
+        <span class="write {result}" style:left="{at(time)}%" role="img" aria-label="{result} write">
+          <Icon name={ICONS[result]} />
+        </span>
       {/each}
     </div>
   {/each}
 </div>
 <ul aria-label="Legend">
   <li><i class="believed"></i> believes in its lease</li>
-  <li><Check /> write</li>
-  <li><Zap /> stale write</li>
-  <li><Ban /> refused</li>
+  <li><Icon name="check" /> write</li>
+  <li><Icon name="zap" /> stale write</li>
+  <li><Icon name="ban" /> refused</li>
 </ul>
 
 <style>

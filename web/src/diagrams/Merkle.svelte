@@ -140,6 +140,6 @@
     border-radius: 0.5em;
     background: var(--old-soft);
     color: var(--old);
-    font-weight: 640;
+    font-weight: 600;
   }
 </style>

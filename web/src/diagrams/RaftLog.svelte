@@ -1,8 +1,8 @@
 <script lang="ts">
   // The Raft log of a shard, drawn as in the Raft paper: a row of cells for each replica, coloured by term.
-  import Crown from '@lucide/svelte/icons/crown';
   import type { LogRow, RaftLog } from 'kv-wasm';
   import { termClass } from '../stage/scenery';
+  import Icon from '../stage/Icon.svelte';
 
   interface Props {
     log: RaftLog;
@@ -51,9 +51,10 @@
     <tbody>
       {#each log.rows as row (row.node)}
         <tr>
-          <th scope="row" class={termClass(row.term)} class:off={row.term === undefined} title={row.role}>
+          <th scope="row" class={termClass(row.term)} class:off={row.term === undefined}>
             <b>{names[row.node]}</b>
-            {#if row.role === 'leader'}<Crown role="img" aria-label="leader" />{/if}
+            {#if row.role === 'leader'}<Icon name="crown" />{/if}
+            {#if row.term !== undefined}<span class="unseen">{row.role}</span>{/if}
             <small>{row.term === undefined ? row.role : `term ${row.term}`}</small>
           </th>
           {#if folded > 0}
@@ -124,7 +125,7 @@
   }
   th {
     color: var(--muted);
-    font-weight: 450;
+    font-weight: 400;
   }
   thead th {
     padding-bottom: 0.3em;
@@ -187,7 +188,7 @@
     display: none;
   }
   .matters {
-    font-weight: 680;
+    font-weight: 700;
   }
   .open {
     border: 1.5px dashed var(--term-ink);

@@ -1,8 +1,8 @@
 <script lang="ts">
   // The ring: each partition or shard with its owners and its keys. The reader can drag a new server onto it.
-  import Grip from '@lucide/svelte/icons/grip-vertical';
   import type { Ring } from 'kv-wasm';
   import { count } from '../state/format';
+  import Icon from '../stage/Icon.svelte';
 
   interface Props {
     ring: Ring;
@@ -101,7 +101,7 @@
         onpointerup={move}
         onpointercancel={move}
         onclick={({ detail }) => (detail > 0 && hasMoved) || add()}>
-        <Grip />n{names.length + 1}
+        <Icon name="grip-vertical" />n{names.length + 1}
       </button>
       <p>Drag it onto the ring.</p>
     {/if}

@@ -104,7 +104,7 @@
     max-width: 600px;
     margin: 0 auto;
     font-size: 13px;
-    font-weight: 560;
+    font-weight: 600;
     text-anchor: middle;
   }
   text {
@@ -125,11 +125,11 @@
   .name {
     fill: var(--ink);
     font-size: 15px;
-    font-weight: 680;
+    font-weight: 700;
   }
   .time {
     fill: var(--muted);
-    font-weight: 450;
+    font-weight: 400;
     text-anchor: end;
   }
   .lane {

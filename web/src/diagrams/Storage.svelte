@@ -1,12 +1,9 @@
 <script lang="ts">
   // The way of a write through one node's store: the commit log, the memtable, and the levels of tables.
-  import ArrowRight from '@lucide/svelte/icons/arrow-right';
-  import HardDrive from '@lucide/svelte/icons/hard-drive';
-  import MemoryStick from '@lucide/svelte/icons/memory-stick';
-  import Zap from '@lucide/svelte/icons/zap';
   import type { Storage } from 'kv-wasm';
   import { count, formatBytes } from '../state/format';
   import Bloom from './Bloom.svelte';
+  import Icon from '../stage/Icon.svelte';
 
   interface Props {
     storage: Storage;
@@ -33,26 +30,26 @@
 
 <div class="way">
   <div class="station">
-    <h2><HardDrive /> Commit log <small>disk</small></h2>
+    <h2><Icon name="hard-drive" /> Commit log <small>disk</small></h2>
     <div class="meter tape"><i style:width={fill(logged)}></i></div>
     <small>
       {formatBytes(logged)}{memory?.unsynced_bytes ? `, ${formatBytes(memory.unsynced_bytes)} not synced` : ''}
     </small>
     {@render ownEntry()}
   </div>
-  <ArrowRight />
+  <Icon name="arrow-right" />
   <div class="station memory" class:erased={!memory}>
-    <h2><MemoryStick /> Memtable <small>memory of {name}</small></h2>
+    <h2><Icon name="memory-stick" /> Memtable <small>memory of {name}</small></h2>
     {#if memory}
       <div class="meter"><i style:width={fill(memory.bytes[0])}></i></div>
       <small>{count(memory.versions, 'write')}{memory.waiting > 0 ? `; ${memory.waiting} full, waiting` : ''}</small>
       {@render ownEntry()}
     {:else}<small>Erased: there is no power.</small>{/if}
   </div>
-  <ArrowRight />
+  <Icon name="arrow-right" />
   <div class="station tables">
     <h2>
-      <HardDrive /> SSTables
+      <Icon name="hard-drive" /> SSTables
       <small>disk{memory?.jobs[0] ? `: ${memory.jobs[0]} flushed, ${count(memory.jobs[1], 'compaction')}` : ''}</small>
     </h2>
     {#each levels as level (level)}
@@ -68,7 +65,7 @@
             {#if it.is_hidden}<span class="chip old">older {key}</span>
             {:else if it.lookup === 'found'}<span class="chip">{entry}</span>
             {:else}<small>{formatBytes(it.bytes)}</small>{/if}
-            {#if it.is_damaged}<b><Zap /> flipped bit</b>{/if}
+            {#if it.is_damaged}<b><Icon name="zap" /> flipped bit</b>{/if}
           </button>
         {/each}
       </div>
@@ -117,7 +114,7 @@
   }
   h2 {
     font-size: 1em;
-    font-weight: 640;
+    font-weight: 600;
     :global(svg) {
       width: 1.15em;
       height: 1.15em;
@@ -127,7 +124,7 @@
   small {
     color: var(--soft);
     font-size: max(11px, 0.88em);
-    font-weight: 450;
+    font-weight: 400;
   }
   .meter {
     width: 100%;

@@ -88,7 +88,7 @@
   }
   thead th {
     color: var(--muted);
-    font-weight: 450;
+    font-weight: 400;
   }
   button {
     width: 100%;
@@ -110,7 +110,7 @@
   }
   .compared .counter {
     color: var(--ink);
-    font-weight: 680;
+    font-weight: 700;
   }
   i {
     width: 0.4em;

@@ -8,6 +8,11 @@
   const { figure, scene, size }: { figure: Figure; scene: Scene; size: Size } = $props();
   const run = $derived(figure.run);
 
+  /** While the run plays, the timeline follows in steps, because each costs a layout. */
+  const coarse = (frame: number) => (run.isRunning ? frame - (frame % 10) : frame);
+  const position = $derived(coarse(scene.frame));
+  const length = $derived(coarse(scene.length));
+
   async function enlarge() {
     if (size === 'inline') location.hash = figureAddress(figure.entry!.name, scene.text.step);
     else window.open(urlOf('page', await figure.fragment()));
@@ -28,8 +33,8 @@
     <input
       type="range"
       aria-label="Position in the run"
-      max={scene.length}
-      value={scene.frame}
+      max={length}
+      value={position}
       oninput={({ currentTarget }) => run.seek(currentTarget.valueAsNumber)} />
     {#if run.overview && run.overview.branches.length > 1}
       <select

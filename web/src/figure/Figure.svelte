@@ -113,7 +113,7 @@
     padding-block: 4px;
     color: var(--soft);
     font-size: var(--small);
-    font-weight: 560;
+    font-weight: 600;
   }
   .hands,
   .sliders {
@@ -176,6 +176,11 @@
     .sliders {
       flex: 1 1 100%;
       column-gap: 14px;
+    }
+    /* Twins fill the screen, so their controls come first, next to the side that they change. */
+    .run:not(.embed) .screen:has(:global(.twins)) .hands {
+      order: -1;
+      margin-bottom: 10px;
     }
     .run:has(.side) {
       flex-direction: column;

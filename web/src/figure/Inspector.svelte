@@ -124,7 +124,7 @@
   h2 span,
   dt {
     color: var(--soft);
-    font-weight: 450;
+    font-weight: 400;
     white-space: nowrap;
   }
   b {
@@ -146,7 +146,7 @@
     grid-column: 1 / -1;
   }
   dd {
-    font-weight: 620;
+    font-weight: 600;
     text-align: right;
   }
 </style>

@@ -1,6 +1,5 @@
 <script lang="ts">
   // What there is to watch: the stage with its diagram, the same of its twin, and the sentence.
-  import CircleX from '@lucide/svelte/icons/circle-x';
   import type { Picture, Scene, Word } from 'kv-wasm';
   import Diagram from '../diagrams/Diagram.svelte';
   import Rich from '../lessons/Rich.svelte';
@@ -10,6 +9,7 @@
   import { unbroken } from '../state/format';
   import type { Figure } from './state.svelte';
   import Inspector from './Inspector.svelte';
+  import Icon from '../stage/Icon.svelte';
 
   const { figure, scene }: { figure: Figure; scene: Scene } = $props();
   const { run, hand } = $derived(figure);
@@ -21,16 +21,14 @@
   const isOutline = $derived(text.outline && diagram !== null && !figure.hasDrawer);
   const hurts = ({ picture, sentence }: Pick<Scene, 'picture' | 'sentence'>) =>
     sentence.some(({ tone }) => tone === 'old') || picture.clients.some(({ receipt }) => receipt.some(isHarm));
-  const atRest = (picture: Picture) => ({
-    ...picture,
-    messages: picture.messages.filter((it) => Math.abs(it.progress - 500) < 200),
-  });
+  /** Where a script has ended, messages would stay on top of the servers. */
+  const atRest = (picture: Picture) =>
+    text.phase === 'done' && !scene.moving ? { ...picture, messages: [] } : picture;
   /** The message that is inspected may be too routine to be drawn otherwise. */
   const picture = $derived.by(() => {
     const [flight, { messages }] = [run.inspection?.flight, scene.picture];
-    // Where a script has ended, a message that has only just set out would stay on top of its sender.
-    if (text.phase === 'done' && !scene.moving && !flight) return atRest(scene.picture);
-    return !flight || messages.some((it) => it.number === flight.number)
+    if (!flight) return atRest(scene.picture);
+    return messages.some((it) => it.number === flight.number)
       ? scene.picture
       : { ...scene.picture, messages: [...messages, flight] };
   });
@@ -43,7 +41,7 @@
 {#snippet verdict(setting: string, sentence: Word[], isHarmed: boolean)}
   <p class="verdict" role="status">
     <b class:harm={isHarmed}>
-      {#if isHarmed}<CircleX role="img" aria-label="Harm" />{/if}{setting}:
+      {#if isHarmed}<Icon name="circle-x" />{/if}{setting}:
     </b>
     {@render say(sentence)}
   </p>
@@ -62,12 +60,7 @@
     <div class="pane" class:broken={hurts(twin)}>
       {@render verdict(twin.settings[1], twin.sentence, hurts(twin))}
       <div class="views" class:outline={isOutline}>
-        <Stage
-          picture={scene.moving ? twin.picture : atRest(twin.picture)}
-          label="The twin"
-          hand={twinHand}
-          {value}
-          {isOutline} />
+        <Stage picture={atRest(twin.picture)} label="The twin" hand={twinHand} {value} {isOutline} />
         {#if diagram && run.twinDiagram}<Diagram {figure} {scene} diagram={run.twinDiagram} isTwin />{/if}
       </div>
     </div>
@@ -95,20 +88,27 @@
   .pictures {
     position: relative;
     display: flex;
-    flex: 1 0 auto;
+    flex: var(--fill);
+    align-items: var(--across, stretch);
     gap: 6px 12px;
-    min-height: var(--stage);
+    min-height: 0;
   }
   .pane,
   .views {
     display: flex;
-    flex: 1 1 auto;
+    flex: 1 1 0;
     flex-direction: column;
     gap: 4px 12px;
     min-width: 0;
+    min-height: 0;
+  }
+  .views {
+    flex: var(--fill);
+  }
+  .twins {
+    --stage: 290px;
   }
   .twins .pane {
-    flex-basis: 0;
     padding: 6px;
     border: 2px solid var(--line);
     border-radius: 16px;
@@ -119,6 +119,7 @@
     box-shadow: 0 0 0 1px var(--harm-fill);
   }
   .verdict {
+    flex: none;
     height: 3lh;
     align-content: center;
     padding-inline: 6px;
@@ -144,14 +145,14 @@
     flex: none;
     align-content: center;
     min-height: calc(2lh + 8px);
-    font-weight: 480;
+    font-weight: 400;
     line-height: 1.3;
     text-align: center;
     text-wrap: balance;
     overflow-wrap: anywhere;
   }
   b {
-    font-weight: 650;
+    font-weight: 700;
   }
   .advice,
   .caption {
@@ -163,8 +164,10 @@
   @container (width >= 700px) {
     .pictures:not(.twins) .views:not(.outline) {
       flex-direction: row;
+      align-items: var(--across, stretch);
       > :global(*) {
         flex: 1 1 0;
+        --lesser-part: none;
       }
       > :global(.stage) {
         min-width: 378px;
@@ -176,9 +179,11 @@
   }
   @container (width < 790px) {
     :global(.run:not(.embed)) .twins {
+      --stage: 0px;
       flex-direction: column;
+      align-items: stretch;
       .pane {
-        flex-basis: auto;
+        flex: var(--fill);
         gap: 2px;
         padding: 0;
         border: 0;

@@ -122,6 +122,12 @@
     top: calc(100% + 6px);
     bottom: auto;
   }
+  @media (max-width: 680px) {
+    :global(.full:has(.twins)) section {
+      top: calc(100% + 6px);
+      bottom: auto;
+    }
+  }
   label,
   details button {
     display: block;

@@ -62,7 +62,7 @@
     color: var(--new);
   }
   b {
-    font-weight: 620;
+    font-weight: 600;
   }
   nav {
     display: grid;

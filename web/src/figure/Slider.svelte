@@ -86,7 +86,7 @@
   }
   b {
     color: var(--ink);
-    font-weight: 640;
+    font-weight: 600;
   }
   code {
     display: block;

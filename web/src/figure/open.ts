@@ -3,6 +3,7 @@ import type { Core } from 'kv-wasm';
 import { Game } from '../challenges/game.svelte';
 import { forPlayers, unpackSolution, unplayed, type Submitted } from '../challenges/solution';
 import { Simulated } from '../source/simulated';
+import type { Opening } from '../source/source';
 import { handOver, type RunAddress } from '../state/address';
 import { entryNamed, entryWith, HOME, textOf } from '../state/course';
 import { unpackDemo, type Demo } from '../state/demo';
@@ -26,6 +27,17 @@ export function open(address: RunAddress): Figure {
       [figure.notice, figure.run.failure] = ['', messageOf(error)];
     });
   });
+  return figure;
+}
+
+/** Opens a figure whose first scene is known, so that it can be drawn and used while the core is still loading. */
+export function openDrawn({ name, step }: RunAddress & { kind: 'figure' }, { script, snapshot }: Opening): Figure {
+  const figure = new Figure();
+  figure.entry = entryNamed(name);
+  figure.run.attach(new Simulated());
+  start(figure, script, step).catch((error) => (figure.run.failure = messageOf(error)));
+  figure.run.isWorking = true;
+  figure.run.show(snapshot);
   return figure;
 }
 

@@ -10,7 +10,7 @@ type Call = (source: Simulated) => Promise<unknown>;
 /** The most frames that are played at once to catch up with the clock, and while the reader hurries. */
 const [CATCH_UP_MAX, HURRY] = [8, 600];
 /** While the run plays, how many milliseconds pass between two updates of everything but the stage. */
-const PAUSES_MS = { overview: 250, focus: 60, details: 500 };
+const PAUSES_MS = { overview: 250, focus: 100, details: 500 };
 /** For how long a refusal stays while the run plays. */
 const REFUSAL_MS = 6_000;
 

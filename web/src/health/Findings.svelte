@@ -57,7 +57,7 @@
   }
   b {
     color: var(--old);
-    font-weight: 620;
+    font-weight: 600;
   }
   p {
     padding: 2px 10px;

@@ -80,7 +80,7 @@
   }
   output {
     min-width: 9.5em;
-    font-weight: 620;
+    font-weight: 600;
     font-variant-numeric: tabular-nums;
   }
 </style>

@@ -17,6 +17,6 @@
 <style>
   strong {
     color: var(--strong, var(--ink));
-    font-weight: 620;
+    font-weight: 600;
   }
 </style>

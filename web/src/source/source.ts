@@ -21,5 +21,11 @@ export interface Snapshot {
   inspection?: Inspection | undefined;
 }
 
+/** A script, and how its first step begins. */
+export interface Opening {
+  script: string;
+  snapshot: Snapshot;
+}
+
 /** The simulator has failed, and cannot be used any more. */
 export class Crashed extends Error {}

@@ -1,14 +1,9 @@
 <script lang="ts">
   // A client, as its user sees it: a receipt on which harm shows, and the buttons that this user has.
-  import Laptop from '@lucide/svelte/icons/laptop';
-  import ReceiptText from '@lucide/svelte/icons/receipt-text';
-  import Smartphone from '@lucide/svelte/icons/smartphone';
-  import Snowflake from '@lucide/svelte/icons/snowflake';
-  import Tablet from '@lucide/svelte/icons/tablet';
-  import User from '@lucide/svelte/icons/user-round';
   import type { Device } from 'kv-wasm';
   import { ACTS, type Hand } from './acts';
   import Receipt, { isHarm } from './Receipt.svelte';
+  import Icon, { type IconName } from './Icon.svelte';
 
   interface Props {
     client: Device;
@@ -21,13 +16,13 @@
   const { client, hand, value = '', shape }: Props = $props();
   const { name, receipt, note } = $derived(client);
 
-  const ICONS = new Map([
-    ['phone', Smartphone],
-    ['laptop', Laptop],
-    ['tablet', Tablet],
-    ['Billing', ReceiptText],
+  const ICONS = new Map<string, IconName>([
+    ['phone', 'smartphone'],
+    ['laptop', 'laptop'],
+    ['tablet', 'tablet'],
+    ['Billing', 'receipt-text'],
   ]);
-  const Icon = $derived(client.frozen ? Snowflake : (ICONS.get(name) ?? User));
+  const icon = $derived(client.frozen ? 'snowflake' : (ICONS.get(name) ?? 'user-round'));
 </script>
 
 <div
@@ -37,7 +32,7 @@
   class:away={client.frozen || client.cut_off}
   role="group"
   aria-label={name}>
-  <div class="who"><Icon /> <b>{name}</b> <small>{note}</small></div>
+  <div class="who"><Icon name={icon} /> <b>{name}</b> <small>{note}</small></div>
   <Receipt lines={receipt} />
   <div class="keys">
     {#each ['write', 'read'] as const as verb (verb)}

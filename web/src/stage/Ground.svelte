@@ -1,7 +1,5 @@
 <script lang="ts">
   // The ring of servers with its clients, cables and messages, and the line with which a reader splits it.
-  import Scissors from '@lucide/svelte/icons/scissors';
-  import Unplug from '@lucide/svelte/icons/unplug';
   import type { Flight, Inspected, Picture } from 'kv-wasm';
   import { MediaQuery } from 'svelte/reactivity';
   import { ACTS, type Hand } from './acts';
@@ -9,7 +7,9 @@
   import { DETAILED, FORMS, sideOf, type Point } from './layout';
   import { joins, Scenery, termClass } from './scenery';
   import Server from './Server.svelte';
+  import Traffic from './Traffic.svelte';
   import Wires from './Wires.svelte';
+  import Icon from './Icon.svelte';
 
   interface Props {
     picture: Picture;
@@ -29,6 +29,9 @@
 
   const key = $derived(Scenery.keyOf(picture));
   const scenery = $derived(new Scenery(key));
+  /** It stays true, so that the canvas is not made anew for each burst of messages. */
+  let hadTraffic = false;
+  const hasTraffic = $derived((hadTraffic ||= picture.traffic.length > 0));
   const isDense = $derived(scenery.cast.length > DETAILED);
   const names = $derived(servers.map(({ name }) => name).join('\n'));
   const name = (node: number) => names.split('\n')[node] ?? '';
@@ -36,8 +39,7 @@
   const hasNeighbour = (client: number) =>
     scenery.plans.wide.seats.filter(({ x }) => x === scenery.plans.wide.seats[client]!.x).length > 1;
   /** With reduced motion, a message stands near its sender and then near its receiver. */
-  const share = (progress: number) =>
-    0.25 + 0.5 * (reducedMotion.current ? Math.round(progress / 1_000) : progress / 1_000);
+  const share = (progress: number) => (reducedMotion.current ? Math.round(progress / 1_000) : progress / 1_000);
 
   function verbOf(a: number, b: number) {
     const verb = isCut(a, b) ? 'repair' : 'cut';
@@ -58,7 +60,7 @@
 
   /** Messages on one cable keep apart, and those on a cut one get no further than the cut. */
   function position({ number, from, to, progress, lost, word }: Flight) {
-    const place = scenery.along(from, to, share(progress * (lost && isCut(from, to) ? 0.4 : 1)));
+    const place = scenery.flying(from, to, share(progress * (lost && isCut(from, to) ? 0.4 : 1)));
     const isAhead = (it: Flight) => joins(from, to)([it.from, it.to]) && it.number < number;
     const ahead = messages.filter((it) => isAhead(it) && it.word.tone !== 'routine' && word.tone !== 'routine');
     return `${place};margin-top:${1.6 * ahead.length}em`;
@@ -92,6 +94,7 @@
   <div class="room">
     <div class="ground" class:dense={isDense} class:bare={!picture.has_keys} style:--clients={clients.length}>
       {#each FORMS as form (form)}<Wires {form} {scenery} {picture} press={pressCable} />{/each}
+      {#if hasTraffic}<Traffic {scenery} traffic={picture.traffic} />{/if}
       {#each clients as client, index (client.name)}
         <div class="at seat" style={scenery.fromSeat(index, client.node, 0)}>
           <Client
@@ -119,7 +122,7 @@
         {@const action = `${verb ? ACTS[verb].label : 'Inspect'} the cable between ${name(a)} and ${name(b)}`}
         {@const place = scenery.along(a, b, scenery.knobOf(a, b))}
         <button
-          class="at knob"
+          class="knob"
           class:cut={isCut(a, b)}
           class:apart={scenery.areApart(a, b)}
           style={place}
@@ -127,8 +130,10 @@
           title={action}
           data-move={verb && `${verb} ${name(a)} ${name(b)}`}
           onclick={() => pressCable(a, b)}>
-          {#if isCut(a, b)}<Unplug />{:else if verb}<Scissors />{/if}
-        </button>{#if remark(a, b)}<small class="at" style={place}>{remark(a, b)}</small>{/if}
+          {#if isCut(a, b)}<Icon name="unplug" />{:else if verb}<Icon name="scissors" />{/if}
+        </button>{#if remark(a, b)}<small class="at" style="{place};margin-left:{scenery.clearance(a, b)}em">
+            {remark(a, b)}
+          </small>{/if}
       {/each}
       {#each messages as flight (flight.number)}
         {@const { number, word, from, to } = flight}
@@ -147,7 +152,7 @@
       {#each clients as { message, node }, index (index)}
         {#if message}<span
             class="at message {message[0].tone}"
-            style={scenery.fromSeat(index, node, share(message[1]))}>
+            style={scenery.fromSeat(index, node, 0.35 + 0.35 * share(message[1]))}>
             {message[0].text}
           </span>{/if}
       {/each}
@@ -161,8 +166,9 @@
     --w: var(--narrow-w);
     --h: var(--narrow-h);
     position: relative;
-    flex: 1;
-    min-height: calc(var(--h) * var(--least-em));
+    flex: var(--fill);
+    height: max(var(--h) * var(--least-em), var(--stage, 0px));
+    min-height: 0;
     touch-action: pan-y pinch-zoom;
   }
   .room {
@@ -174,7 +180,7 @@
   .ground {
     --width: min(100cqw, var(--w) * 1.2 * var(--em));
     --height: min(100cqh, var(--h) * 1.45 * var(--em));
-    --em: min(100cqw / var(--w), 100cqh / var(--h), 24px);
+    --em: round(down, min(100cqw / var(--w), 100cqh / var(--h), 24px) + 0.05px, 0.5px);
     position: absolute;
     inset: 0;
     width: var(--width);
@@ -183,14 +189,34 @@
     font-size: var(--em);
     isolation: isolate;
   }
+  .ground > :global(svg) {
+    position: absolute;
+    width: 100%;
+    height: 100%;
+    overflow: visible;
+    pointer-events: none;
+  }
+  .ground > :global(.wide) {
+    display: none;
+  }
   .at {
     position: absolute;
     translate: calc(var(--x) * var(--width) / 100 - 50%) calc(var(--y) * var(--height) / 100 - var(--lift, 50%));
   }
   @container stage (min-width: 660px) {
     .frame {
+      --form: wide;
       --w: var(--wide-w);
       --h: var(--wide-h);
+    }
+    .ground > :global(.wide) {
+      display: block;
+    }
+    .ground > :global(.narrow) {
+      display: none;
+    }
+    .ground .knob {
+      inset: calc(var(--wy) * 1%) auto auto calc(var(--wx) * 1%);
     }
     .at {
       translate: calc(var(--wx) * var(--width) / 100 - 50%) calc(var(--wy) * var(--height) / 100 - var(--lift, 50%));
@@ -218,6 +244,9 @@
     pointer-events: none;
   }
   .knob {
+    position: absolute;
+    inset: calc(var(--y) * 1%) auto auto calc(var(--x) * 1%);
+    margin: min(-0.8em, -12px);
     display: grid;
     place-items: center;
     width: max(1.6em, 24px);
@@ -270,7 +299,7 @@
     background: var(--term);
     color: #fff;
     font-size: var(--fine);
-    font-weight: 620;
+    font-weight: 600;
     white-space: nowrap;
   }
   .message:is(.plain, .failed, .old, .lost) {

@@ -6,17 +6,18 @@
 
 <script lang="ts">
   // What a client was told. Harm is red, and always has a word; what is missing is also struck out.
-  import Check from '@lucide/svelte/icons/check';
-  import CreditCard from '@lucide/svelte/icons/credit-card';
-  import FileText from '@lucide/svelte/icons/file-text';
-  import Lock from '@lucide/svelte/icons/lock-keyhole';
-  import Package from '@lucide/svelte/icons/package';
-  import ShoppingCart from '@lucide/svelte/icons/shopping-cart';
-  import X from '@lucide/svelte/icons/x';
   import { fitted, widthOf } from '../state/format';
+  import Icon from './Icon.svelte';
 
   const { lines }: { lines: Line[] } = $props();
-  const ICONS = { cart: ShoppingCart, lock: Lock, file: FileText, charge: CreditCard, item: Package, failure: X };
+  const ICONS = {
+    cart: 'shopping-cart',
+    lock: 'lock-keyhole',
+    file: 'file-text',
+    charge: 'credit-card',
+    item: 'package',
+    failure: 'x',
+  } as const;
   /** More things than this are only a number. */
   const COUNT_MAX = 12;
   /** A list of values may take two rows. */
@@ -28,20 +29,20 @@
   {#each lines as line, index (`${index} ${line.verdict}`)}
     {@const { status, verdict, count, icon } = line}
     {@const text = fitted(line.text, roomOf(line))}
-    {@const Icon = icon && ICONS[icon]}
+    {@const name = icon && ICONS[icon]}
     <li class={verdict} class:hurts={isHarm(line)}>
-      {#if count && isDrawn(line)}
+      {#if name && count && isDrawn(line)}
         <span class="count" class:many={count[0] + count[1] > 6} aria-hidden="true">
-          {#each { length: count[0] + count[1] }, place (place)}<Icon class={place < count[0] ? '' : 'odd'} />{/each}
+          {#each { length: count[0] + count[1] }, place (place)}<Icon {name} isOdd={place >= count[0]} />{/each}
         </span>
       {/if}
       <strong>
-        {#if Icon && !isDrawn(line)}<Icon />{/if}{#if verdict === 'missing' && !count}<del>
+        {#if name && !isDrawn(line)}<Icon {name} />{/if}{#if verdict === 'missing' && !count}<del>
             {text}
           </del>{:else}{text}{/if}
       </strong>
       <small>
-        {#if verdict === 'done'}<Check />{/if}{status}
+        {#if verdict === 'done'}<Icon name="check" />{/if}{status}
       </small>
     </li>
   {/each}
@@ -69,7 +70,7 @@
     }
   }
   strong {
-    font-weight: 560;
+    font-weight: 600;
   }
   small {
     margin-left: auto;
@@ -94,7 +95,7 @@
     animation: hurt 500ms ease-out;
     * {
       color: #fff;
-      font-weight: 680;
+      font-weight: 700;
     }
   }
   del {

@@ -1,12 +1,11 @@
 <script lang="ts">
   // A server in the colour of its term, with what its disk holds. A click breaks or repairs it, and its handle opens
   // the rest. With less room it shows less, and its text keeps its size.
-  import Crown from '@lucide/svelte/icons/crown';
-  import Power from '@lucide/svelte/icons/power';
   import type { Server } from 'kv-wasm';
   import { fitted, widthOf } from '../state/format';
   import { ACTS, clickOn, type Hand } from './acts';
   import { termClass } from './scenery';
+  import Icon from './Icon.svelte';
 
   interface Props {
     server: Server;
@@ -38,11 +37,11 @@
   const values = $derived([...chips, ...proposed.map((text) => ({ text, tone: 'proposed' }))]);
   const label = $derived(
     [
-      [name, zone],
+      [name, trouble, zone],
       values.map(({ text, tone }) =>
         tone === 'proposed' ? `proposed ${text}` : `has ${text}${tone === 'old' ? ' (old)' : ''}`,
       ),
-      [trouble, server.note, term !== undefined && `term ${term}`, quorums],
+      [server.note, term !== undefined && `term ${term}`, quorums],
       slots && `${slots.filled} of ${slots.needed} ${slots.goal}`,
       badges,
     ]
@@ -89,10 +88,12 @@
     onclick={() => (verb ? hand?.make(verb, name) : inspect())}></button>
   <div class="box" class:written={isWritten} class:read={isRead} aria-hidden="true">
     <div class="head" class:alone={!hasDisk}>
-      {#if verb && (detail === 'all' || detail === 'name')}<Power />{/if}
-      <b>{detail === 'number' ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}</b>
+      {#if verb && (detail === 'all' || detail === 'name')}<Icon name="power" />{/if}
+      <b class:long={name.length > 4 && detail !== 'number'}>
+        {detail === 'number' ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}
+      </b>
       {#if detail === 'all'}<small>{subtitle}</small>{/if}
-      {#if leads && ROW[detail] === 0}<Crown />{/if}
+      {#if leads && ROW[detail] === 0}<Icon name="crown" />{/if}
     </div>
     {#if ROW[detail] > 0 && hasDisk}
       <div class="disk">
@@ -103,7 +104,7 @@
     {/if}
   </div>
   {#if ROW[detail] > 0}
-    {#if leads}<span class="crown"><Crown /></span>{/if}
+    {#if leads}<span class="crown"><Icon name="crown" /></span>{/if}
     <div class="notes" aria-hidden="true">
       {#if slots && (slots.filled < slots.needed || (!note && shown.length < 2))}
         <small class="slots">
@@ -134,7 +135,6 @@
   }
   .box {
     position: relative;
-    overflow: hidden;
     border: 0.12em solid var(--term);
     border-radius: 0.65em;
     background: var(--card);
@@ -172,6 +172,7 @@
     gap: 0.25em;
     height: 1.65em;
     padding: 0 1.25em 0 0.3em;
+    border-radius: 0.45em 0.45em 0 0;
     background: var(--term);
     white-space: nowrap;
     transition: background 250ms;
@@ -183,6 +184,7 @@
     }
   }
   .alone {
+    border-radius: 0.45em;
     height: 2.6em;
   }
   .box:has(.alone) ~ .handle {
@@ -190,6 +192,8 @@
   }
   b {
     min-width: 1.2em;
+  }
+  .long {
     overflow: hidden;
     text-overflow: ellipsis;
   }
@@ -219,8 +223,8 @@
   }
   .timer {
     position: absolute;
-    inset: auto 0 0;
-    height: 0.2em;
+    inset: auto 0.35em 0.08em;
+    height: 0.18em;
     background: var(--term-ink);
     transform-origin: left;
     will-change: scale;
@@ -242,14 +246,11 @@
   .notes {
     position: absolute;
     top: calc(100% + 0.12em);
-    left: 50%;
+    inset-inline: -1em;
     display: grid;
     justify-items: center;
-    width: max-content;
-    max-width: 10.6em;
     color: var(--soft);
     text-align: center;
-    translate: -50%;
     pointer-events: none;
     small {
       padding: 0 0.35em;
@@ -258,7 +259,7 @@
     }
   }
   .shows-value .notes {
-    max-width: 6.6em;
+    inset-inline: -0.5em;
   }
   .slots {
     display: flex;
@@ -306,6 +307,11 @@
     min-width: 22px;
     height: 22px;
     padding: 0 0.4em;
+    border-radius: 0.45em;
+  }
+  .shows-number .box {
+    background: var(--term);
+    box-shadow: none;
   }
   .shows-number .head {
     padding: 0 1px;

@@ -53,9 +53,10 @@
 <style>
   .stage {
     display: flex;
-    flex: 1 1 auto;
+    flex: var(--fill);
     flex-direction: column;
     min-width: 0;
+    min-height: 0;
     overflow: clip;
     border-radius: 12px;
     background: var(--field);
@@ -86,5 +87,6 @@
     gap: 3px;
     max-height: 30vh;
     overflow-y: auto;
+    contain: paint;
   }
 </style>

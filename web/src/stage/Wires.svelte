@@ -1,5 +1,5 @@
 <script lang="ts">
-  // What lies on the ground: regions, quorums, the gaps of a split, cables, and the messages that have no words.
+  // What lies on the ground: regions, quorums, the gaps of a split, and cables.
   import type { Picture } from 'kv-wasm';
   import { between, cracks, type Form, type Point } from './layout';
   import { joins, type Scenery } from './scenery';
@@ -11,7 +11,7 @@
     press: (a: number, b: number) => void;
   }
   const { form, scenery, picture, press }: Props = $props();
-  const { servers, clients, cuts, distances, read, written, traffic } = $derived(picture);
+  const { servers, clients, cuts, distances, read, written } = $derived(picture);
   const plan = $derived(scenery.plans[form]);
   const regions = $derived([...new Set(distances.flatMap(([a, b]) => [a, b]))]);
 
@@ -43,34 +43,9 @@
       class="own"
       class:cut={client.cut_off}
       d={path(plan.seats[index]!, place(client.node))} />{/each}
-  {#if traffic.length > 0}
-    <path
-      class="dots"
-      d={traffic
-        .map(([from, to, progress]) => `${path(between(place(from), place(to), progress / 1_000))}h0`)
-        .join('')} />
-  {/if}
 </svg>
 
 <style>
-  svg {
-    position: absolute;
-    width: 100%;
-    height: 100%;
-    overflow: visible;
-    pointer-events: none;
-  }
-  .wide {
-    display: none;
-  }
-  @container stage (min-width: 660px) {
-    .wide {
-      display: block;
-    }
-    .narrow {
-      display: none;
-    }
-  }
   path {
     fill: none;
     stroke: var(--cable);
@@ -119,10 +94,6 @@
   .read {
     --hull: var(--new);
     opacity: 0.2;
-  }
-  .dots {
-    stroke: var(--wire);
-    stroke-width: 5;
   }
   @keyframes open {
     from {

@@ -80,7 +80,7 @@ export function planOf(form: Form, count: number, homes: number[]): Plan {
     count < 3 ? 0 : form === 'wide' ? 9 : 5.6,
     (box.y + GAP + Number(count === 4)) * Math.max(0, ...rows),
   );
-  const ring = 3.7 + height + (homes.length > 0 ? 4.1 : 4.8);
+  const ring = 3.7 + height + (homes.length > 0 ? 4.1 : 5.2);
   const column = Math.max(...[-1, 1].map((side) => homes.filter((home) => side * (xs[home]! - 0.5) > 0.1).length));
   const card = homes.length === 0 ? 0 : homes.length > 2 ? 10.4 : 7;
   const size = {

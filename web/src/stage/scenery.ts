@@ -42,9 +42,24 @@ export class Scenery {
     return this.cast.length > 2 && 2 * steps === this.cast.length ? 0.39 : 0.5;
   }
 
+  /** How far, in em, a label steps aside from a side of a triangle, which is too short for it. */
+  clearance(a: number, b: number): number {
+    const offset = this.place('narrow', a).x + this.place('narrow', b).x - 100;
+    return this.cast.length === 3 && Math.abs(offset) > 1 ? 3.2 * Math.sign(offset) : 0;
+  }
+
   /** The style that puts something on the way from one server to another. */
   along(from: number, to: number, share: number): string {
     return styleOf((form) => between(this.place(form, from), this.place(form, to), share));
+  }
+
+  /** The same for a message, which travels from the edge of one server to that of the other. */
+  flying(from: number, to: number, progress: number): string {
+    return styleOf((form) => {
+      const [a, b, { size }] = [this.place(form, from), this.place(form, to), this.plans[form]];
+      const margin = Math.min(600 / Math.abs(a.x - b.x) / size.x, 290 / Math.abs(a.y - b.y) / size.y, 0.38);
+      return between(a, b, margin + (1 - 2 * margin) * progress);
+    });
   }
 
   /** The same for the way from a client to a server. */

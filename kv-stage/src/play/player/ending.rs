@@ -9,6 +9,7 @@ use crate::run::{Extra, Sight};
 use crate::scene::{Phase, Text};
 use crate::script::condition::outcome;
 use crate::script::lesson::{LessonError, Line};
+use crate::view::diagram::storage::whereabouts;
 use crate::words::prose;
 
 impl Player {
@@ -44,7 +45,11 @@ impl Player {
             .filter(|_| self.phase == Phase::Done && !self.is_touched)
         {
             Some(line) => outcome(sight, &self.fill_in(&line.text)),
-            None => sight.headline(),
+            // The reader of a Bloom filter asks where a key is.
+            None => (sight.cluster.setup.view)
+                .filter(|_| sight.cluster.has(Extra::Filters))
+                .and_then(|(_, node)| whereabouts(sight, node))
+                .map_or_else(|| sight.headline(), |lookup| vec![lookup]),
         }
     }
 

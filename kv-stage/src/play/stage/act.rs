@@ -112,11 +112,9 @@ impl Stage {
     /// Carries out an action, and tells of it.
     fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.members.before(&self.cluster.world, &action);
+        self.disks.before(&self.cluster, &action);
         self.logs.remember(&self.cluster, &action);
         self.cluster.world.act(action.clone())?;
-        if let Action::Crash { node } | Action::Wipe { node } = action {
-            self.disks.forget(node);
-        }
         self.tell(events::done(&self.cluster, &action));
         Ok(())
     }

@@ -1,0 +1,46 @@
+/** A Vite plugin that provides the shapes of the icons which the page uses. They are Lucide's (ISC license). */
+import lucide from '@iconify-json/lucide/icons.json' with { type: 'json' };
+import type { Plugin } from 'vite';
+
+const MODULE = 'virtual:icons';
+
+export const NAMES = [
+  'arrow-right',
+  'ban',
+  'check',
+  'circle-x',
+  'credit-card',
+  'crown',
+  'file-text',
+  'grip-vertical',
+  'hard-drive',
+  'heart',
+  'laptop',
+  'lock-keyhole',
+  'memory-stick',
+  'package',
+  'power',
+  'receipt-text',
+  'scissors',
+  'shopping-cart',
+  'smartphone',
+  'snowflake',
+  'tablet',
+  'unplug',
+  'user-round',
+  'x',
+  'zap',
+] as const;
+
+export function icons(): Plugin {
+  // The attributes of the strokes are left to the styles.
+  const shape = (name: (typeof NAMES)[number]) => lucide.icons[name].body.replace(/ (fill|stroke[\w-]*)="[^"]*"/g, '');
+  return {
+    name: 'kv-icons',
+    resolveId: (id) => (id === MODULE ? `\0${MODULE}` : null),
+    load: (id) =>
+      id === `\0${MODULE}`
+        ? `export default ${JSON.stringify(Object.fromEntries(NAMES.map((it) => [it, shape(it)])))}`
+        : null,
+  };
+}
