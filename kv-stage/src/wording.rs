@@ -192,7 +192,7 @@ impl Tally {
     fn clause(&self) -> String {
         match self {
             Self::Sum { .. } | Self::Cart { .. } => {
-                format!("the running servers have {}", self.summary())
+                format!("the newest copies have {}", self.summary())
             }
             Self::Lock { accepted: 1.., .. } => {
                 "a former holder of the lock overwrote the work of a later one".into()

@@ -47,7 +47,7 @@ fn a_write_that_was_replaced_or_deleted_is_not_lost() {
 fn a_disk_lacks_what_was_never_synced() {
     let mut tape = Tape::new(&script("lessons/failures", "failed-sync"), 0).unwrap();
     tape.act("failsync n1").unwrap();
-    let scene = tape.give("phone: save eggs", 500);
+    let scene = tape.give("phone: save eggs", 10);
     assert_eq!(disk(&scene, 0), ["eggs"]);
     assert_eq!(disk(&tape.give("power n1", 0), 0), ["milk"]);
 }
@@ -91,6 +91,8 @@ fn only_a_pause_past_the_end_of_the_lease_leads_to_a_stale_write() {
         assert_eq!(ann.writes.iter().any(|it| it.1 == GuardedWrite::Stale), is_stale);
         assert_eq!(receipt(&scene, 1).contains("overwritten"), is_stale);
     }
+    let receipt = receipt(&tape.give("Bob: look", 500), 1);
+    assert_has(&receipt, "work overwritten; lock: ");
 }
 
 #[test]

@@ -172,7 +172,9 @@ fn tells_of(line: &Line, record: &OperationRecord, world: &World) -> bool {
         it.operation.key() == key && it.operation.value().is_some_and(|it| it == &line.text)
     };
     let is_read = record.operation.name().ends_with("get");
-    let has_read = told == line.text || line.text.ends_with(" more") && told.contains(" + ");
+    let value = line.text.strip_prefix(&format!("{}: ", String::from_utf8_lossy(key)));
+    let has_read =
+        told == value.unwrap_or(&line.text) || line.text.ends_with(" more") && told.contains(" + ");
     match &*line.status {
         "read" => is_read && has_read,
         "is back" => has_read && world.operations().any(|it| answer(it) == "deleted"),

@@ -63,15 +63,15 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   await button(page, 'Fill the memtable').click();
   await expect(diagram(page).getByRole('img', { name: /Bloom filter/ })).toBeVisible();
   await figure(page, 'n1').click();
-  await expect(diagram(page)).toContainText(/Erased.*table 1/);
+  await expect(diagram(page)).toContainText(/Erased.*table 1/s);
 });
 
 test('nodes join and leave the ring, and the causal keyspace is resharded', async ({ page, open }) => {
   await open(LAB);
   await choose(page, '4 ×');
   await choose(page, 'Ring');
-  await button(page, /^Drag a new server/).press('Enter');
-  await expect(diagram(page)).toContainText(/n6.*got other owners/);
+  await button(page, /drag it onto the ring/).press('Enter');
+  await expect(diagram(page)).toContainText(/n6.*got other owners/s);
   await button(page, 'Remove a server').click();
   await shows(page, 'n6', 'removed');
   await button(page, 'Reshard').click();
@@ -81,14 +81,14 @@ test('nodes join and leave the ring, and the causal keyspace is resharded', asyn
 test('a view of one node opens on a node that has the key', async ({ page, open }) => {
   await open(LAB);
   await choose(page, 'Merkle');
-  await expect(diagram(page)).toContainText(/cart: milk.*cart: milk/);
+  await expect(diagram(page)).toContainText(/cart: milk.*cart: milk/s);
   await choose(page, 'Storage');
   await expect(diagram(page)).toContainText(/memory of n2.*cart: milk/s);
 });
 
 test('Merkle trees lead to the key that differs', async ({ page, open }) => {
   await open('#figure/merkle/1');
-  await expect(diagram(page)).toContainText(/cart: eggs.*cart: milk.*1 of 8 partitions/);
+  await expect(diagram(page)).toContainText(/cart: eggs.*cart: milk.*1 of 8 partitions/s);
   await finish(page);
   await expect(diagram(page)).toContainText('none of 8 partitions');
 });
@@ -103,8 +103,8 @@ test('the gossip table shows a silent node becoming suspected', async ({ page, o
 
 test('a server is added when it is dropped on the ring, and not beside it', async ({ page, open }) => {
   await open('#figure/join/1');
-  await button(page, /^Drag a new server/).dragTo(page.getByRole('heading'));
-  await button(page, /^Drag a new server/).dragTo(diagram(page).getByRole('img'));
+  await button(page, /drag it onto the ring/).dragTo(page.getByRole('heading'), { force: true });
+  await button(page, /drag it onto the ring/).dragTo(diagram(page).getByRole('img'), { force: true });
   await expect(sentence(page)).toContainText(/n5 began to join. \d+ of 200 keys moved/);
   await expect(run(page).locator('.server')).toHaveCount(5);
 });
@@ -128,7 +128,8 @@ test('a pause past the end of the lease ends in a stale write, which the twin re
 
 test('each twin of Figure 8 has its own logs, and only one has lost a commit', async ({ page, open }) => {
   await finish(await open('#figure/overwritten/4'));
-  await expect(diagram(page).getByRole('deletion')).toHaveText(['eggs lost']);
+  await expect(diagram(page).getByRole('row', { name: /^n2/ })).toContainText('eggs lost');
+  await expect(page.getByLabel('The same for the twin')).not.toContainText('lost');
   await expect(page.getByLabel('The same for the twin').getByRole('deletion')).toHaveText(['eggs', 'eggs']);
   await slider(page, 'own_term').click();
   await expect(run(page).locator('.pane')).toHaveCount(1);

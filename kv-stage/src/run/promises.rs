@@ -66,7 +66,7 @@ fn saved_value(answer: &Answer) -> Option<&str> {
 /// Whether no server has a write, although no other write can have replaced it.
 fn is_lost(cluster: &Cluster, disks: &Disks, write: &OperationRecord, value: &str) -> bool {
     let (world, key) = (&cluster.world, write.operation.key());
-    // The checkers of Raft judge a strong write, which can be in any log.
+    // The checkers of Raft look after a strong write, which can be in any log.
     if cluster.setup.keys.len() > 1 || cluster.setup.keyspace == Keyspace::Strong {
         return false;
     }

@@ -95,7 +95,9 @@ impl Purposes {
                 worker.job.take_if(|job| job.watcher().is_none());
             }
         }
-        self.workers[index].job = Some(Job::new(cluster, (index, client), purpose, rounds));
+        let job = Job::new(cluster, (index, client), purpose, rounds);
+        let earlier = self.workers[index].job.take().filter(|_| is_continued);
+        self.workers[index].job = Some(job.after(earlier));
         self.told = [false; 4];
         Ok(())
     }
@@ -184,16 +186,15 @@ impl Purposes {
         Some(self.workers[index].job.as_ref()?.locker()?.writes())
     }
 
-    /// What a client shows of its purpose, and a few words on what it is doing. After the purpose has ended, that
-    /// stays as long as `is_blank`.
-    pub(crate) fn receipt(
-        &self,
-        cluster: &Cluster,
-        index: usize,
-        is_blank: bool,
-    ) -> Option<(Vec<Line>, String)> {
-        let job = self.workers[index].job.as_ref().filter(|job| job.is_active() || is_blank)?;
-        Some((receipts::lines(job, self.ledger.as_ref(), cluster), job.note()))
+    pub(crate) fn is_at_work(&self, index: usize) -> bool {
+        self.workers[index].is_active()
+    }
+
+    /// What a client shows of its purpose, and a few words on what it is doing.
+    pub(crate) fn receipt(&self, cluster: &Cluster, index: usize) -> Option<(Vec<Line>, String)> {
+        let job = self.workers[index].job.as_ref()?;
+        let is_shared = self.jobs().filter(|it| it.watcher().is_none()).count() > 1;
+        Some((receipts::lines(job, self.ledger.as_ref(), cluster, is_shared), job.note()))
     }
 
     fn jobs(&self) -> impl Iterator<Item = &Job> {

@@ -14,16 +14,19 @@ const SIBLINGS_MAX: usize = 2;
 
 pub(super) fn device(sight: &Sight<'_>, index: usize, client: &Client) -> Device {
     let is_blank = client.answer.is_none() && !client.is_busy();
-    let (mut receipt, note) = sight
-        .purposes
-        .receipt(sight.cluster, index, is_blank)
-        .unwrap_or_else(|| (lines(sight, client), latency(client)));
+    let (mut receipt, mut note) = sight.purposes.receipt(sight.cluster, index).unwrap_or_default();
     if sight.checkers.is_some_and(|it| it.has_needless_election()) {
         let failures = receipt.iter_mut().filter(|it| it.icon == Some(Icon::Failure));
         for line in failures {
             line.status = format!("{} {}", line.text, line.status);
             (line.text, line.verdict) = ("outage".into(), Verdict::Wrong);
         }
+    }
+    // A request by hand takes the place of a purpose that has ended, but not of its harm.
+    if !is_blank && !sight.purposes.is_at_work(index) {
+        receipt.retain(|it| it.verdict.is_harm());
+        receipt.extend(lines(sight, client));
+        note = latency(client);
     }
     // Harm stays in view for as long as there is anything else to drop.
     while receipt.len() > LINES_MAX {
@@ -64,6 +67,11 @@ fn of_answer(sight: &Sight<'_>, answer: &Answer) -> Vec<Line> {
     let Claim::Answered { told, .. } = &answer.claim else { unreachable!("it is an answer") };
     let written = |value: &Option<String>| value.clone().unwrap_or_else(|| "delete".into());
     let is_lost = |value| sight.checkers.is_some_and(|it| it.lost().contains(value));
+    // Among several keys, a value alone would not say what was read.
+    let siblings = |values| match sight.cluster.setup.keys.len() {
+        0 | 1 => siblings(values),
+        _ => format!("{}: {}", text(answer.record.operation.key()), siblings(values)),
+    };
     vec![match told {
         Told::Read { values, missed: None, .. } => Verdict::Plain.line(siblings(values), "read"),
         Told::Read { values, missed: Some(None), .. } => {

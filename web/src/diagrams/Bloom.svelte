@@ -59,7 +59,7 @@
     </div>
   {:else}<p>There are no filters without power.</p>{/each}
 </div>
-<p>The circles are the bits of “{key}”. One hollow circle proves that the table lacks it.</p>
+{#if drawn.length > 0}<p>The circles are the bits of “{key}”. One hollow circle proves that the table lacks it.</p>{/if}
 
 <style>
   label {

@@ -57,7 +57,7 @@
   <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
   <div class="drawing" tabindex="0" role="group" aria-label={isTwin ? 'The same for the twin' : 'Diagram'}>
     {#if diagram.kind === 'log'}
-      <RaftLog log={diagram.data} {names} {keyspace} hasLegend={!scene.twin} />
+      <RaftLog log={diagram.data} {names} {keyspace} />
     {:else if diagram.kind === 'space_time'}
       <SpaceTime diagram={diagram.data} {names} {clients} title={figure.heading} />
     {:else if diagram.kind === 'versions'}

@@ -8,9 +8,8 @@
     log: RaftLog;
     names: string[];
     keyspace: string;
-    hasLegend: boolean;
   }
-  const { log, names, keyspace, hasLegend }: Props = $props();
+  const { log, names, keyspace }: Props = $props();
 
   /** The fewest columns, so that cells keep their size while a log is short. */
   const COLUMNS_MIN = 4;
@@ -73,10 +72,12 @@
                 <div
                   class={termClass(cell.term)}
                   class:open={!cell.committed}
-                  class:replaces={cell.replaced}
+                  class:replaces={cell.replaced || isLost(cell.label)}
                   class:lost={isLost(cell.label) || isLost(cell.replaced)}
                   title={cell.committed ? 'committed' : 'not committed'}>
-                  {#if cell.replaced}<del>{short(cell.replaced)}{isLost(cell.replaced) ? ' lost' : ''}</del>{/if}
+                  {#if isLost(cell.label)}<small>lost</small>{:else if cell.replaced}<small>
+                      <del>{short(cell.replaced)}</del>{isLost(cell.replaced) ? ' lost' : ''}
+                    </small>{/if}
                   <span>
                     <strong><span class="unseen">term&nbsp;</span>{cell.term}</strong>
                     <span class:matters={cell.matters}>{short(cell.label)}</span>
@@ -95,17 +96,16 @@
       {/each}
     </tbody>
   </table>
-  {#if hasLegend}
-    <ul aria-label="Legend">
-      <li><i class="commit"></i> commitIndex</li>
-      {#if log.leader !== undefined && log.rows.length > 1}
-        <li><i class="match"></i> matchIndex <i class="next"></i> nextIndex</li>
-      {/if}
-      <li><i class="sample open"></i> not committed</li>
-      <li><i class="sample folded"></i> {log.folds_founding ? 'founding' : 'earlier entries'}</li>
-      {#if has('clock')}<li>clock: the leader’s time, which ends leases</li>{/if}
-    </ul>
-  {/if}
+  <ul aria-label="Legend">
+    <li>number: term</li>
+    <li><i class="commit"></i> commitIndex</li>
+    {#if log.leader !== undefined && log.rows.length > 1}
+      <li><i class="match"></i> matchIndex <i class="next"></i> nextIndex</li>
+    {/if}
+    <li><i class="sample open"></i> not committed</li>
+    <li><i class="sample folded"></i> {log.folds_founding ? 'founding' : 'earlier entries'}</li>
+    {#if has('clock')}<li>clock: the leader’s time, which ends leases</li>{/if}
+  </ul>
 {/if}
 
 <style>
@@ -252,5 +252,11 @@
     column-gap: 0.8em;
     color: var(--soft);
     font-size: max(11px, 0.88em);
+  }
+  /* Twins that stand one above the other share a legend. */
+  @media (max-width: 680px) {
+    :global(.twins > .pane:first-child) ul {
+      display: none;
+    }
   }
 </style>

@@ -19,7 +19,7 @@
   /** The most owners of an arc that are drawn, the most of its keys, and the most members in the legend. */
   const [BANDS_MAX, DOTS_MAX, LEGEND_MAX] = [5, 12, 12];
   /** None of them is red. */
-  const HUES = [255, 95, 305, 185, 70, 225, 135, 325, 160];
+  const HUES = [255, 90, 305, 190, 145, 65, 325, 225, 120];
 
   const home = $derived(ring.arcs.findIndex(({ span }) => ring.position < span[1]));
   const owners = $derived((ring.arcs[home]?.owners ?? []).map((node) => names[node]));
@@ -94,7 +94,7 @@
     {#if add}
       <button
         class="new-server"
-        aria-label="Drag a new server onto the ring, or press to add it"
+        aria-label="n{names.length + 1}: drag it onto the ring, or press to add it"
         style:translate={drag && `${drag.dx}px ${drag.dy}px`}
         onpointerdown={move}
         onpointermove={move}

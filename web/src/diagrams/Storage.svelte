@@ -23,7 +23,9 @@
     readable.find(({ name }) => name === chosen) ?? readable.find(({ lookup }) => lookup === 'found') ?? readable[0],
   );
   const logged = $derived(log.reduce((sum, [, bytes]) => sum + bytes, 0));
-  const fill = (bytes: number) => `${Math.min(100, (100 * bytes) / (memory?.bytes[1] ?? 4 * bytes))}%`;
+  /** The bytes of the log that fill its bar. */
+  const LOG_BAR = 160_000;
+  const fill = (bytes: number, most: number) => `${Math.min(100, (100 * bytes) / most)}%`;
 </script>
 
 {#snippet ownEntry()}{#if memory?.has_key}{#key entry}<span class="chip">{entry}</span>{/key}{/if}{/snippet}
@@ -31,7 +33,7 @@
 <div class="way">
   <div class="station">
     <h2><Icon name="hard-drive" /> Commit log <small>disk</small></h2>
-    <div class="meter tape"><i style:width={fill(logged)}></i></div>
+    <div class="meter tape"><i style:width={fill(logged, LOG_BAR)}></i></div>
     <small>
       {formatBytes(logged)}{memory?.unsynced_bytes ? `, ${formatBytes(memory.unsynced_bytes)} not synced` : ''}
     </small>
@@ -41,7 +43,7 @@
   <div class="station memory" class:erased={!memory}>
     <h2><Icon name="memory-stick" /> Memtable <small>memory of {name}</small></h2>
     {#if memory}
-      <div class="meter"><i style:width={fill(memory.bytes[0])}></i></div>
+      <div class="meter"><i style:width={fill(...memory.bytes)}></i></div>
       <small>{count(memory.versions, 'write')}{memory.waiting > 0 ? `; ${memory.waiting} full, waiting` : ''}</small>
       {@render ownEntry()}
     {:else}<small>Erased: there is no power.</small>{/if}

@@ -263,6 +263,13 @@
       transition: scale 120ms;
     }
   }
+  /* Until the pointer comes, it is a dot: scissors would make the cable look cut. */
+  .knob:not(.cut, :hover, :focus-visible) :global(svg) {
+    border: 0.2em solid var(--muted);
+    background: var(--card);
+    color: transparent;
+    scale: 0.5;
+  }
   .knob.cut :global(svg) {
     background: var(--ground);
     color: var(--ink);

@@ -1,11 +1,11 @@
 <script module lang="ts">
+  // An icon in the colour of its text. It always stands beside a word, so a screen reader skips it.
   import shapes from 'virtual:icons';
 
   export type IconName = keyof typeof shapes;
 </script>
 
 <script lang="ts">
-  // An icon in the colour of its text. It always stands beside a word, so a screen reader skips it.
   const { name, isOdd = false }: { name: IconName; isOdd?: boolean } = $props();
 </script>
 

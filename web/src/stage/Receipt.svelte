@@ -1,11 +1,11 @@
 <script module lang="ts">
+  // What a client was told. Harm is red, and always has a word; what is missing is also struck out.
   import type { Line } from 'kv-wasm';
 
   export const isHarm = ({ verdict }: Line) => verdict === 'missing' || verdict === 'wrong';
 </script>
 
 <script lang="ts">
-  // What a client was told. Harm is red, and always has a word; what is missing is also struck out.
   import { fitted, widthOf } from '../state/format';
   import Icon from './Icon.svelte';
 
@@ -19,7 +19,7 @@
     failure: 'x',
   } as const;
   /** More things than this are only a number. */
-  const COUNT_MAX = 12;
+  const COUNT_MAX = 6;
   /** A list of values may take two rows. */
   const roomOf = ({ text, status }: Line) => Math.max(7, (/ /.test(text) ? 26 : 14) - 0.9 * widthOf(status));
   const isDrawn = ({ count, verdict }: Line) => count && verdict !== 'refused' && count[0] + count[1] <= COUNT_MAX;
@@ -32,7 +32,7 @@
     {@const name = icon && ICONS[icon]}
     <li class={verdict} class:hurts={isHarm(line)}>
       {#if name && count && isDrawn(line)}
-        <span class="count" class:many={count[0] + count[1] > 6} aria-hidden="true">
+        <span class="count" aria-hidden="true">
           {#each { length: count[0] + count[1] }, place (place)}<Icon {name} isOdd={place >= count[0]} />{/each}
         </span>
       {/if}
@@ -42,7 +42,7 @@
           </del>{:else}{text}{/if}
       </strong>
       <small>
-        {#if verdict === 'done'}<Icon name="check" />{/if}{status}
+        {#if verdict === 'done'}<Icon name="check" />{/if}{#if status === 'lost'}<del>saved</del>{' '}{/if}{status}
       </small>
     </li>
   {/each}
@@ -109,12 +109,6 @@
       min-width: 0;
     }
   }
-  .many {
-    font-size: 0.9em;
-    :global(svg) {
-      margin: 0;
-    }
-  }
   .missing :global(.odd) {
     opacity: 0.5;
     stroke-dasharray: 2 3;
@@ -124,7 +118,7 @@
   }
   @keyframes hurt {
     30% {
-      scale: 1.18;
+      scale: 1.08;
     }
   }
 </style>

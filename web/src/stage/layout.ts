@@ -67,7 +67,7 @@ export function ringOrder(cast: number[], islands: number[], homes: number[]): n
 }
 
 /** `homes` has, for each client, the position of its server in the ring. The ring begins at the bottom left. */
-export function planOf(form: Form, count: number, homes: number[]): Plan {
+export function planOf(form: Form, count: number, homes: number[], isSplit = false): Plan {
   const angles = Array.from({ length: count }, (_, index) => Math.PI * (0.5 + (2 * index + 1) / count));
   const [xs, ys] = [spread(angles.map(Math.cos)), spread(angles.map(Math.sin))];
   const box = count > DETAILED ? SMALL_BOX : BOX;
@@ -90,7 +90,7 @@ export function planOf(form: Form, count: number, homes: number[]): Plan {
   const top = 3.7 + (form === 'wide' ? (size.y - ring) / 2 : 0);
   const places = xs.map((x, index) => ({ x: size.x / 2 + (x - 0.5) * width, y: top + ys[index]! * height }));
   const at = homes.map((home) => places[home] ?? { x: size.x / 2, y: size.y });
-  const seats = form === 'wide' ? beside(at, size) : below(at, size, card);
+  const seats = form === 'wide' ? beside(at, size) : below(at, size, card, isSplit);
   const inPercent = ({ x, y }: Point) => ({ x: round((100 * x) / size.x), y: round((100 * y) / size.y) });
   const left = at.filter(({ x }) => x < size.x / 2).length / homes.length;
   const passage = form === 'narrow' && homes.length > 1 ? inPercent({ x: left * size.x, y: ring - 0.4 }) : null;
@@ -111,8 +111,9 @@ function beside(homes: Point[], size: Point): Point[] {
   });
 }
 
-function below(homes: Point[], size: Point, card: number): Point[] {
-  const order = [...homes.keys()].sort((a, b) => homes[a]!.x - homes[b]!.x);
+/** Clients keep their order when they turn to other servers, unless a split parts them. */
+function below(homes: Point[], size: Point, card: number, isSplit: boolean): Point[] {
+  const order = [...homes.keys()].sort((a, b) => (isSplit ? homes[a]!.x - homes[b]!.x : 0));
   return homes.map((home, index) => ({
     x: homes.length > 1 ? (size.x * (order.indexOf(index) + 0.5)) / homes.length : clamp(home.x, 8, size.x - 8),
     y: size.y - card / 2 + 0.1,

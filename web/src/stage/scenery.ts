@@ -24,7 +24,8 @@ export class Scenery {
     this.order = ringOrder(cast, islands, homes);
     this.islands = this.order.map((node) => islands[cast.indexOf(node)]!);
     const places = homes.map((node) => this.order.indexOf(node));
-    this.plans = { narrow: planOf('narrow', cast.length, places), wide: planOf('wide', cast.length, places) };
+    const plan = (form: Form) => planOf(form, cast.length, places, new Set(islands).size > 1);
+    this.plans = { narrow: plan('narrow'), wide: plan('wide') };
   }
 
   /** A server that is not in the ring is in the crowd below it. */

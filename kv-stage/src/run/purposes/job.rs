@@ -90,6 +90,14 @@ impl Job {
         }
     }
 
+    /// Keeps what the client has saved in an earlier job on the same books.
+    pub(super) fn after(mut self, earlier: Option<Self>) -> Self {
+        if let Some(Record { saved, items, .. }) = earlier.map(|it| it.record) {
+            (self.record.saved, self.record.items) = (saved, items);
+        }
+        self
+    }
+
     pub(super) fn is_active(&self) -> bool {
         self.wait != Wait::Forever
     }

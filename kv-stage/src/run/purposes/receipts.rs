@@ -14,7 +14,13 @@ use crate::words::count;
 /// The most items that a line names.
 const ITEMS_MAX: usize = 3;
 
-pub(super) fn lines(job: &Job, ledger: Option<&Ledger>, cluster: &Cluster) -> Vec<Line> {
+/// If a count `is_shared`, nobody can say whose additions it lacks.
+pub(super) fn lines(
+    job: &Job,
+    ledger: Option<&Ledger>,
+    cluster: &Cluster,
+    is_shared: bool,
+) -> Vec<Line> {
     let record = job.record();
     let (before, after) = match (job.watcher(), job.locker(), ledger) {
         (Some(watcher), ..) => (changes(record, watcher.tally()), None),
@@ -26,7 +32,8 @@ pub(super) fn lines(job: &Job, ledger: Option<&Ledger>, cluster: &Cluster) -> Ve
             let saved = Verdict::Done.line(count(record.saved, "write"), "saved");
             // A count that is right says least.
             let has_room = record.saved == 0 || record.unconfirmed == 0;
-            let sum = Some(sum(ledger, cluster)).filter(|it| has_room || it.verdict.is_harm());
+            let sum =
+                Some(sum(ledger, cluster, is_shared)).filter(|it| has_room || it.verdict.is_harm());
             (Vec::from_iter((record.saved > 0).then_some(saved)), sum)
         }
         (None, _, None) => return Vec::new(),
@@ -78,14 +85,17 @@ fn cart(record: &Record, ledger: &Ledger, cluster: &Cluster) -> Vec<Line> {
     lines.into_iter().flatten().collect()
 }
 
-fn sum(ledger: &Ledger, cluster: &Cluster) -> Line {
+fn sum(ledger: &Ledger, cluster: &Cluster, is_shared: bool) -> Line {
     let ((found, expected), keys) = (ledger.balance(cluster), ledger.key_names());
     let icon = if keys == ["charges"] { Icon::Charge } else { Icon::Item };
     let (off, text) =
         (found.abs_diff(expected), Tally::Sum { keys, found, expected: found }.summary());
+    let whose = if is_shared { " in all" } else { "" };
     let line = match found.cmp(&expected) {
         std::cmp::Ordering::Equal => Verdict::Plain.line(text, ""),
-        std::cmp::Ordering::Less => Verdict::Missing.line(text, format!("{off} {}", loss(cluster))),
+        std::cmp::Ordering::Less => {
+            Verdict::Missing.line(text, format!("{off} {}{whose}", loss(cluster)))
+        }
         std::cmp::Ordering::Greater => Verdict::Wrong.line(text, format!("{off} too many")),
     };
     let right = found.min(expected).max(0).cast_unsigned();

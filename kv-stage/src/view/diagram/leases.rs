@@ -65,8 +65,8 @@ impl Leases {
         let (before, now) = (self.now, (cluster.world.now() - self.began).as_millis());
         let is_stale = std::mem::replace(&mut self.stale, accepted) < accepted;
         // Without a leader, the lock is as the others have last heard.
-        let judge = cluster.leader().or_else(|| cluster.awake().next());
-        let holder = judge.and_then(|node| cluster.copy(node, cluster.key()).pop());
+        let witness = cluster.leader().or_else(|| cluster.awake().next());
+        let holder = witness.and_then(|node| cluster.copy(node, cluster.key()).pop());
         self.lanes.resize_with(clients.len(), Lane::default);
         for (index, (lane, client)) in self.lanes.iter_mut().zip(clients.iter()).enumerate() {
             let has_lease =

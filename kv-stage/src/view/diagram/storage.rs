@@ -124,7 +124,9 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
     let log = files(disk, FileKind::Log).map(sized).filter(|(_, bytes)| *bytes > 0).collect();
     let Some(running) = world.node(node) else {
         let tables = files(disk, FileKind::Table).map(|file| table(sized(file), None, None));
-        return Storage { node, value: String::new(), memory: None, log, tables: tables.collect() };
+        let mut tables: Vec<_> = tables.collect();
+        tables.reverse();
+        return Storage { node, value: String::new(), memory: None, log, tables };
     };
     let store = running.store();
     let key = running.store_key(cluster.setup.keyspace, cluster.key()).unwrap_or_default();
