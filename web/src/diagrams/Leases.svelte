@@ -53,7 +53,7 @@
   }
   .lane {
     position: relative;
-    height: clamp(2.5em, 9cqw, 3.6em);
+    height: clamp(2.5em, 40cqw - 120px, 10vh);
     border-bottom: 1px solid var(--line);
   }
   .span {

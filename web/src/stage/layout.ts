@@ -134,7 +134,7 @@ export function cracks({ places, size, passage }: Plan, islands: number[]): Poin
       const way = [middle, gap, turn, passage, end];
       return [[...way.slice(1).flatMap((to, leg) => jagged(way[leg]!, to, size)), end]];
     }
-    const isStacked = (Math.abs(place.x - neighbour.x) * size.x) / 100 < (places.length > DETAILED ? 6 : 9);
+    const isStacked = (Math.abs(place.x - neighbour.x) * size.x) / 100 < (places.length > DETAILED ? 8 : 9);
     const end = isStacked
       ? { x: gap.x < middle.x ? -100 : 200, y: gap.y }
       : { x: gap.x, y: place.x > neighbour.x ? -20 : 120 };
