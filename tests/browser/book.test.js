@@ -8,6 +8,9 @@ import { button, expect, figure, save, sentence, seriousFindings, shows, test, v
 /** The running figure of a section. */
 const running = (page, section, step = 0) => page.locator(`#${section} .window`).nth(step).locator('> .run');
 
+/** A section that was never in view has only an estimated height, so its content seems to lie on the next one. */
+const layOutAll = (page) => page.addStyleTag({ content: 'section { content-visibility: visible !important }' });
+
 async function showFigure(page, section, step = 0) {
   await page
     .locator(`#${section} .window`)
@@ -64,8 +67,7 @@ test('figures run only in view, move nothing, and give their workers back', asyn
   await page.goto(`${server.url}replication/`);
   const places = () =>
     page.locator('h2').evaluateAll((all) => all.map((it) => it.getBoundingClientRect().top + scrollY));
-  // Sections that were never in view have only an estimated height.
-  await page.addStyleTag({ content: 'section { content-visibility: visible !important }' });
+  await layOutAll(page);
   await page.evaluate(() => document.fonts.ready);
   const before = await places();
 
@@ -205,6 +207,7 @@ for (const [width, colorScheme] of variants(SCREENS, 3)) {
     await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
     for (const folder of variants(['book', ...CHAPTERS], 4)) {
       await page.goto(`${server.url}${folder}/`);
+      await layOutAll(page);
       if (folder !== 'book') await showFigure(page, await page.locator('main > section').nth(1).getAttribute('id'));
       expect(await page.evaluate(() => document.documentElement.scrollWidth), folder).toBe(width);
       expect(await seriousFindings(page), folder).toEqual([]);

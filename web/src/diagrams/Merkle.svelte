@@ -46,7 +46,9 @@
               <button
                 class:differs
                 class:open={number === level.open}
-                aria-label="{LEVELS[depth]} {number} of {names[node]}, {differs ? 'different' : 'equal'}. Open"
+                aria-label="{differs ? '≠' : '='} {hashes[side]}: {LEVELS[depth]} {number} of {names[node]}, {differs
+                  ? 'different'
+                  : 'equal'}. Open"
                 onclick={() =>
                   open(depth === 0 ? { partition: number } : { partition: trees.levels[0]!.open, bucket: number })}>
                 <b>{differs ? '≠' : '='}</b>{hashes[side]}
