@@ -182,6 +182,7 @@ async function measureLabSliders(hasTwin) {
 async function startTwin(page) {
   await find(page, 'rules siblings');
   await button(page, /^Twin/).click();
+  await live(page).waitFor();
 }
 
 /** Moves a slider or a switch to each of its other stops, and back. */

@@ -39,6 +39,9 @@ export const LAUNCH = {
     '--disable-background-networking',
     '--disable-component-update',
     '--disable-sync',
+    // Each new window would spend over a second of processor time on the suggestions of its address bar. This list
+    // replaces that of Playwright, of which the others are needed here.
+    '--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,DestroyProfileOnBrowserClose,HttpsUpgrades,PaintHolding,MediaRouter,OptimizationHints,NetworkTimeServiceQuerying,PreconnectToSearch',
   ],
 };
 
