@@ -24,6 +24,7 @@ mod loader;
 mod members;
 mod messages;
 pub(crate) mod meter;
+mod objects;
 mod pace;
 mod pinned_sliders;
 mod promises;

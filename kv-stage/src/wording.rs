@@ -191,6 +191,9 @@ impl Tally {
 
     fn clause(&self) -> String {
         match self {
+            Self::Sum { .. } if self.holds() => {
+                format!("the newest copies have {}, as they should", self.summary())
+            }
             Self::Sum { .. } | Self::Cart { .. } => {
                 format!("the newest copies have {}", self.summary())
             }
@@ -232,7 +235,7 @@ impl Violation {
             }
             Self::Deposed { rival, leader } => {
                 format!(
-                    "{} deposed {}, which still reached a majority",
+                    "{} forced an election while {} still reached a majority",
                     name(*rival),
                     name(*leader)
                 )

@@ -54,7 +54,7 @@ fn every_sentence_of_every_figure_is_true_at_every_stop_of_its_sliders() {
     }
     watcher.conclude(&[
         "and missed",
-        "deposed",
+        "forced an election",
         "no server had it",
         "instead of",
         "still waiting",

@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tsify::{Ts, Tsify};
 use wasm_bindgen::prelude::*;
-use web_sys::WorkerGlobalScope;
+use web_sys::{Performance, WorkerGlobalScope};
 
 /// A script or a challenge that is being played. The methods are those of [`Tape`] and [`Game`].
 #[wasm_bindgen]
@@ -233,8 +233,13 @@ pub fn start() {
 
 /// The real time. It decides only how long a call may take, and never what happens in a run.
 fn real_time_ms() -> f64 {
-    let worker: WorkerGlobalScope = js_sys::global().unchecked_into();
-    worker.performance().expect("every worker has a clock").now()
+    thread_local! {
+        static CLOCK: Performance = {
+            let worker: WorkerGlobalScope = js_sys::global().unchecked_into();
+            worker.performance().expect("every worker has a clock")
+        };
+    }
+    CLOCK.with(Performance::now)
 }
 
 fn to_js<T: Tsify + Serialize>(value: &T) -> Result<Ts<T>, JsError> {

@@ -317,6 +317,11 @@ impl Player {
         self.sight().sliders().all().into_iter().chain(self.variables.sliders()).collect()
     }
 
+    pub(crate) fn slider(&self, name: &str) -> Option<Slider> {
+        let own = self.variables.sliders().find(|it| it.name == name);
+        own.or_else(|| Some(self.sight().sliders().slider(Knob::named(name).ok()?)))
+    }
+
     pub(crate) fn stage(&self) -> &Stage {
         &self.stage
     }

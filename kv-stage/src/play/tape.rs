@@ -165,10 +165,8 @@ impl Tape {
     /// The reader's commands are given again. If there are none, the script plays.
     pub fn pin(&mut self, slider: &str, value: u64) -> Result<(), ActionRefused> {
         let (beginning, mut pins) = (&self.beginnings[self.step], self.pins.clone());
-        let is_as_written = beginning
-            .sliders()
-            .iter()
-            .any(|it| it.name == slider && it.values[it.position].0 == value);
+        let is_as_written =
+            beginning.slider(slider).is_some_and(|it| it.values[it.position].0 == value);
         pins.retain(|(name, _)| name != slider);
         pins.extend(
             (!is_as_written || beginning.phase() == Phase::Free).then(|| (slider.into(), value)),
@@ -355,8 +353,9 @@ impl Tape {
         self.give_inputs();
         let branch = &mut self.branches[self.branch];
         branch.follow(&self.player);
-        // An attack takes long to repeat.
-        if branch.is_due(&self.player) || (was_attacking && !self.player.is_attacking()) {
+        // The next move of a slider would only throw checkpoints away. An attack takes long to repeat.
+        let is_due = branch.is_due(&self.player) && !matches!(self.goal, Some(Goal::Outcome(_)));
+        if is_due || (was_attacking && !self.player.is_attacking()) {
             branch.keep(&self.player);
             checkpoints::thin_out(&mut self.branches);
         }

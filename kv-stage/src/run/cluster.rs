@@ -11,6 +11,7 @@ use kv_sim::action::command::quoted;
 use kv_sim::{Action, ActionRefused, SimConfig, World};
 
 use super::founding::Founding;
+use super::objects::Objects;
 use super::setup::{Extra, Setup};
 use crate::lists::distinct;
 use crate::scene::State;
@@ -25,6 +26,7 @@ pub(crate) struct Cluster {
     pub(crate) setup: Setup,
     /// `None` while the cluster is being founded.
     pub(crate) founding: Option<Founding>,
+    pub(super) objects: Objects,
 }
 
 impl Cluster {
@@ -33,7 +35,12 @@ impl Cluster {
     pub(crate) fn new(text: &str) -> Result<Self, ActionRefused> {
         let defaults = [("nodes", "3"), ("partitions", "8"), ("latency", "20ms")];
         let config = SimConfig::default().with_pairs(&defaults)?.with_pairs(&pairs(text)?)?;
-        Ok(Self { world: World::new(config)?, setup: Setup::default(), founding: None })
+        Ok(Self {
+            world: World::new(config)?,
+            setup: Setup::default(),
+            founding: None,
+            objects: Objects::default(),
+        })
     }
 
     pub(crate) fn follow_founding(&mut self) {

@@ -35,9 +35,11 @@ impl Commits {
             self.reached = None;
             return None;
         };
-        let views = cluster.nodes().filter_map(|node| Some((node, cluster.group(node)?)));
+        let reached = self.reached.filter(|it| it.0 == id).map(|it| it.1);
+        let ahead = cluster.replicas().filter(|(_, it)| Some(it.log().last().index) > reached);
+        let views = ahead.map(|(node, group)| (node, group.view()));
         let (node, view) = views.max_by_key(|(_, it)| (it.commit, it.role == RaftRole::Leader))?;
-        let before = self.reached.filter(|it| it.0 == id).map_or(view.commit, |it| it.1);
+        let before = reached.unwrap_or(view.commit);
         self.reached = Some((id, before.max(view.commit)));
         let (log, mut news) = (cluster.world.node(node)?.raft_group(id)?.log(), None);
         for entry in log.from(Index(before.0 + 1)).take_while(|it| it.id.index <= view.commit) {

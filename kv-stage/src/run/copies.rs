@@ -10,7 +10,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
-use kv_core::raft::{GroupView, RaftRole};
+use kv_core::raft::{Group, GroupView, RaftRole};
 use kv_sim::{Action, OperationRecord};
 
 use super::cluster::Cluster;
@@ -35,7 +35,16 @@ impl Cluster {
     /// Whether a node stores a delete of the eventual key that is shown.
     pub(crate) fn has_tombstone(&self, node: u16) -> bool {
         self.setup.keyspace == Keyspace::Eventual
-            && self.world.object(node, self.key()).is_some_and(|it| !it.is_live())
+            && self.objects.get(&self.world, node, self.key()).is_some_and(|it| !it.is_live())
+    }
+
+    /// Whether a running node has this value under the first key that is shown, old or not.
+    pub(crate) fn stores(&self, node: u16, value: &str) -> bool {
+        if self.setup.keyspace != Keyspace::Eventual {
+            return self.copy(node, self.key()).iter().any(|it| it.text == value);
+        }
+        let Some(object) = self.objects.get(&self.world, node, self.key()) else { return false };
+        object.siblings().filter_map(|(_, it)| it.value.as_ref()).any(|it| text(it) == value)
     }
 
     pub(crate) fn chips(&self, node: u16) -> Vec<Word> {
@@ -47,7 +56,9 @@ impl Cluster {
         let word =
             |is_old, value: &[u8]| if is_old { Tone::Old } else { Tone::New }.word(text(value));
         let values = match self.setup.keyspace {
-            Keyspace::Eventual => self.world.object(node, key).map(|it| self.values(key, &it)),
+            Keyspace::Eventual => {
+                self.objects.get(&self.world, node, key).map(|it| self.values(key, &it))
+            }
             Keyspace::Causal => self.world.causal_version(node, key).and_then(|own| {
                 let stored =
                     self.nodes().filter_map(|it| Some(self.world.causal_version(it, key)?.rank()));
@@ -87,7 +98,7 @@ impl Cluster {
     /// The values of an eventual key that some running node holds, and that none has replaced.
     pub(crate) fn surviving_values(&self, key: &[u8]) -> Vec<Bytes> {
         let mut values = Vec::new();
-        for object in self.nodes().filter_map(|node| self.world.object(node, key)) {
+        for object in self.nodes().filter_map(|node| self.objects.get(&self.world, node, key)) {
             values.extend(object.siblings().filter_map(|(dot, it)| Some((dot, it.value.clone()?))));
         }
         let values = distinct(values).into_iter();
@@ -97,25 +108,13 @@ impl Cluster {
     /// Whether the latest leader of a strong key's shard has applied all entries of its log.
     pub(crate) fn has_applied_log(&self, key: &[u8]) -> bool {
         let Some(id) = self.group_of(key) else { return false };
-        let groups =
-            self.nodes().filter_map(|node| Some(self.world.node(node)?.raft_group(id)?.view()));
-        let latest = groups.max_by_key(|it| (it.term, it.role == RaftRole::Leader));
-        latest.is_some_and(|it| it.role == RaftRole::Leader && it.applied == it.last.index)
+        let groups = self.nodes().filter_map(|node| self.world.node(node)?.raft_group(id));
+        let latest = groups.max_by_key(|it| (it.term(), it.is_leader()));
+        latest.is_some_and(|it| it.is_leader() && it.applied() == it.log().last().index)
     }
 
     fn is_replaced_on_a_node(&self, key: &[u8], write: Dot) -> bool {
-        // A node that has seen a write but does not hold its value knows that it was replaced, even once the
-        // tombstone of a delete is gone.
-        let knows = |node: u16| {
-            let Some((running, disk)) = self.world.node(node).zip(self.world.disk(node)) else {
-                return false;
-            };
-            let holds =
-                || self.world.object(node, key).is_some_and(|it| it.live().any(|dot| dot == write));
-            disk.inspect(|disk| running.has_seen(key, write, disk))
-                && !holds()
-                && !self.world.is_lost(node, key)
-        };
+        let knows = |node| self.objects.knows_replaced(&self.world, node, key, write);
         self.world.replicas(Keyspace::Eventual, key).into_iter().any(knows)
     }
 
@@ -153,6 +152,12 @@ impl Cluster {
         self.nodes().find_map(|node| Some(self.world.node(node)?.layout()?.shard_of(key)?.group()))
     }
 
+    /// The running replicas of the group of the first key.
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = (u16, &Group)> {
+        let id = self.group_id();
+        self.nodes().filter_map(move |node| Some((node, self.world.node(node)?.raft_group(id?)?)))
+    }
+
     /// A node's view of that group.
     pub(crate) fn group(&self, node: u16) -> Option<GroupView> {
         Some(self.world.node(node)?.raft_group(self.group_id()?)?.view())
@@ -178,7 +183,15 @@ impl Cluster {
 
     /// The nodes that believe that they have a role in the group of the key, in whichever term.
     pub(crate) fn in_role(&self, role: RaftRole) -> Vec<u16> {
-        self.nodes().filter(|node| self.group(*node).is_some_and(|it| it.role == role)).collect()
+        let has_role =
+            |it: &Group| it.is_leader() == (role == RaftRole::Leader) && it.view().role == role;
+        self.replicas().filter(|(_, group)| has_role(group)).map(|(node, _)| node).collect()
+    }
+
+    /// Says who leads in which term.
+    pub(crate) fn leaders(&self) -> Claim {
+        let leaders = self.replicas().filter(|(_, group)| group.is_leader());
+        Claim::Leaders(leaders.map(|(node, group)| (node, group.term().0)).collect())
     }
 
     /// Says who holds what.

@@ -51,7 +51,10 @@ pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
     // Generated clients leave hints all the time.
     let hints = || cluster.has(Extra::Hints) && cluster.world.workload().per_second == 0;
     Some(match *kind {
-        EventKind::Opened { records: records @ 1.., .. } => Event::Recovered { records },
+        // Beside a Raft log, these records would be taken for its entries.
+        EventKind::Opened { records: records @ 1.., .. } if cluster.group_id().is_none() => {
+            Event::Recovered { records }
+        }
         EventKind::Repaired { replica, key } if is_shown(key) => Event::Repaired(index(replica)?),
         EventKind::ClockPruned { key, pairs } if is_shown(key) => Event::Pruned { pairs },
         EventKind::HintsDelivered { to, objects: writes @ 1.. } if hints() => {

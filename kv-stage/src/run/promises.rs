@@ -85,9 +85,9 @@ fn is_lost(cluster: &Cluster, disks: &Disks, write: &OperationRecord, value: &st
     };
     // Older operations are forgotten first, so all later ones are known.
     let is_known = || world.operations().any(|it| it.number == write.number);
-    !cluster.nodes().filter(|it| world.is_up(*it)).any(may_have)
+    !cluster.nodes().any(|node| cluster.stores(node, value))
         && !world.operations().any(may_replace)
         && is_known()
-        && !cluster.nodes().filter(|it| !world.is_up(*it)).any(may_have)
+        && !cluster.nodes().any(may_have)
         && world.in_flight().all(|it| it.lost || it.kind != "store")
 }

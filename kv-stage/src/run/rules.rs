@@ -181,6 +181,9 @@ impl Rule {
 
 /// The rules that are off.
 pub(crate) fn missing(bugs: Bugs) -> Vec<&'static Rule> {
+    if bugs == Bugs::default() {
+        return Vec::new();
+    }
     RULES.iter().filter(|rule| rule.is_off(bugs)).collect()
 }
 

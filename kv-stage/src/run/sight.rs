@@ -56,7 +56,13 @@ impl<'a> Sight<'a> {
         match self.story.headline().filter_map(current).collect::<Vec<_>>() {
             told if !told.is_empty() => told,
             _ if self.cluster.key().is_empty() => vec![Claim::Suspects(self.cluster.suspects())],
-            _ => vec![self.cluster.copies()],
+            _ => vec![match self.cluster.copies() {
+                // The logs may have a value all the same.
+                Claim::Copies(none) if none.is_empty() && self.cluster.group_id().is_some() => {
+                    self.cluster.leaders()
+                }
+                copies => copies,
+            }],
         }
     }
 

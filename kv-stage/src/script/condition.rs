@@ -75,9 +75,8 @@ impl<'a> Conditions<'a> {
             ["failed"] => has_heard(sight, &|it| it.word.tone == Tone::Failed),
             ["agree"] => {
                 let owners = cluster.owners().into_iter().filter(|node| world.is_up(*node));
-                let copies: Vec<_> = owners.map(|node| cluster.chips(node)).collect();
-                !copies.is_empty()
-                    && copies.iter().all(|copy| !copy.is_empty() && *copy == copies[0])
+                let mut copies = owners.map(|node| cluster.chips(node));
+                copies.next().is_some_and(|first| !first.is_empty() && copies.all(|it| it == first))
             }
             ["slider", name, value] => {
                 sight.sliders().value(Knob::named(name)?) == number::<u64>(value)?
@@ -146,7 +145,7 @@ fn has_heard(sight: &Sight<'_>, is_such: &dyn Fn(&Answer) -> bool) -> bool {
 }
 
 /// What is true of the subject of a condition's first fact, whether the condition holds or not. That answers the
-/// question of a step. A broken promise is always added.
+/// question of a step. A broken promise is always added, and takes the place of a count that is in order.
 pub(crate) fn outcome(sight: &Sight<'_>, condition: &str) -> Vec<Claim> {
     let words: Vec<&str> =
         condition.split_whitespace().filter(|it| !["not", "twin"].contains(it)).collect();
@@ -157,7 +156,10 @@ pub(crate) fn outcome(sight: &Sight<'_>, condition: &str) -> Vec<Claim> {
     };
     claims.dedup();
     let evidence = sight.checkers.and_then(|it| it.first_evidence());
-    claims.extend(evidence.or_else(|| sight.promises.first_evidence()).cloned().map(Claim::Broken));
+    if let Some(evidence) = evidence.or_else(|| sight.promises.first_evidence()) {
+        claims.retain(|it| !matches!(it, Claim::Tally(tally) if tally.holds()));
+        claims.push(Claim::Broken(evidence.clone()));
+    }
     if claims.is_empty() { sight.headline() } else { claims }
 }
 
@@ -180,10 +182,7 @@ fn subject(sight: &Sight<'_>, fact: &[&str]) -> Option<Claim> {
         ["withholds", node] => {
             running(node).map(|it| Claim::Withheld(it, world.causal_held(it) as u64))?
         }
-        ["leads" | "stands" | "leaders", ..] => {
-            let leaders = cluster.in_role(RaftRole::Leader).into_iter();
-            Claim::Leaders(leaders.filter_map(|it| Some((it, cluster.group(it)?.term.0))).collect())
-        }
+        ["leads" | "stands" | "leaders", ..] => cluster.leaders(),
         ["committed", value] if !sight.commits.contains(value) => {
             Claim::NeverCommitted(value.into())
         }

@@ -11,6 +11,9 @@ impl Roles {
     }
 
     pub(crate) fn fill_in(&self, text: &str) -> String {
+        if !text.contains('{') {
+            return text.into();
+        }
         self.0.iter().fold(text.into(), |text: String, (role, name)| text.replace(role, name))
     }
 }

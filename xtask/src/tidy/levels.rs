@@ -117,7 +117,9 @@ const STAGE: [(&str, &[Level]); 5] = [
     (
         "crate::run",
         &[
-            Ordered(&["rules", "habits", "regions", "setup", "founding", "cluster", "copies"]),
+            Ordered(&[
+                "rules", "habits", "regions", "setup", "founding", "objects", "cluster", "copies",
+            ]),
             Independent(&[
                 "events",
                 "answer_anomalies",

@@ -1,5 +1,7 @@
 //! The Raft log of the shard of the key that is shown: one row for each replica.
 
+use std::collections::BTreeMap;
+
 use kv_core::model::id::{GroupId, Index};
 use kv_core::model::message::raft::{Entry, EntryId, Payload};
 use serde::Serialize;
@@ -69,6 +71,8 @@ pub struct LogCell {
 #[derive(Clone, Default)]
 pub(crate) struct Logs {
     group: Option<GroupId>,
+    /// The applied index and the last entry of each node, when it was last looked at.
+    seen: BTreeMap<u16, (Index, EntryId)>,
     /// The uncommitted writes of each node.
     open: Vec<(u16, EntryId, String)>,
     replaced: Vec<(u16, Index, String)>,
@@ -78,13 +82,16 @@ pub(crate) struct Logs {
 
 impl Logs {
     pub(crate) fn follow(&mut self, cluster: &Cluster) {
-        let (world, Some(id)) = (&cluster.world, cluster.group_id()) else { return };
+        let Some(id) = cluster.group_id() else { return };
         if self.group.replace(id) != Some(id) {
             *self = Self { group: Some(id), ..Self::default() };
         }
-        for node in 0..world.nodes() {
-            let Some(group) = world.node(node).and_then(|it| it.raft_group(id)) else { continue };
+        for (node, group) in cluster.replicas() {
             let log = group.log();
+            let ends = (group.applied(), log.last());
+            if self.seen.insert(node, ends) == Some(ends) {
+                continue;
+            }
             for (_, id, label) in self.open.extract_if(.., |(owner, ..)| *owner == node) {
                 if id.index > log.base().index && log.term(id.index) != Some(id.term) {
                     self.replaced.push((node, id.index, label));
