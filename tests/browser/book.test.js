@@ -114,6 +114,22 @@ test('the home page is drawn before any script has loaded, and nothing done to i
   await expect(sentence(page)).toContainText(/R = 3: n2 crashed. Bob got an error/);
 });
 
+test('on paper, each figure shows how it ends', async ({ page, open }) => {
+  await open('raft/');
+  await page.pdf();
+  await page.emulateMedia({ media: 'print' });
+  await expect(page.locator('.ending:visible:has(.server)')).toHaveCount(await page.locator('.figure').count());
+});
+
+test('a host that does not know the type of WebAssembly can serve the page', async ({ page, open }) => {
+  await page.route('**/*.wasm', async (route) =>
+    route.fulfill({ body: await (await route.fetch()).body(), contentType: 'application/octet-stream' }),
+  );
+  await open();
+  await figure(page, 'n2').click();
+  await expect(sentence(page)).toContainText('n2 crashed');
+});
+
 test('old addresses lead to their sections', async ({ page, server }) => {
   for (const [old, now] of [
     ['#learn/overlap/4', 'raft/#coupon-2'],

@@ -88,7 +88,7 @@ export async function pause(page) {
 export async function screenOf(page) {
   const texts = await run(page).locator('.pane, .sentence, .sliders').allTextContents();
   const places = await run(page)
-    .locator('.at')
+    .locator('.at, .carrier, .message')
     .evaluateAll((all) => all.map((it) => `${it.ariaLabel} ${it.style.cssText}`));
   return { texts, places, frame: await run(page).getAttribute('data-frame') };
 }

@@ -42,6 +42,36 @@ test('it opens with at most 15 controls, and the drawing has two thirds of the s
   }
 });
 
+test('a second press does not take the place of a write that is under way', async ({ page }) => {
+  await pause(page);
+  await save(page);
+  await expect(client(page, 'phone')).toContainText(/eggs\s+waiting/);
+  await button(client(page, 'phone'), /^Save/).click({ force: true });
+  await button(page, 'Play').click();
+  await expect(client(page, 'phone')).toContainText(/eggs\s+saved/);
+});
+
+test('each step of a scene can be chosen, and both logs fit a low screen', async ({ page }) => {
+  await page.setViewportSize({ width: 1366, height: 650 });
+  await page.getByLabel('Scene').selectOption('overwritten');
+  await page.getByLabel('Step', { exact: true }).selectOption({ index: 3 });
+  await expect(button(page, /^\(d\)/)).toBeVisible();
+  await expect(page.getByRole('list', { name: 'Legend' }).last()).toBeInViewport({ ratio: 0.9 });
+});
+
+test('a click while a new twin catches up counts at the present moment', async ({ page }) => {
+  await choose(page, '64 ×');
+  await page.waitForFunction(() => document.querySelector('.full').dataset.frame > 20_000);
+  const frame = await pause(page);
+  await find(page, 'rules siblings');
+  await button(page, /^Twin/).evaluate((twin) => {
+    twin.click();
+    document.querySelector('.full [data-move="crash n2"]').click();
+  });
+  await shows(page, 'n2', 'crashed');
+  await expect(live(page)).toHaveAttribute('data-frame', frame);
+});
+
 for (const keyspace of ['Eventual', 'Causal', 'Strong']) {
   test(`a value is saved at one node and read at another: ${keyspace}`, async ({ page }) => {
     await choose(page, keyspace);

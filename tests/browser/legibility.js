@@ -39,7 +39,8 @@ export function illegible(roots) {
       if (left < box.left - 1 || right > box.right + 1) return true;
       if (!isTimeLine && (top < box.top - 1 || bottom > box.bottom + 1)) return true;
     }
-    return left < 0 || right > innerWidth;
+    const section = element.closest('.reader > section')?.getBoundingClientRect();
+    return left < Math.max(0, section?.left ?? 0) || right > Math.min(innerWidth, section?.right ?? Infinity);
   }
 
   return roots.flatMap((root) => {

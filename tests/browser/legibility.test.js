@@ -23,6 +23,7 @@ test('in the text, at the beginning and at the end of each figure', async ({ pag
   const problems = [];
   for (const folder of ['.', ...CHAPTERS]) {
     await page.goto(`${server.url}${folder}/`);
+    await page.locator('noscript').evaluateAll((all) => all.forEach((it) => (it.outerHTML = it.textContent)));
     await page.addStyleTag({ content: `${ALL_LAID_OUT} .ending { display: block !important }` });
     await page.evaluate(() => document.fonts.ready);
     problems.push(...(await atAllSizes(page, page.locator('.still .screen, .ending'))));

@@ -14,7 +14,6 @@ export const NAMES = [
   'file-text',
   'grip-vertical',
   'hard-drive',
-  'heart',
   'laptop',
   'lock-keyhole',
   'memory-stick',

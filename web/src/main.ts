@@ -18,5 +18,9 @@ if (form) {
   form.remove();
 }
 document.querySelector('.theme')?.addEventListener('click', switchTheme);
+// Paper shows how each figure ends. Until then, those pictures are only text, which costs neither time nor memory.
+addEventListener('beforeprint', () => {
+  for (const ending of document.querySelectorAll('.figure > noscript')) ending.outerHTML = ending.textContent;
+});
 mount(Site, { target: document.body, props: { inline: new InlineFigures() } });
 keepOffline(root());

@@ -29,15 +29,19 @@
   }
 </script>
 
+{#snippet ending()}
+  <div
+    class="run ending"
+    role="img"
+    aria-label="How it ends: {step.last.scene.sentence.map(({ text }) => text).join(' ')}">
+    <div inert><Pictures figure={showing(step.last)} scene={step.last.scene} /></div>
+  </div>
+{/snippet}
+
 {#if name}
   <div class="window" data-figure={figureAddress(name, step.text.step)}>
     <div class="still"><FigureView figure={showing(step.first)} size="inline" /></div>
     {#if isFirst}{@html opening(step)}{/if}
   </div>
-{/if}
-<div
-  class="run ending"
-  role="img"
-  aria-label="How it ends: {step.last.scene.sentence.map(({ text }) => text).join(' ')}">
-  <div inert><Pictures figure={showing(step.last)} scene={step.last.scene} /></div>
-</div>
+  <noscript>{@render ending()}</noscript>
+{:else}{@render ending()}{/if}

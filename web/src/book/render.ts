@@ -59,10 +59,11 @@ function document(page: { folder: string; title: string; summary: string; body: 
   const shared = shell.match(/<link\s+rel="icon"[^>]*>|<script>[^]*?<\/script>/g)?.join('\n');
   // Nothing is hydrated, so the comments that mark blocks are not needed.
   const body = page.body.replace(/<!--.*?-->/g, '');
+  // The core is requested last, because the first paint needs the other files. See `source/load-wasm.ts`.
   const preload =
     page.folder === 'book'
       ? ''
-      : `<link rel="preload" href="${root}${assets.core}" as="fetch" crossorigin fetchpriority="low">`;
+      : `<script>const earlyCore = new Promise((go) => setTimeout(go)).then(() => WebAssembly.compileStreaming(fetch("${root}${assets.core}", { priority: "low" }))).catch(() => {})</script>`;
   return `<!doctype html>
 <html lang="en">
 <head>
@@ -76,13 +77,13 @@ function document(page: { folder: string; title: string; summary: string; body: 
 <meta property="og:image" content="${escapeHtml(assets.site?.replace(/\/?$/, '/') ?? root)}previews/${page.folder || 'book'}.png">
 <meta name="twitter:card" content="summary_large_image">
 ${shared}
+${preload}
 <link rel="preload" href="${root}${assets.font}" as="font" crossorigin>
 <link rel="stylesheet" crossorigin href="${root}${assets.styles}">
 <script type="module" crossorigin src="${root}${assets.script}"></script>
 </head>
 <body class="app book" data-root="${root}">
 ${body}
-${preload}
 </body>
 </html>
 `;

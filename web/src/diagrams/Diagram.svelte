@@ -139,6 +139,8 @@
     min-height: 0;
     overflow: var(--excess, auto);
     outline-offset: -3px;
+    /* So that it is not painted again whenever the stage is. */
+    isolation: isolate;
   }
   /* It grows without a limit, and scrolls. */
   .space_time .drawing {

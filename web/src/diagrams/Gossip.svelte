@@ -1,7 +1,6 @@
 <script lang="ts">
   // How the heartbeats of one server spread: which of them each server knows, and the timer that they reset.
   import type { Gossip, Heartbeat } from 'kv-wasm';
-  import Icon from '../stage/Icon.svelte';
 
   interface Props {
     gossip: Gossip;
@@ -14,6 +13,12 @@
 
   /** How many of the latest heartbeats are shown. */
   const BEATS = 6;
+  /** A row of hearts is two paths, because each separate icon would cost time in every frame. */
+  const PITCH = 40;
+  const HEARTS = Array.from(
+    { length: BEATS },
+    (_, index) => `M${(index + 0.5) * PITCH} 21l-8.4 -8.4a5.4 5.4 0 1 1 8.4 -6.6a5.4 5.4 0 1 1 8.4 6.6z`,
+  );
   const observers = $derived(gossip.tables.map(([node]) => node));
   const subject = $derived(observers.find((it) => it === followed) ?? observers.at(-1)!);
   const known = (node: number) => gossip.tables.find(([it]) => it === node)?.[1].find((it) => it.node === subject);
@@ -61,7 +66,12 @@
         <tr class:own={node === subject}>
           <th scope="row">{names[node]} {node === subject ? 'sent' : 'has'}</th>
           {#if row}
-            {#each beats as beat, index (index)}<td class:known={beat <= row.count}><Icon name="heart" /></td>{/each}
+            {@const had = Math.max(0, BEATS - (newest - row.count))}
+            <td colspan={BEATS}>
+              <svg class="icon" viewBox="0 0 {BEATS * PITCH} 24" role="img" aria-label="up to {row.count}">
+                <path class="known" d={HEARTS.slice(0, had).join('')} /><path d={HEARTS.slice(had).join('')} />
+              </svg>
+            </td>
             <td class="timer">
               {#if row.suspected}<b title="suspected">suspected</b>
               {:else if node !== subject}<div><i style:scale="{silence(row, 40)} 1"></i></div>{/if}
@@ -109,17 +119,16 @@
     font-weight: 600;
     text-align: left;
   }
-  td :global(svg) {
-    width: clamp(16px, 4.4cqw, 28px);
-    height: clamp(16px, 4.4cqw, 28px);
+  svg {
+    width: 100%;
     stroke: var(--cable);
     vertical-align: middle;
   }
-  .known :global(svg) {
+  .known {
     fill: var(--new);
     stroke: var(--new);
   }
-  .own .known :global(svg) {
+  .own .known {
     fill: var(--term-ink);
     stroke: var(--term-ink);
   }

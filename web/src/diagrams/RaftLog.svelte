@@ -120,6 +120,9 @@
     text-align: center;
     white-space: nowrap;
   }
+  :global(.drawn .twins) table {
+    font-size: clamp(11px, min(2.85cqw, 1.6vh), 18px);
+  }
   :global(.outline) table.few {
     font-size: clamp(11px, min(5.6cqw - 9px, 3.2vh), 26px);
   }

@@ -150,7 +150,7 @@
     color: #fff;
     white-space: normal;
     overflow-wrap: anywhere;
-    animation: arrive 400ms ease-out;
+    animation: arrive var(--motion) ease-out;
   }
   .chip.old {
     background: var(--old-soft);
@@ -169,7 +169,7 @@
     border-radius: 0.2em 0.9em 0.2em 0.2em;
     background: var(--card);
     text-align: center;
-    animation: drop 400ms ease-out;
+    animation: drop var(--motion) ease-out;
   }
   .damaged {
     border: 2px dashed var(--old);

@@ -81,7 +81,7 @@
         Hand it in to your teacher. It has your moves, your number of hints, and {game.solution.student ? 'your' : 'no'} name.
       </p>
     {:else if isLocal(location)}<p>It opens only on this computer. Send others the file.</p>{/if}
-    <details>
+    <details ontoggle={({ currentTarget }) => currentTarget.scrollIntoView({ block: 'nearest' })}>
       <summary>{game ? 'Homework' : 'Captions'}, embedding and file</summary>
       {#if !game}
         <div oninput={() => (result = { status: 'Press Share for the new link.' })}>

@@ -91,7 +91,7 @@ async function replay(figure: Figure, demo: Pick<Demo, 'recording' | 'from'> & P
   };
   const reach = async () => {
     for (;;) {
-      const reached = await run.source!.call('look', wanted);
+      const reached = await run.source!.look(wanted);
       if (typeof reached !== 'number') return reached;
       figure.progress = reached / recording.length;
     }

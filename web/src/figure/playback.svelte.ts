@@ -1,9 +1,9 @@
 /** Plays a simulated cluster: keeps its latest scene, moves it on with the clock, and passes on what the reader does. */
 import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, Traffic, View } from 'kv-wasm';
+import { diff, mutated } from '../source/patch';
 import type { Simulated } from '../source/simulated';
 import { Crashed, FRAMES_PER_SECOND, type Snapshot } from '../source/source';
 import { messageOf } from '../state/format';
-import { reuse } from './reuse';
 
 type Call = (source: Simulated) => Promise<unknown>;
 
@@ -15,7 +15,8 @@ const PAUSES_MS = { overview: 250, focus: 100, details: 500 };
 const REFUSAL_MS = 6_000;
 
 export class Playback {
-  scene = $state.raw<Scene | null>(null);
+  /** It is changed in place, so that a frame wakes only those parts of the drawing that it concerns. */
+  scene = $state<Scene | null>(null);
   overview = $state.raw<Overview | null>(null);
   diagram = $state.raw<Diagram | null>(null);
   twinDiagram = $state.raw<Diagram | null>(null);
@@ -40,6 +41,7 @@ export class Playback {
 
   readonly isRunning = $derived(Boolean(this.scene?.moving) && !this.halt && !this.inspected && !this.failure);
 
+  private received: Scene | null = null;
   /** Where to wait next: at a frame, or as soon as there are more marks than these. */
   private stop: { frame: number; marks: number; hurries: boolean } | null = null;
   /** The latest move of a slider or of the timeline that has not been passed on. */
@@ -61,10 +63,10 @@ export class Playback {
   show({ scene, overview, diagram, twinDiagram, details, inspection }: Snapshot): void {
     if (String(scene.text.view) !== String(this.scene?.text.view))
       this.focus(scene.text.view?.[0] ?? null, { node: scene.text.view?.[1] ?? 0 });
-    this.scene = reuse(this.scene, scene);
-    if (overview) this.overview = reuse(this.overview, overview);
-    if (diagram) this.diagram = reuse(this.diagram, diagram);
-    if (diagram) this.twinDiagram = reuse(this.twinDiagram, twinDiagram ?? null);
+    this.scene = mutated(this.scene, diff(this.received, scene)) as Scene;
+    this.received = scene;
+    this.overview = overview ?? this.overview;
+    if (diagram) [this.diagram, this.twinDiagram] = [diagram, twinDiagram ?? null];
     this.details = details ?? this.details;
     this.inspection = (this.inspected && inspection) ?? null;
   }
@@ -78,7 +80,7 @@ export class Playback {
     const due = Math.round((nowMs - this.playedUntilMs) / frameMs);
     this.playedUntilMs = due > most ? nowMs : this.playedUntilMs + due * frameMs;
     const frames = Math.min(stop?.hurries ? HURRY : Math.min(due, most), (stop?.frame ?? Infinity) - scene.frame);
-    if (frames > 0) void this.update(source.call('play', frames), nowMs);
+    if (frames > 0) void this.update(null, nowMs, frames);
   }
 
   /** Carries out an act of the reader. */
@@ -103,11 +105,11 @@ export class Playback {
     this.halt = this.inspected = this.inspection = this.stop = null;
   }
 
-  /** Plays up to a frame, or to the next mark. A second call for a mark hurries there. */
-  playTo(frame: number, waitsAtMark: boolean): void {
+  /** Plays up to a frame, or until there are more marks than these. A second call for a mark hurries there. */
+  playTo(frame: number, marks = Infinity): void {
     const hurries = this.stop !== null && this.isRunning;
     this.resume();
-    this.stop = { frame, marks: (waitsAtMark ? this.scene?.marks : undefined) ?? Infinity, hurries };
+    this.stop = { frame, marks, hurries };
   }
 
   seek(frame: number): void {
@@ -145,8 +147,8 @@ export class Playback {
     await this.update(stepped);
   }
 
-  /** Shows the result of a call. While the run plays, `nowMs` is the time of the animation frame. */
-  async update(call?: Promise<unknown> | null, nowMs?: number): Promise<void> {
+  /** Shows the result of a call, or of playing some frames in the animation frame at `nowMs`. */
+  async update(call?: Promise<unknown> | null, nowMs?: number, frames = 0): Promise<void> {
     const { source, view, inspected } = this;
     if (source === null) return;
     const isDue = (part: keyof typeof PAUSES_MS) => {
@@ -154,21 +156,21 @@ export class Playback {
       this.updatedMs[part] = nowMs ?? 0;
       return true;
     };
-    const looked = source.call('look', {
+    const wanted = {
       traffic: this.traffic,
       overview: isDue('overview'),
       details: this.wantsDetails && isDue('details'),
       focus: view && isDue('focus') ? { ...this.part, view } : undefined,
       inspected: inspected ?? undefined,
-    });
+    };
+    const looked = source.look(wanted, frames);
     this.looks += 1;
     const [result, snapshot] = await Promise.allSettled([call, looked]);
     if (source !== this.source) return;
     this.looks -= 1;
     const error = [result, snapshot].find((settled) => settled.status === 'rejected')?.reason;
     // A mistake of the script ends the run. One of the reader does not.
-    if (snapshot.status === 'rejected' || error instanceof Crashed || (error && nowMs))
-      return void (this.failure = messageOf(error));
+    if (snapshot.status === 'rejected' || error instanceof Crashed) return void (this.failure = messageOf(error));
     if (error) this.refuse(messageOf(error));
     if (typeof snapshot.value === 'number') return void (this.looks > 0 || this.passMove());
     const { frame, marks } = snapshot.value.scene;

@@ -74,11 +74,11 @@ export class Figure {
     void this.run.act((source) => source.call('open', step));
   }
 
-  /** Plays on. A recording waits at each caption, and at its end. */
-  play(waitsAtMark = false): void {
+  /** Plays on, until there are more marks than these. A recording waits at each caption, and at its end. */
+  play(marks?: number): void {
     const { frame = 0, length = 0 } = this.run.scene ?? {};
     const end = frame < length ? length : Infinity;
-    this.run.playTo(this.captions.find(([at]) => at > frame)?.[0] ?? end, waitsAtMark);
+    this.run.playTo(this.captions.find(([at]) => at > frame)?.[0] ?? end, marks);
   }
 
   /** Plays to the next event. Returns false if the figure has no more to show. */
@@ -88,9 +88,8 @@ export class Figure {
     if (scene.frame >= scene.length && scene.text.phase !== 'playing') {
       if (scene.text.phase !== 'asking' || !scene.text.button) return false;
       this.playScript();
-      this.run.scene = { ...scene, marks: 0 };
-    }
-    this.play(true);
+      this.play(0);
+    } else this.play(scene.marks);
     return true;
   }
 

@@ -14,5 +14,5 @@ export function walk(figure: Figure, direction: 1 | -1): void {
     here < 0 || figure.hasDrawer || parseMode(location.search) === 'embed' ? undefined : FIGURES[here + direction];
   if (next) turnTo(figureAddress(next.name, next.step));
   else if (step + direction >= 0 && step + direction < steps) figure.startOver(step + direction);
-  else if (direction > 0) figure.play(true);
+  else if (direction > 0) figure.play(figure.run.scene?.marks);
 }

@@ -22,6 +22,16 @@
     <option>{figure.heading}</option>
     {#each scenes as { name, title } (name)}<option value={name}>{title}</option>{/each}
   </select>
+  {#if scene.text.steps > 1}
+    <select
+      aria-label="Step"
+      value={scene.text.step}
+      onchange={({ currentTarget }) => figure.startOver(currentTarget.selectedIndex)}>
+      {#each { length: scene.text.steps }, step (step)}<option value={step}>
+          Step {step + 1} of {scene.text.steps}
+        </option>{/each}
+    </select>
+  {/if}
   {@render sliders()}
   {#if scene.twin && !/^twin /m.test(figure.script)}<button class="plain-button" onclick={() => figure.compare()}>
       End the twin

@@ -5,27 +5,35 @@ import { fromBase64, toBase64 } from '../state/link-encoding';
 /** The id of the element in which a saved page has the core, compressed and in base64. */
 export const CORE_ID = 'kv-core';
 
+/**
+ * The pages of the book begin to compile it before this script has loaded. That fails on a host that does not know
+ * the type of the file.
+ */
+declare const earlyCore: Promise<WebAssembly.Module | undefined> | undefined;
+
 let compiled: Promise<WebAssembly.Module> | undefined;
 
 export function loadCore(): Promise<WebAssembly.Module> {
-  return (compiled ??= download()
-    .then((body) =>
-      WebAssembly.compileStreaming(new Response(body, { headers: { 'content-type': 'application/wasm' } })),
-    )
-    .catch(() => {
-      compiled = undefined;
-      throw new Error(
-        document.getElementById(CORE_ID) === null
-          ? 'the simulator could not be loaded; check your connection, and reload the page'
-          : 'this file is damaged or incomplete; ask its sender for another copy',
-      );
-    }));
+  return (compiled ??= compile().catch(() => {
+    compiled = undefined;
+    throw new Error(
+      document.getElementById(CORE_ID) === null
+        ? 'the simulator could not be loaded; check your connection, and reload the page'
+        : 'this file is damaged or incomplete; ask its sender for another copy',
+    );
+  }));
 }
 
 /** The core as a saved page contains it. */
 export async function packedCore(): Promise<string> {
   const compressed = (await download()).pipeThrough(new CompressionStream('gzip'));
   return toBase64(new Uint8Array(await new Response(compressed).arrayBuffer()));
+}
+
+async function compile(): Promise<WebAssembly.Module> {
+  const early = typeof earlyCore === 'undefined' ? undefined : await earlyCore;
+  const headers = { 'content-type': 'application/wasm' };
+  return early ?? WebAssembly.compileStreaming(new Response(await download(), { headers }));
 }
 
 async function download(): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {

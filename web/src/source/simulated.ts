@@ -1,6 +1,7 @@
 /** A simulated cluster in a worker of its own. */
 import { loadCore } from './load-wasm';
-import { Crashed } from './source';
+import { patched } from './patch';
+import { Crashed, type Snapshot, type Wanted } from './source';
 import type { Answer, Calls } from './worker';
 // Inline, so that the page also works as a single file.
 import CoreWorker from './worker.ts?worker&inline';
@@ -9,6 +10,7 @@ export class Simulated {
   private readonly worker = new CoreWorker();
   private readonly pending: ((answer: Answer) => void)[] = [];
   private readonly started: Promise<void>;
+  private shown: Snapshot | undefined;
   private failure: Answer | null = null;
 
   constructor() {
@@ -33,6 +35,15 @@ export class Simulated {
     const answer = this.failure ?? (await new Promise<Answer>((settle) => this.pending.push(settle)));
     if ('error' in answer) throw new (answer.crashed ? Crashed : Error)(answer.error, { cause: answer.cause });
     return answer.value as ReturnType<Calls[Name]>;
+  }
+
+  /**
+   * Plays some frames, and describes the last one. The parts that are not wanted are those of an earlier frame. While
+   * the run is on its way to a moment, the result is only the frame that it has reached.
+   */
+  async look(wanted: Wanted, frames = 0): Promise<Snapshot | number> {
+    const patch = await this.call('look', wanted, frames);
+    return typeof patch === 'number' ? patch : (this.shown = patched(this.shown, patch) as Snapshot);
   }
 
   /** Stops the worker, whatever it is doing. Pending calls are never answered. */

@@ -3,6 +3,7 @@
  * or an error, in order.
  */
 import * as core from 'kv-wasm';
+import { diff, type Patch } from './patch';
 import type { Snapshot, Wanted } from './source';
 
 export type Calls = typeof calls;
@@ -13,36 +14,40 @@ export type Answer = { value: unknown } | { error: string; cause?: unknown; cras
 const [PLAY_MS, WORK_MS] = [30, 70];
 
 let simulation: core.Simulation | null = null;
+/** What the page has been told. */
+let shown: Snapshot | undefined;
 let search: core.Search | null = null;
 
 const calls = {
   start: (script: string, step: number) => void (simulation = new core.Simulation(script, step)),
   load: (recording: core.Recording) => void (simulation = core.Simulation.load(recording)),
   open: (step: number) => current().open(step),
-  act: (command: string) => current().act(command),
-  play: (frames: number) => current().play(frames, PLAY_MS),
+  act: (command: string) => arrived().act(command),
   seek: (frame: number) => current().seek(frame),
-  nextMessage: (after: number | undefined) => current().next_message(after, 2 ** 32 - 1),
-  switchTo: (branch: number) => current().switch(branch),
+  nextMessage: (after: number | undefined) => arrived().next_message(after, 2 ** 32 - 1),
+  switchTo: (branch: number) => arrived().switch(branch),
   pin: (slider: string, value: number) => current().pin(slider, value),
-  setTwin: (slider: string | undefined, value: number) => current().set_twin(slider, value),
+  setTwin: (slider: string | undefined, value: number) => arrived().set_twin(slider, value),
   playScript: () => current().play_script(),
-  look({ traffic, overview, focus, details, inspected }: Wanted): Snapshot | number {
+  /** See `Simulated.look`. */
+  look({ traffic, overview, focus, details, inspected }: Wanted, frames = 0): Patch | number {
     const running = current();
     if (running.work(WORK_MS)) return running.frame();
-    return {
+    running.play(frames, PLAY_MS);
+    const before = shown;
+    shown = {
       scene: running.scene(traffic),
-      overview: overview ? running.overview() : undefined,
-      diagram: focus && running.diagram(focus),
-      twinDiagram: focus && running.twin_diagram(focus),
-      details: details ? running.details() : undefined,
+      overview: overview ? running.overview() : before?.overview,
+      diagram: focus ? running.diagram(focus) : before?.diagram,
+      twinDiagram: focus ? running.twin_diagram(focus) : before?.twinDiagram,
+      details: details ? running.details() : before?.details,
       inspection: inspected && running.inspect(inspected),
     };
+    return diff(before, shown);
   },
   /** The recording, and where the tape stands in it. */
   moment() {
-    current().work(Infinity);
-    const { frame, hash } = current().scene('hidden');
+    const { frame, hash } = arrived().scene('hidden');
     return { recording: current().recording(), from: frame, hash, build: core.build() };
   },
   asLesson: () => current().draft(),
@@ -88,6 +93,12 @@ function changeGame(change: (game: core.Simulation) => void): core.Board {
 function current(): core.Simulation {
   if (simulation === null) throw new Error('no run has been started');
   return simulation;
+}
+
+/** The run at the moment to which it is on its way. The frames before that are not shown, so nobody means them. */
+function arrived(): core.Simulation {
+  current().work(Infinity);
+  return current();
 }
 
 function answer([name, parameters]: [keyof Calls, unknown[]]): Answer {

@@ -23,6 +23,8 @@
     ['Billing', 'receipt-text'],
   ]);
   const icon = $derived(client.frozen ? 'snowflake' : (ICONS.get(name) ?? 'user-round'));
+  /** Another request would take the place of this write, whose answer would never show. */
+  const isSaving = $derived(receipt.some(({ verdict, text }) => verdict === 'waiting' && text !== 'read'));
 </script>
 
 <div
@@ -42,7 +44,8 @@
           class={verb}
           aria-label={verb === 'write' ? `${label} ${value}` : label}
           data-move="{verb} {name}"
-          onclick={() => hand.make(verb, name)}>
+          aria-disabled={isSaving}
+          onclick={() => isSaving || hand.make(verb, name)}>
           {label}{#if verb === 'write'}<span>&nbsp;{value}</span>{/if}
         </button>
       {/if}
@@ -117,12 +120,16 @@
     background: var(--ink);
     color: var(--ground);
   }
-  button:hover {
+  [aria-disabled='true'] {
+    opacity: 0.4;
+    cursor: progress;
+  }
+  button[aria-disabled='false']:hover {
     border-color: var(--new);
     background: var(--new);
     color: var(--ground);
   }
-  button:active {
+  button[aria-disabled='false']:active {
     scale: 0.95;
   }
   .flat {

@@ -23,6 +23,7 @@
   /** A drag of fewer pixels is not a line. */
   const LINE_MIN = 60;
   const reducedMotion = new MediaQuery('prefers-reduced-motion: reduce');
+  const isCalm = $derived(reducedMotion.current);
   let frame: HTMLElement;
   /** In pixels. */
   let line = $state.raw<[Point, Point] | null>(null);
@@ -39,7 +40,7 @@
   const hasNeighbour = (client: number) =>
     scenery.plans.wide.seats.filter(({ x }) => x === scenery.plans.wide.seats[client]!.x).length > 1;
   /** With reduced motion, a message stands near its sender and then near its receiver. */
-  const share = (progress: number) => (reducedMotion.current ? Math.round(progress / 1_000) : progress / 1_000);
+  const share = (progress: number) => (isCalm ? Math.round(progress / 1_000) : progress / 1_000);
 
   function verbOf(a: number, b: number) {
     const verb = isCut(a, b) ? 'repair' : 'cut';
@@ -63,7 +64,7 @@
     const place = scenery.flying(from, to, share(progress * (lost && isCut(from, to) ? 0.4 : 1)));
     const isAhead = (it: Flight) => joins(from, to)([it.from, it.to]) && it.number < number;
     const ahead = messages.filter((it) => isAhead(it) && it.word.tone !== 'routine' && word.tone !== 'routine');
-    return `${place};margin-top:${1.6 * ahead.length}em`;
+    return `${place};margin-top:${1.45 * ahead.length}em`;
   }
 
   function drag({ type, target, pointerId, clientX, clientY }: PointerEvent) {
@@ -96,7 +97,7 @@
       {#each FORMS as form (form)}<Wires {form} {scenery} {picture} press={pressCable} />{/each}
       {#if hasTraffic}<Traffic {scenery} traffic={picture.traffic} />{/if}
       {#each clients as client, index (client.name)}
-        <div class="at seat" style={scenery.fromSeat(index, client.node, 0)}>
+        <div class="at seat" style={scenery.seat(index)}>
           <Client
             {client}
             {hand}
@@ -138,23 +139,22 @@
       {#each messages as flight (flight.number)}
         {@const { number, word, from, to } = flight}
         {@const isLost = flight.lost && flight.progress > 600}
-        <button
-          class="at message {word.tone} {termClass(flight.term)}"
-          class:lost={isLost}
-          class:marked={marked && 'message' in marked && marked.message === number}
-          style={position(flight)}
-          tabindex="-1"
-          aria-label="Inspect “{word.text}” from {name(from)} to {name(to)}{isLost ? ', lost' : ''}"
-          onclick={() => hand?.inspect({ message: number })}>
-          {word.tone === 'routine' ? '' : isLost ? 'lost' : word.text}
-        </button>
+        <div class="carrier moving" class:low={word.tone === 'routine'} style={position(flight)}>
+          <button
+            class="message {word.tone} {termClass(flight.term)}"
+            class:lost={isLost}
+            class:marked={marked && 'message' in marked && marked.message === number}
+            tabindex="-1"
+            aria-label="Inspect “{word.text}” from {name(from)} to {name(to)}{isLost ? ', lost' : ''}"
+            onclick={() => hand?.inspect({ message: number })}>
+            {word.tone === 'routine' ? '' : isLost ? 'lost' : word.text}
+          </button>
+        </div>
       {/each}
       {#each clients as { message, node }, index (index)}
-        {#if message}<span
-            class="at message {message[0].tone}"
-            style={scenery.fromSeat(index, node, 0.35 + 0.35 * share(message[1]))}>
-            {message[0].text}
-          </span>{/if}
+        {#if message}<div class="carrier moving" style={scenery.fromSeat(index, node, 0.35 + 0.35 * share(message[1]))}>
+            <span class="message {message[0].tone}">{message[0].text}</span>
+          </div>{/if}
       {/each}
     </div>
   </div>
@@ -178,13 +178,13 @@
     content-visibility: auto;
   }
   .ground {
-    --width: min(100cqw, var(--w) * 1.2 * var(--em));
-    --height: min(100cqh, var(--h) * 1.45 * var(--em));
+    --ground-width: min(100cqw, var(--w) * 1.2 * var(--em));
+    --ground-height: min(100cqh, var(--h) * 1.45 * var(--em));
     --em: round(down, min(100cqw / var(--w), 100cqh / var(--h), 24px) + 0.05px, 0.5px);
     position: absolute;
     inset: 0;
-    width: var(--width);
-    height: var(--height);
+    width: var(--ground-width);
+    height: var(--ground-height);
     margin: auto;
     font-size: var(--em);
     isolation: isolate;
@@ -201,9 +201,18 @@
   }
   .at {
     position: absolute;
-    translate: calc(var(--x) * var(--width) / 100 - 50%) calc(var(--y) * var(--height) / 100 - var(--lift, 50%));
+    translate: calc(var(--x) * var(--ground-width) / 100 - 50%)
+      calc(var(--y) * var(--ground-height) / 100 - var(--lift, 50%));
+  }
+  @container stage (width < 660px) {
+    .carrier {
+      transform: none !important;
+    }
   }
   @container stage (min-width: 660px) {
+    .carrier {
+      translate: none !important;
+    }
     .frame {
       --form: wide;
       --w: var(--wide-w);
@@ -219,7 +228,8 @@
       inset: calc(var(--wy) * 1%) auto auto calc(var(--wx) * 1%);
     }
     .at {
-      translate: calc(var(--wx) * var(--width) / 100 - 50%) calc(var(--wy) * var(--height) / 100 - var(--lift, 50%));
+      translate: calc(var(--wx) * var(--ground-width) / 100 - 50%)
+        calc(var(--wy) * var(--ground-height) / 100 - var(--lift, 50%));
     }
   }
   .seat {
@@ -265,10 +275,15 @@
   }
   /* Until the pointer comes, it is a dot: scissors would make the cable look cut. */
   .knob:not(.cut, :hover, :focus-visible) :global(svg) {
-    border: 0.2em solid var(--muted);
+    display: none;
+  }
+  .knob[data-move]:not(.cut, :hover, :focus-visible)::before {
+    width: 0.62em;
+    height: 0.62em;
+    border: 0.1em solid var(--muted);
+    border-radius: 50%;
     background: var(--card);
-    color: transparent;
-    scale: 0.5;
+    content: '';
   }
   .knob.cut :global(svg) {
     background: var(--ground);
@@ -298,8 +313,22 @@
     white-space: nowrap;
     pointer-events: none;
   }
-  .message {
+  /* It has the size of the ground, and is shifted by percentages of that. */
+  .carrier {
+    position: absolute;
     z-index: 2;
+    width: 100%;
+    height: 100%;
+    pointer-events: none;
+    contain: size layout;
+  }
+  .low {
+    z-index: 0;
+  }
+  .message {
+    position: absolute;
+    translate: -50% -50%;
+    pointer-events: auto;
     padding: 0.12em 0.55em;
     border: 1.5px solid var(--field);
     border-radius: 1em;
@@ -322,7 +351,6 @@
     border-style: dashed;
   }
   .message.routine {
-    z-index: 0;
     width: 1.5em;
     height: 1.5em;
     padding: 0.5em;

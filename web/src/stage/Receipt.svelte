@@ -61,7 +61,7 @@
     padding: 0.08em 0.25em;
     border-radius: 0.4em;
     overflow-wrap: anywhere;
-    animation: arrive 300ms ease-out;
+    animation: arrive var(--motion) ease-out;
     :global(svg) {
       width: 1em;
       height: 1em;
@@ -92,7 +92,7 @@
   .hurts {
     background: var(--harm-fill);
     color: #fff;
-    animation: hurt 500ms ease-out;
+    animation: hurt var(--motion) ease-out;
     * {
       color: #fff;
       font-weight: 700;

@@ -100,7 +100,7 @@
         {#each shown as { text, tone }, index (index + text)}<span class="chip {tone}">{text}</span>{/each}
         {#if values.length > shown.length}<small>+{values.length - shown.length}</small>{/if}
       </div>
-      {#if timer !== undefined}<i class="timer" style:scale="{timer / 1_000} 1"></i>{/if}
+      {#if timer !== undefined}<i class="timer moving" style:scale="{timer / 1_000} 1"></i>{/if}
     {/if}
   </div>
   {#if ROW[detail] > 0}
@@ -227,14 +227,13 @@
     height: 0.18em;
     background: var(--term-ink);
     transform-origin: left;
-    will-change: scale;
   }
   .crown {
     position: absolute;
     bottom: calc(100% - 0.15em);
     left: calc(50% - 0.95em);
     height: 1.75em;
-    animation: arrive 400ms ease-out;
+    animation: arrive var(--motion) ease-out;
     :global(svg) {
       width: 1.9em;
       height: 1.9em;

@@ -4,7 +4,8 @@
   import type { Hand } from './acts';
   import Client from './Client.svelte';
   import Ground from './Ground.svelte';
-  import { castOf, SMALL } from './layout';
+  import Icon from './Icon.svelte';
+  import { castOf, islandsOf, SMALL } from './layout';
   import Server from './Server.svelte';
 
   interface Props {
@@ -21,6 +22,12 @@
   const { picture, hand, label = 'The cluster', value, marked = null, isOutline = false }: Props = $props();
   const { servers, clients, figures } = $derived(picture);
   const cast = $derived(isOutline ? [] : castOf(picture));
+  /** The servers outside the ring. Without a ring, they show the sides of a split. */
+  const groups = $derived.by(() => {
+    const rest = [...servers.keys()].filter((node) => !cast.includes(node));
+    const islands = isOutline ? islandsOf(rest, picture.cuts) : rest.map(() => 0);
+    return [...new Set(islands)].map((island) => rest.filter((_, index) => islands[index] === island));
+  });
   /** A client with a purpose shows the count itself. */
   const counts = $derived(
     clients.some(({ receipt }) => receipt.some(({ icon }) => icon))
@@ -39,13 +46,16 @@
   {#if cast.length < servers.length}
     <div class="crowd">
       {#each isOutline ? clients : [] as client (client.name)}<Client {client} {hand} {value} shape="flat" />{/each}
-      <div class="crowd">
-        {#each servers as server, node (node)}{#if !cast.includes(node)}<Server
-              {server}
+      {#each groups as nodes, index (index)}
+        {#if index > 0}<i class="gap" role="img" aria-label="cut off from"><Icon name="unplug" /></i>{/if}
+        <div class="crowd">
+          {#each nodes as node (node)}<Server
+              server={servers[node]!}
               {node}
               {hand}
-              detail={servers.length > SMALL ? 'number' : 'name'} />{/if}{/each}
-      </div>
+              detail={servers.length > SMALL ? 'number' : 'name'} />{/each}
+        </div>
+      {/each}
     </div>
   {/if}
 </div>
@@ -82,6 +92,15 @@
   .stage > .crowd {
     padding: 6px 4px;
     font-size: clamp(12px, 2.2cqw, 15px);
+  }
+  .gap {
+    display: grid;
+    align-content: center;
+    align-self: stretch;
+    width: 1.7em;
+    margin-block: -6px;
+    padding-inline: 0.25em;
+    background: var(--ground);
   }
   .crowd .crowd {
     gap: 3px;

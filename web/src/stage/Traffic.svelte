@@ -28,13 +28,13 @@
     const pen = canvas.getContext('2d')!;
     pen.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
     pen.clearRect(0, 0, width, height);
-    pen.beginPath();
+    pen.fillStyle = '#8590a6';
     for (const [from, to, progress] of traffic) {
       const { x, y } = between(scenery.place(form, from), scenery.place(form, to), progress / 1_000);
-      pen.roundRect((x * width) / 100 - 2.5, (y * height) / 100 - 2.5, 5, 5, 2.5);
+      pen.beginPath();
+      pen.arc((x * width) / 100, (y * height) / 100, 2.5, 0, 2 * Math.PI);
+      pen.fill();
     }
-    pen.fillStyle = '#8590a6';
-    pen.fill();
   });
 </script>
 

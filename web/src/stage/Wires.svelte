@@ -78,7 +78,7 @@
     stroke: var(--ground);
     stroke-width: 1.15em;
     stroke-linejoin: miter;
-    animation: open 350ms ease-out;
+    animation: open var(--motion) ease-out;
   }
   .hull {
     fill: var(--hull);

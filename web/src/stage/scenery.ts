@@ -54,9 +54,9 @@ export class Scenery {
     return styleOf((form) => between(this.place(form, from), this.place(form, to), share));
   }
 
-  /** The same for a message, which travels from the edge of one server to that of the other. */
+  /** The style of the carrier of a message, which travels from the edge of one server to that of the other. */
   flying(from: number, to: number, progress: number): string {
-    return styleOf((form) => {
+    return shiftOf((form) => {
       const [a, b, { size }] = [this.place(form, from), this.place(form, to), this.plans[form]];
       const margin = Math.min(600 / Math.abs(a.x - b.x) / size.x, 290 / Math.abs(a.y - b.y) / size.y, 0.38);
       return between(a, b, margin + (1 - 2 * margin) * progress);
@@ -65,7 +65,11 @@ export class Scenery {
 
   /** The same for the way from a client to a server. */
   fromSeat(client: number, to: number, share: number): string {
-    return styleOf((form) => between(this.plans[form].seats[client]!, this.place(form, to), share));
+    return shiftOf((form) => between(this.plans[form].seats[client]!, this.place(form, to), share));
+  }
+
+  seat(client: number): string {
+    return styleOf((form) => this.plans[form].seats[client]!);
   }
 
   get sizes(): string {
@@ -78,6 +82,12 @@ export class Scenery {
 function styleOf(pointIn: (form: Form) => Point): string {
   const [narrow, wide] = [pointIn('narrow'), pointIn('wide')];
   return `--x:${narrow.x};--y:${narrow.y};--wx:${wide.x};--wy:${wide.y}`;
+}
+
+/** Each form switches the shift of the other off. Unlike custom properties, these leave the styles of children alone. */
+function shiftOf(pointIn: (form: Form) => Point): string {
+  const [narrow, wide] = [pointIn('narrow'), pointIn('wide')];
+  return `translate:${narrow.x}% ${narrow.y}%;transform:translate(${wide.x}%,${wide.y}%)`;
 }
 
 /** Whether a link, in either direction, is the cable between two servers. */

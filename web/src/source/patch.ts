@@ -1,0 +1,46 @@
+/**
+ * Little changes from frame to frame, so the worker sends only that. All other parts stay the same objects on the
+ * page, which spares Svelte most of its work.
+ */
+
+/** No change, a new value, or the changes of some fields. */
+export type Patch = undefined | [value: unknown] | { [key: string]: Patch };
+type Fields = Record<string, unknown>;
+
+/** What turns one value of plain data into another. */
+export function diff(old: unknown, next: unknown): Patch {
+  if (old === next) return undefined;
+  const keys = commonKeys(old, next);
+  if (keys === null) return [next];
+  let changes: Record<string, Patch> | undefined;
+  for (const key of keys) {
+    const change = diff((old as Fields)[key], (next as Fields)[key]);
+    if (change) (changes ??= {})[key] = change;
+  }
+  return changes;
+}
+
+/** Leaves `old` as it is. */
+export function patched(old: unknown, patch: Patch): unknown {
+  if (patch === undefined) return old;
+  if (Array.isArray(patch)) return patch[0];
+  const next = (Array.isArray(old) ? [...old] : { ...(old as Fields) }) as Fields;
+  for (const key in patch) next[key] = patched(next[key], patch[key]);
+  return next;
+}
+
+/** Like `patched`, but changes `old` in place. */
+export function mutated(old: unknown, patch: Patch): unknown {
+  if (Array.isArray(patch)) return patch[0];
+  for (const key in patch) (old as Fields)[key] = mutated((old as Fields)[key], patch[key]);
+  return old;
+}
+
+/** The fields to compare, if both are arrays, or objects of the same shape. */
+function commonKeys(old: unknown, next: unknown): string[] | null {
+  if (typeof old !== 'object' || typeof next !== 'object' || !old || !next) return null;
+  const keys = Object.keys(next);
+  if (Array.isArray(old) !== Array.isArray(next)) return null;
+  if (Array.isArray(old)) return [...keys, 'length'];
+  return keys.length === Object.keys(old).length && keys.every((key) => key in old) ? keys : null;
+}
