@@ -248,16 +248,13 @@ enum Command {
     },
     /// Simulate clusters with random faults, one for each seed, and check the results
     Sim(SimArgs),
-    /// Replay a share link or a node's journal, and check the resulting hash
+    /// Replay a share link, and check the resulting hash
     Replay {
-        /// Share link, its text after #run=, a file with either, or a journal file
+        /// Share link, its text after #run=, or a file with either
         link: String,
-        /// Print every event of a share link's run, one per line
+        /// Print every event of the run, one per line
         #[arg(long)]
         trace: bool,
-        /// Write the journals of a share link's run to this folder, one for each start of each node
-        #[arg(long, value_name = "DIR", conflicts_with = "trace")]
-        journals: Option<PathBuf>,
     },
     /// Let a stopped node go on after most members are permanently lost, or after damage to its log
     ///
@@ -410,7 +407,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Auth { at, command } => client::auth(&at, command.as_ref()),
         Command::Recover(args) => recover::run(&args),
         Command::Sim(args) => simulate::run(&args),
-        Command::Replay { link, trace, journals } => replay::run(&link, trace, journals.as_deref()),
+        Command::Replay { link, trace } => replay::run(&link, trace),
         Command::Storage(StorageCommand::Inspect { dir, dump: None }) => storage::inspect(&dir),
         Command::Storage(StorageCommand::Inspect { dir, dump: Some(table) }) => {
             storage::dump(&dir, table)

@@ -46,7 +46,7 @@ pub use self::{
     search::{drill, fault_table, nemesis, scenario, shrink},
     testbed::action::{ACTIONS_MAX, Action, ClientOperation, Run, TimedAction, Verb},
     testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload},
-    testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, journal, network::InFlight},
+    testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, network::InFlight},
     world::World,
 };
 

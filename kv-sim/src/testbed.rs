@@ -13,7 +13,6 @@ pub(crate) mod config;
 mod control;
 pub(crate) mod durable_disk;
 mod inspect;
-pub mod journal;
 pub(crate) mod machine;
 pub(crate) mod network;
 mod operation;
@@ -113,14 +112,10 @@ pub struct Testbed {
 
 impl Testbed {
     /// Creates the machines, but starts none of them.
-    pub(crate) fn new(
-        config: SimConfig,
-        founders: u16,
-        recorded: bool,
-    ) -> Result<Self, ActionRefused> {
+    pub(crate) fn new(config: SimConfig, founders: u16) -> Result<Self, ActionRefused> {
         config.check()?;
         let machines: Vec<Machine> =
-            (0..config.nodes).map(|index| Machine::new(index, &config, recorded)).collect();
+            (0..config.nodes).map(|index| Machine::new(index, &config)).collect();
         let mut indices = BTreeMap::new();
         indices.extend((0..).zip(&machines).map(|(index, machine)| (machine.id, index)));
         let mut network = Network::new(config.seed, config.network);
@@ -427,8 +422,7 @@ mod tests {
     #[test]
     fn nodes_form_a_cluster_without_any_client() {
         let config = SimConfig { nodes: 3, ..SimConfig::default() };
-        let (mut testbed, mut members) =
-            (Testbed::new(config, 3, false).unwrap(), Members(Vec::new()));
+        let (mut testbed, mut members) = (Testbed::new(config, 3).unwrap(), Members(Vec::new()));
         (0..3).for_each(|node| testbed.start(node, &mut members));
         testbed.remind(Mono(5_000_000));
         while !testbed.run_next(&mut members) {}

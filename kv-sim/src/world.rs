@@ -59,18 +59,8 @@ impl World {
 
     /// Creates a cluster whose nodes all start with empty disks and do not know each other yet.
     pub fn new(config: SimConfig) -> Result<Self, ActionRefused> {
-        Self::create(config, false)
-    }
-
-    /// Like [`Self::new`], but also records a journal of every node. Recording does not change the run.
-    #[cfg(feature = "journals")]
-    pub fn recorded(config: SimConfig) -> Result<Self, ActionRefused> {
-        Self::create(config, true)
-    }
-
-    fn create(config: SimConfig, recorded: bool) -> Result<Self, ActionRefused> {
         let founders = config.nodes;
-        let mut world = Self::switched_off(config, founders, recorded)?;
+        let mut world = Self::switched_off(config, founders)?;
         (0..founders).for_each(|node| world.start(node));
         let workload = world.config().workload;
         world.listeners.clients.generate(&mut world.testbed, workload);
@@ -78,12 +68,8 @@ impl World {
     }
 
     /// Creates the machines, but starts none of them.
-    pub(crate) fn switched_off(
-        config: SimConfig,
-        founders: u16,
-        recorded: bool,
-    ) -> Result<Self, ActionRefused> {
-        let testbed = Testbed::new(config, founders, recorded)?;
+    pub(crate) fn switched_off(config: SimConfig, founders: u16) -> Result<Self, ActionRefused> {
+        let testbed = Testbed::new(config, founders)?;
         let clients = Clients::new(testbed.config());
         Ok(Self {
             testbed,

@@ -8,7 +8,6 @@ mod disk_faults;
 mod drills;
 mod fault_kinds;
 mod gossip;
-mod journal;
 mod large_clusters;
 mod links;
 mod script_runner;

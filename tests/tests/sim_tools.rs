@@ -1,7 +1,6 @@
 //! Tests the commands `kv sim` and `kv replay`.
 
 use std::fs;
-use std::path::Path;
 
 use kv_core::model::Keyspace;
 use kv_core::model::time::Mono;
@@ -88,68 +87,6 @@ fn a_share_link_can_be_replayed_from_text_a_url_or_a_file() {
 }
 
 #[test]
-fn a_journal_is_replayed_and_damage_is_reported() {
-    let mut world = World::recorded(SimConfig::default()).unwrap();
-    world.run_until(Mono(2_000_000), u64::MAX);
-    let recorder = &world.journals(1)[0];
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("n2.journal");
-    let name = file.to_str().unwrap();
-    fs::write(&file, recorder.ended()).unwrap();
-    let out = kv(&["replay", name]).quiet();
-    let end = format!("hash {:016x}, as recorded\n", recorder.hash());
-    assert!(out.starts_with("n2, ") && out.ends_with(&end), "{out}");
-    fs::write(&file, recorder.bytes()).unwrap();
-    kv(&["replay", name]).prints(0, "; the journal has no end mark");
-    fs::write(&file, &recorder.bytes()[..recorder.bytes().len() - 1]).unwrap();
-    kv(&["replay", name]).prints(0, "; the journal is cut off at byte ");
-    let mut damaged = recorder.bytes().to_vec();
-    damaged[1_000] ^= 1;
-    fs::write(&file, damaged).unwrap();
-    kv(&["replay", name]).says(2, "the journal is damaged at byte ");
-}
-
-/// Replays all journals that a command has written to a folder, and compares them with its output `out`.
-/// Returns the number of journals.
-fn replay_all(folder: &Path, out: &str) -> usize {
-    let lines: Vec<&str> = out.lines().filter(|line| line.contains(".journal  hash ")).collect();
-    for line in &lines {
-        let (file, hash) = line.split_once("  ").unwrap();
-        assert!(Path::new(file).starts_with(folder), "{file}");
-        let out = kv(&["replay", file]).quiet();
-        assert!(out.ends_with(&format!("; {hash}, as recorded\n")), "{line}: {out}");
-    }
-    assert_eq!(fs::read_dir(folder).unwrap().count(), lines.len(), "{out}");
-    lines.len()
-}
-
-#[test]
-#[ignore = "slow"]
-fn journals_written_by_sim_and_replay_can_be_replayed() {
-    let folder = tempfile::tempdir().unwrap();
-    let (of_seed, of_link) = (folder.path().join("seed"), folder.path().join("link"));
-    let seed = ["sim", "--seeds", "3", "--rounds", "20", "--journals", of_seed.to_str().unwrap()];
-    let out = kv(&seed).quiet();
-    assert!(out.ends_with("no violation\n"), "{out}");
-    assert!(
-        replay_all(&of_seed, &out) > 5,
-        "every start of a node must have its own journal: {out}"
-    );
-
-    let text = share_link::encode(&a_run());
-    let out = kv(&["replay", &text, "--journals", of_link.to_str().unwrap()]).quiet();
-    assert!(out.ends_with(&format!("hash {:016x}, as in the link\n", a_run().hash)), "{out}");
-    assert!(replay_all(&of_link, &out) > 1, "{out}");
-
-    let file = of_link.join("n1-1.journal");
-    let mut damaged = fs::read(&file).unwrap();
-    let place = damaged.len() / 2;
-    damaged[place] ^= 1;
-    fs::write(&file, damaged).unwrap();
-    kv(&["replay", file.to_str().unwrap()]).says(2, "the journal is damaged at byte ");
-}
-
-#[test]
 #[cfg(target_os = "linux")]
 #[ignore = "depends on real time limits"]
 fn an_interrupted_search_still_writes_its_report() {
@@ -226,15 +163,14 @@ fn invalid_arguments_are_refused_with_an_error() {
         (&["sim", "--report", "/dev/null/report"], "no run was started"),
         (&["sim", "--ops", "20000"], "at most 10000 operations per second"),
         (&["sim", "--seeds", "3", "--trace", "--report", "r"], "cannot be used with '--report"),
-        (&["sim", "--seeds", "3", "--journals", "j", "--shrink"], "cannot be used with '--shrink'"),
-        (&["sim", "--seeds", "1..3", "--journals", "j"], "choose one seed"),
+        (&["sim", "--seeds", "3", "--trace", "--shrink"], "cannot be used with '--shrink'"),
         (&["sim", "--nodes", "900"], "from 1 to 200 nodes"),
         (&["sim", "--seeds", "1..3", "--trace"], "choose one seed"),
         (&["replay", &cut[..cut.len() / 2]], "link"),
         (&["replay", "AQECAwQF"], "format 1"),
         (&["replay", "no-such.link"], "no file has this name"),
         (&["replay", "/dev/null"], "kv: /dev/null: the link is damaged or incomplete"),
-        (&["replay", "/dev/zero"], "exceeds the maximum journal size (67108864 bytes)"),
+        (&["replay", "/dev/zero"], "is too large to hold a share link"),
     ];
     for (arguments, message) in cases {
         kv(arguments).says(2, message);

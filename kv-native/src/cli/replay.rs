@@ -1,16 +1,11 @@
-//! `kv replay`: replays the run in a share link or the journal of a node, and prints the events of runs.
-
-mod record;
+//! `kv replay`: replays the run in a share link, and prints the events of runs.
 
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
-use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::model::id::NodeId;
 use kv_core::model::time::Mono;
-use kv_core::text;
-use kv_sim::journal::{self, JournalError, Replayed};
 use kv_sim::share_link::{self, LinkError};
 use kv_sim::trial::Schedule;
 use kv_sim::{ActionRefused, BUILD, Run, World};
@@ -18,19 +13,12 @@ use serde_json::json;
 
 use super::{Exit, is_json, json_line, report};
 
-pub(crate) use record::{create_folder, record};
+/// The largest file with a link. Comments may describe its run.
+const FILE_BYTES_MAX: u64 = 64 << 20;
 
 /// Runs `kv replay`.
-pub(crate) fn run(what: &str, show: bool, journals: Option<&Path>) -> Result<(), Exit> {
+pub(crate) fn run(what: &str, show: bool) -> Result<(), Exit> {
     let file = read_file(what)?;
-    if let Some(bytes) = file.as_ref().filter(|bytes| journal::is_journal(bytes)) {
-        return match show || journals.is_some() {
-            true => Err(Exit::misuse(
-                "this is the journal of a node; --trace and --journals work only with share links",
-            )),
-            false => replay_journal(bytes),
-        };
-    }
     let text = file.as_ref().map_or_else(|| what.into(), |bytes| String::from_utf8_lossy(bytes));
     let decoded = share_link::decode(link_in(&text)).map_err(|error| match error {
         LinkError::Damaged if file.is_none() => {
@@ -40,11 +28,7 @@ pub(crate) fn run(what: &str, show: bool, journals: Option<&Path>) -> Result<(),
         _ => Exit::misuse(error.to_string()),
     })?;
     let run = &decoded.run;
-    let replayed = match journals {
-        Some(journals) => create_folder(journals).and_then(|()| record(run, journals)),
-        None if show => trace(run),
-        None => replay_with_progress(run),
-    };
+    let replayed = if show { trace(run) } else { replay_with_progress(run) };
     let world = replayed.map_err(|exit| match decoded.build == BUILD {
         true => exit,
         false => exit.also(&other_build(&decoded.build)),
@@ -168,44 +152,14 @@ fn refused(refused: ActionRefused) -> Exit {
     Exit::misuse(format!("cannot replay the run: {}", refused.0))
 }
 
-/// Replays the journal of a node.
-fn replay_journal(bytes: &[u8]) -> Result<(), Exit> {
-    let replayed = journal::replay(bytes).map_err(|error| match error {
-        JournalError::Differs { .. } => Exit::violation(error.to_string()),
-        _ => Exit::misuse(error.to_string()),
-    })?;
-    let Replayed { name, inputs, hash, end } = replayed;
-    let result = json!({
-        "type": "replay",
-        "matches": true,
-        "hash": format!("{hash:016x}"),
-        "node": name,
-        "inputs": inputs,
-        "complete": matches!(end, journal::End::Complete),
-    });
-    let name = text::of_bytes(name.as_bytes());
-    let end = match end {
-        journal::End::Complete => String::new(),
-        journal::End::Open => {
-            String::from("; the journal has no end mark, so more inputs may have followed")
-        }
-        journal::End::Torn(at) => format!("; the journal is cut off at byte {at}"),
-        journal::End::Full => {
-            String::from("; the journal was full, so later inputs were not recorded")
-        }
-    };
-    report(&result, &format!("{name}, {inputs} inputs; hash {hash:016x}, as recorded{end}\n"))
-}
-
 /// The content of the file with this name; `None` if there is no such file.
 fn read_file(name: &str) -> Result<Option<Vec<u8>>, Exit> {
     let mut bytes = Vec::new();
     let read =
-        File::open(name).and_then(|file| file.take(journal::BYTES_MAX + 1).read_to_end(&mut bytes));
+        File::open(name).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     match read {
-        Ok(_) if bytes.len() as u64 > journal::BYTES_MAX => Err(Exit::misuse(format!(
-            "{name} exceeds the maximum journal size ({} bytes); nothing was replayed",
-            journal::BYTES_MAX
+        Ok(_) if bytes.len() as u64 > FILE_BYTES_MAX => Err(Exit::misuse(format!(
+            "{name} is too large to hold a share link; nothing was replayed"
         ))),
         Ok(_) => Ok(Some(bytes)),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::InvalidFilename) => {

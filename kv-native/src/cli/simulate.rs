@@ -14,6 +14,7 @@ use kv_core::model::time::Micros;
 use kv_sim::Faults;
 use kv_sim::trial::{self, Plan};
 use kv_sim::{SimConfig, Workload};
+use rustix::fs::{Access, access};
 use serde_json::json;
 
 use super::{Exit, is_json, json_line, output, replay, report};
@@ -64,9 +65,6 @@ pub(crate) struct SimArgs {
     /// Print every event of the run, one per line; needs a single seed
     #[arg(long, conflicts_with_all = FOR_SEARCHES)]
     trace: bool,
-    /// Folder for the journals of the run, one for each start of each node; needs a single seed
-    #[arg(long, value_name = "DIR", conflicts_with_all = FOR_SEARCHES, conflicts_with = "trace")]
-    journals: Option<PathBuf>,
     /// Number of threads [default: one per core]
     #[arg(long, value_parser = value_parser!(u16).range(1..=1_024))]
     threads: Option<u16>,
@@ -117,7 +115,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
         ..Plan::default()
     };
     check_arguments(args)?;
-    if args.trace || args.journals.is_some() {
+    if args.trace {
         return run_one(args, &plan);
     }
     let start = Instant::now();
@@ -192,10 +190,8 @@ fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
         ..default
     };
     config.check().map_err(|refused| Exit::misuse(refused.0))?;
-    if (args.trace || args.journals.is_some()) && args.seeds.first != args.seeds.last {
-        return Err(Exit::misuse(
-            "--trace and --journals work on one run; choose one seed with --seeds",
-        ));
+    if args.trace && args.seeds.first != args.seeds.last {
+        return Err(Exit::misuse("--trace works on one run; choose one seed with --seeds"));
     }
     let changes_settings = args.settings_every.is_some()
         || args.faults.is_none_or(|faults| faults.contains("settings"));
@@ -205,8 +201,14 @@ fn check_arguments(args: &SimArgs) -> Result<(), Exit> {
         ));
     }
     // Checked first: hours of results must not be lost because a path cannot be written.
-    for folder in args.save.iter().chain(&args.journals) {
-        replay::create_folder(folder)?;
+    if let Some(folder) = &args.save {
+        let created = fs::create_dir_all(folder);
+        let writable =
+            created.and_then(|()| Ok(access(folder, Access::WRITE_OK | Access::EXEC_OK)?));
+        writable.map_err(|error| {
+            let folder = folder.display();
+            Exit::misuse(format!("cannot write to {folder}: {error}; no run was started"))
+        })?;
     }
     if let Some(file) = &args.report {
         let opened = OpenOptions::new().create(true).append(true).open(file);
@@ -225,14 +227,11 @@ fn progress_bar(seeds: Seeds) -> ProgressBar {
     bar
 }
 
-/// Traces or records a single run, and then prints the verdict.
+/// Traces a single run, and then prints the verdict.
 fn run_one(args: &SimArgs, plan: &Plan) -> Result<(), Exit> {
     let (seed, start) = (args.seeds.first, Instant::now());
     let trial = trial::of_seed(seed, plan).map_err(|refused| Exit::misuse(refused.0))?;
-    match &args.journals {
-        Some(folder) => drop(replay::record(&trial.run, folder)?),
-        None => drop(replay::trace(&trial.run)?),
-    }
+    replay::trace(&trial.run)?;
     let mut totals = Totals::default();
     totals.add(seed, &trial);
     let summary = totals.json(start.elapsed(), false);

@@ -369,7 +369,7 @@ mod tests {
 
     #[test]
     fn a_closed_request_leaves_no_reminder() {
-        let testbed = &mut Testbed::new(SimConfig::default(), 1, false).unwrap();
+        let testbed = &mut Testbed::new(SimConfig::default(), 1).unwrap();
         let (mut requests, reminders) = (Requests::new(), &mut Reminders::default());
         let (id, purpose) = (RequestId(1), Purpose::Operation { number: 0, waiter: None });
         requests.open(testbed, reminders, Call::set(0, purpose, Vec::new()), None);

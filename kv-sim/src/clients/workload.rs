@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn generated_operations_match_the_workload() {
-        let testbed = Testbed::new(SimConfig::default(), 1, false).unwrap();
+        let testbed = Testbed::new(SimConfig::default(), 1).unwrap();
         let (mut writes, mut values) = (0, BTreeSet::new());
         for number in 0..3 {
             let (mut client, mut pauses) = (client(1, number), 0);
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_client_waits_for_each_answer_before_its_next_operation() {
-        let testbed = Testbed::new(SimConfig::default(), 1, false).unwrap();
+        let testbed = Testbed::new(SimConfig::default(), 1).unwrap();
         let (mut client, late) = (client(1, 2), Mono(60_000_000));
         assert!(client.begin(&situation(&testbed)).is_some());
         client.set_pace(Mono(0), longest_pause(WORKLOAD, 2));

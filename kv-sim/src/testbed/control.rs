@@ -127,8 +127,7 @@ impl Testbed {
 
     pub(crate) fn add_machine(&mut self, listener: &mut dyn Listener) {
         let index = self.nodes();
-        let is_recorded = !self.journals(0).is_empty();
-        self.machines.push(Machine::new(index, self.config(), is_recorded));
+        self.machines.push(Machine::new(index, self.config()));
         self.network.add(self.node_id(index));
         self.indices.insert(self.node_id(index), index);
         self.start(index, listener);

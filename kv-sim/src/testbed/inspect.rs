@@ -18,7 +18,6 @@ use crate::testbed::action::{Run, TimedAction};
 use crate::testbed::clock::Clocks;
 use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig};
 use crate::testbed::durable_disk::Image;
-use crate::testbed::journal::Recorder;
 use crate::testbed::machine::{Machine, State};
 use crate::testbed::network::{InFlight, Network};
 use crate::testbed::{Testbed, TraceEntry};
@@ -141,12 +140,6 @@ impl Testbed {
     #[must_use]
     pub fn disk(&self, index: u16) -> Option<&MemoryDisk> {
         self.machines.get(usize::from(index)).map(|machine| &machine.disk)
-    }
-
-    /// The journals of a node, one for each start, oldest first. Empty unless the world is recorded.
-    #[must_use]
-    pub fn journals(&self, index: u16) -> &[Recorder] {
-        self.machines.get(usize::from(index)).map_or(&[], Machine::journals)
     }
 
     /// Whether a node is paused.

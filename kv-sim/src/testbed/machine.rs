@@ -22,14 +22,9 @@ use kv_core::storage::{Job, StoreOptions};
 
 use crate::testbed::clock::Clocks;
 use crate::testbed::config::{RandomSource, SimConfig};
-use crate::testbed::journal::{BYTES_MAX, Recorder, RecordingDisk};
 use crate::testbed::queue::Ticket;
 use crate::testbed::scheduled::Scheduled;
 use crate::testbed::steps::Step;
-
-/// Whether journals can be recorded. This is a constant, so builds without the feature contain no code for
-/// it.
-const RECORDS: bool = cfg!(feature = "journals");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Machine {
@@ -66,8 +61,6 @@ pub(crate) struct Machine {
     pub(super) waiting: Vec<Scheduled>,
     /// The queue entry of the node's next deadline, if it has one.
     pub(super) timer: Option<Ticket>,
-    /// One journal for each start of the node; `None` if it is not recorded.
-    journals: Option<Vec<Recorder>>,
     entropy: Rng,
     crashes: Rng,
 }
@@ -89,7 +82,7 @@ pub(crate) enum Ending {
 
 impl Machine {
     /// Creates a machine that is switched off.
-    pub(crate) fn new(index: u16, config: &SimConfig, recorded: bool) -> Self {
+    pub(crate) fn new(index: u16, config: &SimConfig) -> Self {
         let seed = config.seed;
         let name = format!("n{}", u32::from(index) + 1);
         Self {
@@ -114,7 +107,6 @@ impl Machine {
             paused: false,
             waiting: Vec::new(),
             timer: None,
-            journals: recorded.then(Vec::new),
             entropy: RandomSource::Entropy(index).generator(seed),
             crashes: RandomSource::Crash(index).generator(seed),
         }
@@ -153,22 +145,11 @@ impl Machine {
             scale: self.scale,
             release: self.release.clone(),
         };
-        if let Some(journals) = self.journals.as_mut().filter(|_| RECORDS) {
-            journals.push(Recorder::new(boot.clone(), now, BYTES_MAX));
-        }
-        let recorder = latest(&mut self.journals).map(|recorder| &*recorder);
-        let opened = Node::open(boot, now, &mut RecordingDisk::new(&mut self.disk, recorder));
+        let opened = Node::open(boot, now, &mut self.disk);
         let is_outdated = matches!(opened, Err(OpenError::Outdated(_)));
         self.state = match opened {
             Ok(node) => State::Running(Box::new(node)),
-            Err(error) => {
-                let reason = error.to_string();
-                if let Some(recorder) = latest(&mut self.journals) {
-                    recorder.refused(&reason);
-                    recorder.done();
-                }
-                State::Failed(reason)
-            }
+            Err(error) => State::Failed(error.to_string()),
         };
         is_outdated
     }
@@ -176,12 +157,8 @@ impl Machine {
     /// Passes an input to the node, if it is running.
     pub(crate) fn handle(&mut self, now: Now, input: Input) {
         let State::Running(node) = &mut self.state else { return };
-        let mut recorder = latest(&mut self.journals);
-        if let Some(recorder) = &mut recorder {
-            recorder.input(now, &input);
-        }
         let before = self.disk.reads();
-        node.handle(now, input, &mut RecordingDisk::new(&mut self.disk, recorder.as_deref()));
+        node.handle(now, input, &mut self.disk);
         if self.disk.has_slow_reads() {
             let step = Step { reads: self.disk.reads() - before, at: now.mono };
             self.longest_step = self.longest_step.max(step);
@@ -191,19 +168,7 @@ impl Machine {
     /// The next output of the node, if it is running and has one.
     pub(crate) fn poll(&mut self) -> Option<Output> {
         let State::Running(node) = &mut self.state else { return None };
-        let output = node.poll();
-        if let Some(recorder) = latest(&mut self.journals) {
-            match &output {
-                Some(output) => recorder.output(output),
-                None => recorder.done(),
-            }
-        }
-        output
-    }
-
-    /// One journal for each start of the node. Empty if it is not recorded.
-    pub(crate) fn journals(&self) -> &[Recorder] {
-        self.journals.as_deref().unwrap_or_default()
+        node.poll()
     }
 
     /// A server exits if its disk fails meanwhile. Here, an operator ends the faults first, or else replaces the disk.
@@ -248,11 +213,6 @@ impl Machine {
             Ending::Kill => self.disk.reopen(),
         }
     }
-}
-
-/// The current journal, if the machine is recorded.
-fn latest(journals: &mut Option<Vec<Recorder>>) -> Option<&mut Recorder> {
-    journals.as_mut().filter(|_| RECORDS)?.last_mut()
 }
 
 /// A release that supports the cluster versions up to this one. Its name does not depend on the package, so neither

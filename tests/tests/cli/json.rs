@@ -103,9 +103,9 @@ fn simulations_replays_and_checks_report_their_verdicts() {
     let trace = run(&format!("{sim} --trace")).results;
     assert!(trace.iter().any(|line| line["type"] == "event" && line["node"] == "n1"));
     assert_eq!(trace.last().unwrap()["events"], summary["events"]);
-    let journal = &run(&format!("{sim} --journals j")).results[0];
-    let replayed = run(&format!("replay {}", journal["file"].as_str().unwrap())).done();
-    assert_eq!(replayed["hash"], journal["hash"]);
+    let run_of_link = kv_sim::nemesis::run(1, 1).unwrap().run();
+    let replayed = run(&format!("replay {}", kv_sim::share_link::encode(&run_of_link))).done();
+    assert_eq!(replayed["hash"], format!("{:016x}", run_of_link.hash));
 
     let read = json!({ "client": 1, "kind": "read", "outcome": "ok", "key": "k", "value": "never written", "call": 1, "return": 2 });
     fs::write(folder.path().join("history"), read.to_string()).unwrap();

@@ -114,8 +114,8 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Starts a cluster whose release supports versions up to `newest`, and waits until all keyspaces are in place.
     pub(super) fn found(setup: Setup, newest: ClusterVersion) -> Verdict<Self> {
-        let mut world = World::switched_off(setup.config(), setup.nodes, false)
-            .map_err(|error| error.to_string())?;
+        let mut world =
+            World::switched_off(setup.config(), setup.nodes).map_err(|error| error.to_string())?;
         let mut rng = Rng::new(RandomSource::Drill.generator(setup.seed).any());
         world.testbed_mut().place(setup.weighted, setup.zoned, &mut rng);
         for machine in world.testbed_mut().machines_mut() {
