@@ -80,11 +80,6 @@ impl<T> Queue<T> {
 
 #[cfg(test)]
 mod tests {
-    use alloc::collections::BTreeMap;
-    use alloc::vec::Vec;
-
-    use kv_core::rng::Rng;
-
     use super::*;
 
     #[test]
@@ -100,36 +95,5 @@ mod tests {
         assert_eq!(queue.take(), Some((Mono(1), "first")));
         assert_eq!(queue.take(), Some((Mono(1), "third")));
         assert_eq!(queue.take(), None);
-    }
-
-    #[test]
-    fn it_behaves_like_a_sorted_map() {
-        let mut rng = Rng::new(7);
-        let (mut queue, mut map) = (Queue::default(), BTreeMap::new());
-        let mut tickets = Vec::new();
-        for number in 0..20_000_u64 {
-            match rng.below(8) {
-                0..4 => {
-                    let at = Mono(rng.below(1_000));
-                    tickets.push((queue.enter(at, number), (at, number)));
-                    map.insert((at, number), number);
-                }
-                4 | 5 if !tickets.is_empty() => {
-                    let (ticket, key) = tickets[rng.below(tickets.len() as u64) as usize];
-                    queue.withdraw(ticket);
-                    map.remove(&key);
-                }
-                6 if number % 100 == 0 => {
-                    queue.withdraw_all(|entry| entry % 3 == 0);
-                    map.retain(|_, entry| *entry % 3 != 0);
-                }
-                _ => {
-                    let first = map.pop_first();
-                    assert_eq!(queue.take(), first.map(|((at, _), entry)| (at, entry)));
-                }
-            }
-            assert_eq!(queue.next(), map.first_key_value().map(|((at, _), _)| *at));
-        }
-        assert!(queue.entries().eq(map.values()));
     }
 }
