@@ -8,7 +8,7 @@
 //! | [`cluster`] | settings, members, readiness |
 //! | [`backup`] | the pages of a backup |
 //! | [`users`] | users, roles and tokens |
-//! | [`monitor`] | the health of the whole cluster, its last hour, and traces of requests |
+//! | [`monitor`] | the health of the whole cluster, and its last hour |
 //! | [`status`], [`metrics`] | the state of the node, for people and for monitoring |
 //!
 //! A call runs in the task of its caller, with the caller's rights. Dropping its future cancels it, but a write
@@ -140,10 +140,6 @@ impl Service {
 
     pub(crate) fn monitor(&self) -> monitor::Monitor<'_> {
         monitor::Monitor(self)
-    }
-
-    pub(crate) fn tracer(&self) -> monitor::Tracer<'_> {
-        monitor::Tracer(self)
     }
 
     /// The calls for users, roles and tokens.

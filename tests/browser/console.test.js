@@ -51,6 +51,7 @@ test('the console of kv play produces a stale read on real processes, and a mode
   await field(page, 'Node to ask').selectOption('n1');
   await put(page, 'eggs');
   await answered(page, 'n1 answered “saved”');
+  await shows(page, 'n1', 'written');
   await field(page, 'Node to ask').selectOption('n3');
   await button(page, 'Get').click();
   await expect(field(page, 'Value')).toHaveValue('milk');

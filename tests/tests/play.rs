@@ -169,33 +169,18 @@ fn a_node_serves_the_embedded_console_and_nothing_else_of_the_page() {
 
 #[test]
 #[ignore = "slow"]
-fn a_delayed_link_shows_in_its_hops_and_a_cut_one_in_the_findings() {
+fn a_delayed_link_slows_requests_and_a_cut_one_shows_in_the_findings() {
     let play = Play::spawn(&mut with_embedded_page()).running();
     for between in [["n1", "n3"], ["n2", "n3"]] {
         play.make(&json!({ "link": { "between": between, "delay_ms": 200 } }));
     }
-    for (method, keyspace, kind) in [
-        ("PUT", "eventual", "write"),
-        ("GET", "eventual", "read"),
-        ("PUT", "strong", "write"),
-        ("GET", "strong", "confirm"),
-    ] {
-        eventually(&format!("only the hops of n3 are slow for {method} in {keyspace}"), || {
-            let headers =
-                [("kv-trace", "1"), ("kv-through", if keyspace == "strong" { "n3" } else { "n1" })];
-            let answer =
-                play.console(method, &format!("/v1/{keyspace}/keys/k"), &headers, "").is(200)?;
-            let trace: serde_json::Value = serde_json::from_str(answer.header("kv-trace")).unwrap();
-            let hops = trace["hops"].as_array().unwrap();
-            let is_right = hops.iter().all(|hop| {
-                let is_delayed = (hop["from"] == "n3") != (hop["to"] == "n3");
-                hop["duration_us"].as_u64().is_some_and(|us| (200_000 <= us) == is_delayed)
-            });
-            let has = |kind| hops.iter().any(|hop| hop["kind"] == kind);
-            (is_right && has(kind) && has("sync") == (method == "PUT"))
-                .then_some(())
-                .ok_or_else(|| trace.to_string())
+    for keyspace in ["eventual", "strong"] {
+        let path = format!("/v1/{keyspace}/keys/k");
+        let took = eventually("a write succeeds over the delayed links", || {
+            let start = std::time::Instant::now();
+            play.console("PUT", &path, &[("kv-through", "n3")], "").is(200).map(|_| start.elapsed())
         });
+        assert!(200 <= took.as_millis(), "{keyspace}: {took:?}");
     }
     play.make(&json!({ "link": { "between": ["n1", "n2"], "cut": true } }));
     for node in ["n1", "n2", "n3"] {

@@ -16,7 +16,6 @@ pub(crate) mod page_files;
 pub(crate) mod query;
 pub(crate) mod server_sent_events;
 pub(crate) mod settings;
-mod trace;
 
 // What most handlers need.
 pub(crate) use app::App;

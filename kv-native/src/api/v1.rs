@@ -67,8 +67,7 @@ pub(crate) fn routes(app: &Arc<App>) -> Routes {
     bodies::causal::CausalReceipt,
     bodies::eventual::EventualReceipt,
     bodies::strong::StrongEvent,
-    bodies::strong::StrongReceipt,
-    crate::service::monitor::Trace
+    bodies::strong::StrongReceipt
 )))]
 struct EventsAndReceipts;
 

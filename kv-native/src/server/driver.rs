@@ -26,7 +26,6 @@ mod inquiries;
 mod links;
 mod published;
 mod queues;
-mod request_trace;
 mod users;
 
 pub(crate) use admission::WATCH_BYTES;
@@ -35,7 +34,6 @@ pub(crate) use inquiries::Inquiry;
 pub(crate) use kv_core::Caller;
 pub(crate) use links::{Connection, Outlet};
 pub(crate) use queues::{Arrival, Control};
-pub(crate) use request_trace::{HopKind, Tap, Target, Timings};
 
 use std::collections::BTreeMap;
 use std::io;
@@ -135,7 +133,6 @@ pub(crate) struct Driver {
     meter: Arc<Meter>,
     limits: Arc<Limits>,
     events: EventLog,
-    taps: Vec<Tap>,
     status: Publisher<PublishedState>,
     status_stale: bool,
     current_until: Arc<CurrentUntil>,
@@ -176,7 +173,6 @@ pub(crate) fn start(
         meter: Arc::clone(handle.meter()),
         limits: Arc::clone(limits),
         events: EventLog::new(recorder),
-        taps: Vec::new(),
         status,
         status_stale: false,
         current_until: Arc::clone(&handle.shared.current_until),
@@ -310,7 +306,6 @@ impl Driver {
                 self.send(self.clock.mono(), peer, Parcel::Frame(frame));
                 self.report_links();
             }
-            Control::Tap(tap) => self.taps.push(*tap),
             Control::HandOver(_) | Control::Stop
                 if !matches!(self.phase, Phase::Serving | Phase::HandingOver(_)) => {}
             Control::HandOver(waiting) => {
@@ -374,14 +369,7 @@ impl Driver {
                 let _ = verdict.send(decision);
             }
             Arrival::Messages { connection, envelopes, permit } => {
-                if self.taps.is_empty() {
-                    Input::of_messages(envelopes).for_each(|it| self.receive(connection, it));
-                } else {
-                    // A trace follows the outputs of single messages.
-                    envelopes
-                        .into_iter()
-                        .for_each(|it| self.receive(connection, Input::Message(it)));
-                }
+                Input::of_messages(envelopes).for_each(|it| self.receive(connection, it));
                 drop(permit);
             }
         }
@@ -464,8 +452,6 @@ impl Driver {
     fn step(&mut self, input: Input) {
         let now = self.clock.now();
         self.handled_at = now.mono;
-        self.taps.retain(Tap::is_read);
-        self.taps.iter_mut().for_each(|tap| tap.input(now.mono, &input));
         self.node.handle(now, input, &mut self.disk);
         self.deliver();
         if self.node.users_current_until().is_none() {
@@ -476,7 +462,6 @@ impl Driver {
     fn deliver(&mut self) {
         let mut replies = Vec::new();
         while let Some(output) = self.node.poll() {
-            self.taps.iter_mut().for_each(|tap| tap.output(self.handled_at, &output));
             match output {
                 Output::Send { lane, envelope } => {
                     self.send(self.handled_at, envelope.to, Parcel::Message(lane, envelope));

@@ -4,13 +4,11 @@
 //! | --- | --- |
 //! | [`report`] | How is the cluster now? |
 //! | [`recording`] | How was it in the last hour? |
-//! | [`trace`] | Where did the time of one request go? |
 //!
 //! Questions and answers are JSON, so that they can gain fields between releases. Nothing is sent unless somebody asks.
 
 mod recording;
 mod report;
-mod trace;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -27,16 +25,14 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) use self::recording::Recording;
 pub(crate) use self::report::ClusterReport;
-use self::trace::Taps;
-pub(crate) use self::trace::{Trace, Tracer};
 use super::{Error, Service};
 use crate::server::clock::SystemClock;
 use crate::server::disk::OutdatedFiles;
-use crate::server::driver::{Inquiry, Target};
+use crate::server::driver::Inquiry;
 use crate::server::meter::Totals;
 use crate::server::recorder::{INTERVAL_MS, Record, Recorder};
 
-/// The longest time for which a member works on a question, or keeps a tap.
+/// The longest time for which a member works on a question.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The calls of the monitor.
@@ -53,7 +49,6 @@ pub(crate) struct MonitorState {
     baselines: Mutex<[(Instant, Totals); 2]>,
     /// The latest report with the start of its round. It is locked during a round, so that all viewers share it.
     round: Mutex<Option<(Instant, Arc<ClusterReport>)>>,
-    taps: Taps,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -63,10 +58,6 @@ enum Question {
     Report,
     /// Answered with the lines of [`Record`]s.
     Records { after_ms: u64, bytes_max: usize },
-    /// Time the next such request that I forward to you.
-    Tap { id: u64, target: Target },
-    /// Answered with the timings of that tap, which ends it.
-    Timings { id: u64 },
     /// Ask this member for me, because I cannot reach it.
     Relay { to: String, question: Box<Self> },
 }
@@ -74,8 +65,7 @@ enum Question {
 impl MonitorState {
     pub(crate) fn new(recorder: Recorder, data: PathBuf) -> Self {
         let baselines = Mutex::new([(); 2].map(|()| (Instant::now(), Totals::default())));
-        let (round, taps) = Default::default();
-        Self { recorder, data, started: SystemTime::now(), baselines, round, taps }
+        Self { recorder, data, started: SystemTime::now(), baselines, round: Mutex::default() }
     }
 }
 
@@ -104,12 +94,6 @@ impl<'a> Monitor<'a> {
             Question::Report => serde_json::to_vec(&self.own_report().await.ok()?.0),
             Question::Records { after_ms, bytes_max } => {
                 Ok(self.state().recorder.lines_after(after_ms, bytes_max))
-            }
-            Question::Tap { id, target } => {
-                serde_json::to_vec(&self.0.tracer().keep_tap((inquiry.from, id), target).await)
-            }
-            Question::Timings { id } => {
-                serde_json::to_vec(&self.0.tracer().end_tap((inquiry.from, id)).await?)
             }
             Question::Relay { to, question } => return self.ask_for_bytes(&to, *question).await,
         };

@@ -154,10 +154,6 @@
     flex-direction: column;
     gap: 8px;
   }
-  /* The steps of a request stand on the cables, which must stay within reach. */
-  .drawing :global(.message) {
-    pointer-events: none;
-  }
   .large .drawing {
     order: 1;
   }

@@ -1,13 +1,21 @@
 <script lang="ts">
-  // One key: its values, a conditional edit, and the way of the last request.
+  // One key: its values, a conditional edit, and the answer to the last request.
   import { onDestroy, untrack } from 'svelte';
   import { accepted } from './api';
   import { Attempt } from './attempt.svelte';
   import type { Cluster } from './cluster.svelte';
   import Command from './Command.svelte';
   import { fromHex, hexOf, indented, preview, textOf } from './format';
-  import RequestTrace from './RequestTrace.svelte';
-  import { request, versionOf, versionRead, type Bytes, type Keyspace, type Version } from './keys';
+  import {
+    outcomeOf,
+    request,
+    versionOf,
+    versionRead,
+    type Bytes,
+    type Keyspace,
+    type Method,
+    type Version,
+  } from './keys';
   import AttemptError from './AttemptError.svelte';
 
   const {
@@ -24,7 +32,6 @@
     causal: 'Put follows what you have read. Of two concurrent writes, the later one wins.',
     strong: 'Put succeeds only if the key is still as you have read it.',
   };
-  const TOLD = { GET: 'read', PUT: 'saved', DELETE: 'deleted' };
 
   let version = $state.raw<Version | null>(null);
   let draft = $state('');
@@ -42,7 +49,7 @@
   $effect(() => untrack(() => void attempt.run(get)));
   onDestroy(() => ([isOpen, cluster.request] = [false, null]));
 
-  async function traced(method: keyof typeof TOLD, condition: Version['condition'] = {}, value?: Bytes) {
+  async function ask(method: Method, condition: Version['condition'] = {}, value?: Bytes) {
     const options = Object.entries(condition).flatMap(([name, it]) =>
       name === 'if-none-match' ? ['--if-absent'] : name === 'if-match' ? ['--if-match', it.replaceAll('"', '')] : [],
     );
@@ -50,22 +57,20 @@
     const operands = value && value.length <= 200 && !value.includes(0) ? [key, value] : [key];
     words = [method.toLowerCase(), '--keyspace', keyspace, ...options, '--', ...operands];
     [cluster.request, isDeleting] = [null, false];
-    const response = await request(method, keyspace, key, { ...condition, ...route(), 'kv-trace': '1' }, value);
-    const { status, headers } = response;
-    const [trace, failed] = [headers.get('kv-trace'), status >= 400 && status !== 404];
-    const told =
-      status === 504 && method !== 'GET' ? 'not sure' : failed ? 'refused' : status === 404 ? 'nothing' : TOLD[method];
-    if (trace && isOpen) cluster.request = { trace: JSON.parse(trace), told, failed };
+    const [node, start] = [through || (cluster.latest?.seen_by ?? ''), performance.now()];
+    const response = await request(method, keyspace, key, { ...condition, ...route() }, value);
+    if (isOpen)
+      cluster.request = { node, took_us: 1_000 * (performance.now() - start), ...outcomeOf(method, response) };
     return response;
   }
 
   async function get() {
-    version = await versionRead(keyspace, await traced('GET'));
+    version = await versionRead(keyspace, await ask('GET'));
     edit(version.values[0] ?? new Uint8Array());
   }
 
   async function write(value?: Bytes) {
-    const response = await traced(value ? 'PUT' : 'DELETE', version!.condition, value);
+    const response = await ask(value ? 'PUT' : 'DELETE', version!.condition, value);
     if (response.status === 412)
       throw new Error(
         'somebody has changed the key since you read it; nothing was changed. Copy your text, and get the key again',
@@ -141,7 +146,9 @@
   {#if version?.expires}<b class="bad">This key expires, but your value will not.</b>{/if}
 </p>
 <AttemptError {attempt} />
-{#if cluster.request}<RequestTrace {...cluster.request} {keyspace} />{/if}
+{#if cluster.request}<h2 class="divided" class:bad={cluster.request.failed}>
+    {cluster.request.node} answered “{cluster.request.told}”
+  </h2>{/if}
 <Command {words} />
 
 <style>

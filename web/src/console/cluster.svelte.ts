@@ -1,7 +1,7 @@
 /** What the console knows of a cluster: polled from a node, or read from a file. */
 import { messageOf } from '../state/format';
 import { accepted, call, Refusal, send, session } from './api';
-import type { Trace } from './keys';
+import type { Answer } from './keys';
 import { momentOf, parseRecording, type Moment, type Report } from './recording';
 
 /** What `kv play` has done to its nodes. */
@@ -32,8 +32,8 @@ export class Cluster {
   /** Why the last request for a report has failed. */
   failure = $state('');
   playground = $state.raw<Playground | null>(null);
-  /** The user's last request for a key, and its outcome in a word. */
-  request = $state.raw<{ trace: Trace; told: string; failed: boolean } | null>(null);
+  /** The user's last request for a key. */
+  request = $state.raw<Answer | null>(null);
 
   #now = $state(0);
   #received = $state(0);

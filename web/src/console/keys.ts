@@ -20,20 +20,17 @@ export interface Version {
   expires: boolean;
 }
 
-export interface Hop {
-  kind: 'forward' | 'read' | 'write' | 'sync' | 'confirm';
-  from: string;
-  to: string;
-  start_us: number;
-  duration_us: number | null;
-  refusal: string | null;
-}
-
-export interface Trace {
+/** What has come of a request for one key. */
+export interface Answer {
   node: string;
-  total_us: number;
-  replicas: string[];
-  hops: Hop[];
+  /** The outcome in a word. */
+  told: string;
+  failed: boolean;
+  /** As the browser saw it. */
+  took_us: number;
+  /** In `eventual`, the replicas that confirmed a write, or answered a read. */
+  written: string[];
+  read: string[];
 }
 
 interface Page {
@@ -42,6 +39,8 @@ interface Page {
 }
 
 const PAGE = 50;
+const TOLD = { GET: 'read', PUT: 'saved', DELETE: 'deleted' };
+export type Method = keyof typeof TOLD;
 
 /** The next keys with a prefix. With `isStale`, no quorum is needed. */
 export async function list(keyspace: Keyspace, prefix: string, cursor: string | null, isStale: boolean) {
@@ -61,10 +60,17 @@ export async function list(keyspace: Keyspace, prefix: string, cursor: string | 
 }
 
 /** Every byte is escaped, so that no key can name another path. */
-export function request(method: string, keyspace: Keyspace, key: Bytes, headers: Record<string, string>, body?: Bytes) {
+export function request(method: Method, keyspace: Keyspace, key: Bytes, headers: Record<string, string>, body?: Bytes) {
   const escaped = hexOf(key, '%', '');
   if (/^(%2e){1,2}$/.test(escaped)) throw new Error('a browser cannot name this key; use the command line');
-  return send(`v1/${keyspace}/keys/${escaped}`, { method, headers, ...(body && { body }) });
+  return send(`v1/${keyspace}/keys/${escaped}?receipt=1`, { method, headers, ...(body && { body }) });
+}
+
+export function outcomeOf(method: Method, { status, headers }: Response): Omit<Answer, 'node' | 'took_us'> {
+  const [failed, isRead] = [status >= 400 && status !== 404, method === 'GET'];
+  const told = status === 504 && !isRead ? 'not sure' : failed ? 'refused' : status === 404 ? 'nothing' : TOLD[method];
+  const { acknowledged = [] } = JSON.parse(headers.get('kv-receipt') ?? '{}');
+  return { told, failed, written: isRead ? [] : acknowledged, read: isRead ? acknowledged : [] };
 }
 
 /** The version in the answer to a read. */

@@ -1,5 +1,5 @@
-/** Puts a real cluster on the stage. The only traffic that is drawn is the user's own request. */
-import type { Flight, Picture, Problem, Server } from 'kv-wasm';
+/** Puts a real cluster on the stage, with the user's last request. */
+import type { Picture, Problem, Server } from 'kv-wasm';
 import type { Cluster } from './cluster.svelte';
 import { duration } from './format';
 import type { Moment } from './recording';
@@ -35,14 +35,16 @@ export function badgesOf({ diagnosis }: Moment, member: number): string[] {
 export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playground'> | null): Picture {
   const { topology, diagnosis } = moment;
   const place = (name: string) => topology.members.findIndex((member) => member.name === name);
-  const request = live?.request && place(live.request.trace.node) >= 0 ? live.request : null;
+  const request = live?.request && place(live.request.node) >= 0 ? live.request : null;
+  const places = (names: string[] = []) => names.map(place).filter((it) => it >= 0);
+  const [written, read] = [places(request?.written), places(request?.read)];
   // In a large cluster, these stand in the middle.
-  const starring =
-    request?.trace.replicas.map(place)
-    ?? [
-      ...diagnosis.findings.flatMap(({ members, cause }) => (cause == null ? members : [])),
-      ...(topology.strong[0] ?? []),
-    ].slice(0, 5);
+  const starring = [
+    ...written,
+    ...read,
+    ...diagnosis.findings.flatMap(({ members, cause }) => (cause == null ? members : [])),
+    ...(topology.strong[0] ?? []),
+  ].slice(0, 5);
   const servers = topology.members.map(({ name, zone, leaving }, index): Server => {
     const { presence, leads } = diagnosis.members[index]!;
     const role = leads === 0 ? '' : topology.strong.length === 1 ? 'leader' : `leads ${leads}`;
@@ -61,15 +63,6 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
       timer: undefined,
     };
   });
-  const messages = (request?.trace.hops ?? []).map((hop, index): Flight => ({
-    number: index,
-    from: place(hop.from),
-    to: place(hop.to),
-    word: { text: String(index + 1), tone: hop.duration_us === null || hop.refusal ? 'failed' : 'new' },
-    term: undefined,
-    progress: 500,
-    lost: false,
-  }));
   const cuts = live?.playground?.links.filter(({ fault }) => fault.cut).map(({ between }) => between.map(place));
   const delayed = live?.playground?.links.filter(({ fault }) => fault.delay_ms > 0) ?? [];
   return {
@@ -79,7 +72,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
       ? [
           {
             name: 'you',
-            node: place(request.trace.node),
+            node: place(request.node),
             receipt: [
               {
                 text: request.told,
@@ -89,22 +82,22 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
                 count: undefined,
               },
             ],
-            note: duration(request.trace.total_us),
+            note: duration(request.took_us),
             message: undefined,
             frozen: false,
             cut_off: false,
           },
         ]
       : [],
-    messages: messages.filter(({ from, to }) => from !== to && from >= 0 && to >= 0),
+    messages: [],
     cuts: (cuts ?? diagnosis.cuts).flatMap(([a = 0, b = 0]): Picture['cuts'] => [
       [a, b],
       [b, a],
     ]),
     tuned: delayed.map(({ between: [a = '', b = ''], fault }) => [place(a), place(b), `+${fault.delay_ms} ms`]),
     traffic: [],
-    written: [],
-    read: [],
+    written,
+    read,
     figures: [],
     distances: [],
   };

@@ -18,7 +18,6 @@ use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
-use futures_util::future::Either;
 use kv_core::model::auth::Auth;
 use kv_core::model::error::{Code, RequestError, Unavailable};
 
@@ -264,10 +263,6 @@ pub(crate) async fn authorize<F: Future<Output = Response>>(
     if request.uri().path() == "/v1/ring" && is_from_open_proxy(request.headers()) {
         app.service.note_open_proxy();
     }
-    let next = |request: Request| match request.headers().contains_key(super::names::TRACE) {
-        true => Either::Left(Box::pin(super::trace::serve(app, request, next))),
-        false => Either::Right(next(request)),
-    };
     let Some(Caller::User(user)) = request.extensions().get() else {
         return next(request).await;
     };

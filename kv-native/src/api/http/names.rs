@@ -28,8 +28,6 @@ pub(crate) const NEXT: HeaderName = HeaderName::from_static("kv-next");
 pub(crate) const PROXY: HeaderName = HeaderName::from_static("kv-proxy");
 /// A value of [`PROXY`]. It only takes rights away, so it needs no proof.
 pub(crate) const REMOTE: &str = "remote";
-/// In a request, asks for the times of its hops. The answer has them in the same header.
-pub(crate) const TRACE: HeaderName = HeaderName::from_static("kv-trace");
 
 /// The path of `kv auth reset`. It exists only on connections that are authenticated with the cluster secret.
 pub(crate) const PASSWORD_RESET: &str = "/secret/password";

@@ -22,7 +22,7 @@ use crate::service::causal::dot_text;
 /// Reads a value that is at least as new as the context.
 #[utoipa::path(
     get, path = "/v1/causal/keys/{*key}", operation_id = "causal_get", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
@@ -38,7 +38,7 @@ pub(super) async fn get(call: Call, body: Body) -> Result<Response, Failure> {
 /// Stores a value, ordered after everything in the context.
 #[utoipa::path(
     put, path = "/v1/causal/keys/{*key}", operation_id = "causal_put", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
         WriteErrors,
@@ -55,7 +55,7 @@ pub(super) async fn put(call: Call, body: Body) -> Result<Response, Failure> {
 /// Deletes a key, ordered after everything in the context.
 #[utoipa::path(
     delete, path = "/v1/causal/keys/{*key}", operation_id = "causal_delete", tag = "causal",
-    params(params::Key, params::CausalContext, params::Timeout, params::Receipt, params::Trace),
+    params(params::Key, params::CausalContext, params::Timeout, params::Receipt),
     responses(
         WriteErrors,
         (status = 200, body = CausalWritten, description = "One replica has it on disk",

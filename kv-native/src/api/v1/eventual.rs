@@ -41,7 +41,7 @@ pub(super) fn all() -> Vec<Endpoint<Operation>> {
 /// Reads the value of a key, or all values if concurrent writes left several.
 #[utoipa::path(
     get, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_get", tag = "eventual",
-    params(params::Key, params::ReadQuorum, params::Timeout, params::Receipt, params::Trace),
+    params(params::Key, params::ReadQuorum, params::Timeout, params::Receipt),
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
@@ -70,7 +70,7 @@ async fn get(call: Call) -> Result<Response, Failure> {
     put, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_put", tag = "eventual",
     params(
         params::Key, params::EventualContext, params::Ttl, params::WriteQuorum, params::ReadQuorum,
-        params::Timeout, params::Receipt, params::Trace,
+        params::Timeout, params::Receipt,
         ("siblings_max" = Option<u32>, Query, minimum = 1,
             description = "Refuse the write if it would leave more siblings on its coordinator."),
     ),
@@ -96,7 +96,7 @@ async fn put(call: Call, body: Body) -> Result<Response, Failure> {
     delete, path = "/v1/eventual/keys/{*key}", operation_id = "eventual_delete", tag = "eventual",
     params(
         params::Key, params::EventualContext, params::WriteQuorum, params::ReadQuorum, params::Timeout,
-        params::Receipt, params::Trace,
+        params::Receipt,
     ),
     responses(
         WriteErrors,

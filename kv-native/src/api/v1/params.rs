@@ -25,7 +25,6 @@ groups! {
     Key { Path "key": text(), "1 to 1024 bytes; may contain slashes."; }
     Timeout { Query "timeout_ms": at_least(1), "How long to wait for other nodes."; }
     Receipt { Query "receipt": flag(), "Describe in `KV-Receipt` how the request was carried out."; }
-    Trace { Header "KV-Trace": text(), "With any value: time each hop, and return a `Trace` as JSON in the same header. It needs the role `view`."; }
     Ttl { Query "ttl_ms": at_least(1), "The lifetime of the value; unlimited if omitted."; }
     Scan {
         Query "prefix": text(), "Only keys with this prefix.";

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use super::playground::{Description, Playground};
 use crate::api;
 use crate::api::http::error::Failure;
-use crate::api::http::names::{CONTEXT, TRACE};
+use crate::api::http::names::CONTEXT;
 use crate::api::http::origin_guard::Guarded;
 use crate::api::http::page_files::PageFiles;
 use crate::api::http::{body, console};
@@ -36,8 +36,7 @@ use crate::server::secure::{Reach, Security, SecurityFiles};
 /// Names the node that must get a request.
 const THROUGH: &str = "kv-through";
 /// The headers of requests that the console uses.
-const PASSED_ON: [HeaderName; 6] =
-    [AUTHORIZATION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, CONTEXT, TRACE];
+const PASSED_ON: [HeaderName; 5] = [AUTHORIZATION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, CONTEXT];
 /// The largest body in either direction.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 

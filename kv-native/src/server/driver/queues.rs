@@ -13,8 +13,8 @@ use kv_core::node::NodeView;
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
+use super::Caller;
 use super::links::Connection;
-use super::{Caller, Tap};
 
 /// Events that bypass the bounded queues.
 pub(crate) enum Control {
@@ -40,8 +40,6 @@ pub(crate) enum Control {
     Report(oneshot::Sender<Option<(MemberReport, Layout)>>),
     /// Send this frame to the server of a member.
     Inquiry(NodeId, Bytes),
-    /// Time a request.
-    Tap(Box<Tap>),
     /// Hand over to the other members before a stop, and report when that is done.
     HandOver(oneshot::Sender<()>),
     /// Stop once everything open is done.

@@ -22,7 +22,7 @@ use crate::service::strong::{Read, Written};
     get, path = "/v1/strong/keys/{*key}", operation_id = "strong_get", tag = "strong",
     params(
         params::Key, params::AtRevision, params::Freshness, params::IfMatch, params::IfChanged, params::Timeout,
-        params::Receipt, params::Trace,
+        params::Receipt,
     ),
     responses(
         ReadErrors,
@@ -58,7 +58,7 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
     put, path = "/v1/strong/keys/{*key}", operation_id = "strong_put", tag = "strong",
     params(
         params::Key, params::Ttl, params::Lease, params::IfMatch, params::IfAbsent, params::Session,
-        params::Timeout, params::Receipt, params::Trace,
+        params::Timeout, params::Receipt,
     ),
     request_body(content = Binary, content_type = "application/octet-stream"),
     responses(
@@ -91,7 +91,7 @@ pub(super) async fn put(call: Call, body: Body) -> Result<Response, Failure> {
 /// Deletes a key. An absent key is an error only with `If-Match`.
 #[utoipa::path(
     delete, path = "/v1/strong/keys/{*key}", operation_id = "strong_delete", tag = "strong",
-    params(params::Key, params::IfMatch, params::Session, params::Timeout, params::Receipt, params::Trace),
+    params(params::Key, params::IfMatch, params::Session, params::Timeout, params::Receipt),
     responses(
         WriteErrors,
         (status = 200, body = StrongDeleted, description = "A majority has it on disk", headers(("KV-Receipt"))),
