@@ -1,6 +1,6 @@
-//! The three storage engines behind a common trait.
+//! The two storage engines behind a common trait.
 //!
-//! All of them use the same limits:
+//! Both use the same limits:
 //!
 //! | what | limit |
 //! | --- | --- |
@@ -9,14 +9,12 @@
 //! | blocks | 4 KiB, uncompressed on levels 0 and 1, LZ4 on the others |
 //! | filter | Bloom, 10 bits per key, on every level |
 //!
-//! Everything else has the engine's default value. One default differs: fjall and RocksDB pass every log
-//! record to the operating system immediately, but kv only at a sync or after 64 KiB. With `buffered`, the
-//! other two do the same as kv.
+//! Everything else has the engine's default value. One default differs: fjall passes every log
+//! record to the operating system immediately, but kv only at a sync or after 64 KiB. With `buffered`,
+//! fjall does the same as kv.
 
 mod fjall;
 mod kv;
-#[cfg(feature = "rocksdb")]
-mod rocksdb;
 
 use std::ops::Range;
 use std::path::Path;
@@ -39,7 +37,6 @@ pub(crate) enum Kind {
     /// The engine of this project.
     Kv,
     Fjall,
-    Rocksdb,
 }
 
 /// An open engine. Each method returns when its work is done.
@@ -76,18 +73,11 @@ pub(crate) trait Engine {
 }
 
 impl Kind {
-    /// The engines that this binary was built with.
-    pub(crate) fn all() -> Vec<Self> {
-        let built = |kind: &Self| cfg!(feature = "rocksdb") || *kind != Self::Rocksdb;
-        [Self::Kv, Self::Fjall, Self::Rocksdb].into_iter().filter(built).collect()
-    }
-
     /// The name in tables and on the command line.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Kv => "kv",
             Self::Fjall => "fjall",
-            Self::Rocksdb => "rocksdb",
         }
     }
 
@@ -96,12 +86,6 @@ impl Kind {
         match self {
             Self::Kv => Ok(Box::new(kv::Kv::open(folder)?)),
             Self::Fjall => Ok(Box::new(fjall::Fjall::open(folder, buffered)?)),
-            #[cfg(feature = "rocksdb")]
-            Self::Rocksdb => Ok(Box::new(rocksdb::Rocks::open(folder, buffered)?)),
-            #[cfg(not(feature = "rocksdb"))]
-            Self::Rocksdb => anyhow::bail!(
-                "this program was built without RocksDB; build it with the feature `rocksdb`"
-            ),
         }
     }
 }

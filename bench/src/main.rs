@@ -1,4 +1,4 @@
-//! Compares kv's storage engine with fjall and RocksDB. `cargo xtask bench storage` builds and runs it.
+//! Compares kv's storage engine with fjall. `cargo xtask bench storage` builds and runs it.
 //!
 //! Each round (`rounds.rs`) consists of several phases (`phase.rs`). Every engine (`engine.rs`) runs each
 //! phase with the same entries (`workload.rs`). At the end, a table shows medians and ratios (`table.rs`).
@@ -79,7 +79,7 @@ struct ExtentArgs {
     /// The duration of each phase with synced writes, in seconds.
     #[arg(long, default_value_t = 3.0)]
     sync_seconds: f64,
-    /// Let fjall and RocksDB keep log records in memory until a sync, as kv does.
+    /// Let fjall keep log records in memory until a sync, as kv does.
     #[arg(long)]
     buffered: bool,
 }
@@ -98,7 +98,8 @@ fn main() -> Result<()> {
         return Ok(());
     }
     let all = cli.all;
-    let or_all = |chosen: Vec<Kind>| if chosen.is_empty() { Kind::all() } else { chosen };
+    let or_all =
+        |chosen: Vec<Kind>| if chosen.is_empty() { vec![Kind::Kv, Kind::Fjall] } else { chosen };
     let phases = if all.only.is_empty() { Phase::value_variants().to_vec() } else { all.only };
     let plan = Plan {
         engines: or_all(all.engine),
@@ -114,14 +115,14 @@ fn main() -> Result<()> {
     let results = rounds::run(&plan)?;
     println!(
         "\n{} entries of 16 + 100 bytes, medians of {} rounds. Ratios above 1 mean that kv is better; `!` marks the others.\n\
-         All engines: 64 MiB cache, 64 MiB memtables, Bloom filters with 10 bits per key, LZ4 from level 2 on.\n\
-         Log records without a sync: fjall and RocksDB {}, kv buffers them.\n",
+         Both engines: 64 MiB cache, 64 MiB memtables, Bloom filters with 10 bits per key, LZ4 from level 2 on.\n\
+         Log records without a sync: fjall {}, kv buffers them.\n",
         plan.extent.entries,
         plan.rounds,
         if plan.buffered {
-            "buffer them in memory too"
+            "buffers them in memory too"
         } else {
-            "pass each to the operating system"
+            "passes each to the operating system"
         },
     );
     print!("{}", table::text(&results));

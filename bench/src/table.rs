@@ -1,4 +1,4 @@
-//! The table of results, with the medians over all rounds and the ratios between kv and the other engines.
+//! The table of results, with the medians over all rounds and the ratios between kv and fjall.
 //!
 //! A ratio above 1 always means that kv is better, even if a smaller value is better.
 
@@ -78,30 +78,16 @@ pub(crate) fn text(results: &Results) -> String {
         let rounds = results.engines.get(engine.name())?;
         median(rounds.iter().filter_map(|numbers| numbers.get(name).copied()).collect())
     };
-    let mut text = format!(
-        "{:<40}{:>12}{:>12}{:>12}{:>10}{:>11}{:>11}\n",
-        "", "kv", "fjall", "rocksdb", "kv/fjall", "kv/rocksdb", "kv/better"
-    );
+    let mut text = format!("{:<40}{:>12}{:>12}{:>10}\n", "", "kv", "fjall", "kv/fjall");
     for row in &ROWS {
-        let [kv, fjall, rocks] =
-            [Kind::Kv, Kind::Fjall, Kind::Rocksdb].map(|kind| median(kind, row.name));
-        if [kv, fjall, rocks].iter().all(Option::is_none) {
+        let [kv, fjall] = [Kind::Kv, Kind::Fjall].map(|kind| median(kind, row.name));
+        if kv.or(fjall).is_none() {
             continue;
         }
-        let _ = write!(
-            text,
-            "{:<40}{:>12}{:>12}{:>12}",
-            row.what,
-            number(kv),
-            number(fjall),
-            number(rocks)
-        );
+        let _ = write!(text, "{:<40}{:>12}{:>12}", row.what, number(kv), number(fjall));
         if let (Some(kv), true) = (kv, row.better != Neither) {
             let ratio = |other: f64| if row.better == More { kv / other } else { other / kv };
-            let ratios = [fjall, rocks].map(|other| other.map(ratio));
-            let worst = ratios.iter().flatten().copied().reduce(f64::min);
-            let [a, b, c] = [ratios[0], ratios[1], worst].map(marked);
-            let _ = write!(text, "{a:>10}{b:>11}{c:>11}");
+            let _ = write!(text, "{:>10}", marked(fjall.map(ratio)));
         }
         text.push('\n');
     }

@@ -23,10 +23,8 @@ pub(crate) enum Bench {
     Backup(Passed),
     /// One node with this many gigabytes, far beyond its memory.
     Capacity(Passed),
-    /// The causal keyspace compared with the other two, on three nodes, and the size of its contexts.
+    /// The causal keyspace, on three nodes.
     Causal(Passed),
-    /// The cost of viewers of the console, and of the recorder.
-    Console(Passed),
     /// Messages, syncs, bytes and allocations per operation in the simulator, compared with bench/counts.md.
     Counts {
         /// Write the results to that file.
@@ -43,20 +41,15 @@ pub(crate) enum Bench {
     Proxy(Passed),
     /// The Raft implementation compared with raft-rs, both in memory.
     Raft,
-    /// Anti-entropy with a million keys.
-    Repair(Passed),
     /// How costs grow from 1 to 100 nodes and up to 10 million keys: the tables of docs/scaling.md.
     Scaling(Passed),
     /// A search in the simulator, compared with another build of kv.
     Search(Passed),
-    /// The cost of a cluster secret and TLS.
-    Secure(Passed),
     /// The simulator's events per second, natively and in WebAssembly, and the speed of the checkers.
     Sim,
-    /// The strong keyspace compared with etcd, with three nodes each on this machine, and the cost of idle
-    /// watchers.
+    /// The strong keyspace compared with etcd, with three nodes each on this machine.
     Strong(Passed),
-    /// The storage engine compared with fjall and RocksDB.
+    /// The storage engine compared with fjall.
     Storage(Passed),
 }
 
@@ -66,7 +59,6 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Backup(it) => clusters("backup", &it.options),
         Bench::Capacity(it) => clusters("capacity", &it.options),
         Bench::Causal(it) => clusters("causal", &it.options),
-        Bench::Console(it) => clusters("console", &it.options),
         Bench::Counts { update } => counts(update),
         Bench::Eventual(it) => clusters("eventual", &it.options),
         Bench::Overload(it) => clusters("overload", &it.options),
@@ -75,10 +67,8 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         }
         Bench::Proxy(it) => clusters("proxy", &it.options),
         Bench::Raft => raft(),
-        Bench::Repair(it) => clusters("repair", &it.options),
         Bench::Scaling(it) => scaling(&it.options),
         Bench::Search(it) => clusters("search", &it.options),
-        Bench::Secure(it) => clusters("secure", &it.options),
         Bench::Sim => simulator(),
         Bench::Strong(it) => clusters("strong", &it.options),
         Bench::Storage(it) => storage(&it.options),
@@ -178,7 +168,6 @@ fn install_peer(name: &str, options: &[String]) -> Option<String> {
 
 fn storage(options: &[String]) -> Result<()> {
     setup::check_node()?;
-    setup::ensure_clang()?;
     let module = memory_module()?;
     let target = workspace::target_folder()?.join("bench");
     let bench = |command: &str| {
@@ -187,9 +176,9 @@ fn storage(options: &[String]) -> Result<()> {
         cargo.env("CARGO_TARGET_DIR", &target);
         cargo
     };
-    let why = "the first time, compiling RocksDB takes several minutes";
+    let why = "it contains both engines";
     shell::step("build the benchmark", why, || shell::run(&mut bench("build")))?;
-    shell::step("measure the storage engines", "kv, fjall and RocksDB take turns", || {
+    shell::step("measure the storage engines", "kv and fjall take turns", || {
         let folder = target.join("storage");
         shell::run(
             bench("run")

@@ -11,7 +11,6 @@
 //! | Prometheus | `test --full` | tests the metrics, the alerts and the dashboard | Debian |
 //! | Python packages | `test --full` | test the APIs with independent clients | PyPI |
 //! | cargo-fuzz | `soak` | runs the fuzz targets | crates.io |
-//! | libclang, a C++ compiler | `bench storage` | build RocksDB | Debian |
 //!
 //! `tests/compat/tools.py` installs the programs for `cargo xtask compat` in the same way.
 //!
@@ -21,7 +20,6 @@
 mod apt;
 pub(crate) mod browser;
 mod cache;
-mod clang;
 mod node;
 mod prometheus;
 mod python;
@@ -33,7 +31,6 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-pub(crate) use clang::ensure as ensure_clang;
 pub(crate) use node::{check as check_node, install as install_packages};
 pub(crate) use prometheus::ensure as ensure_prometheus;
 pub(crate) use python::ensure as ensure_python;

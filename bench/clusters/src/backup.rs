@@ -14,7 +14,7 @@ use crate::capacity::{connect, with_retries};
 use crate::load::{self, Data, Load, Operation, key};
 use crate::measure::peak_mib;
 use crate::rounds::{self, Side};
-use crate::servers::{Cluster, Protection, System};
+use crate::servers::{Cluster, System};
 
 /// The values are random, so they cannot be compressed.
 pub(crate) const DATA: Data = Data { keys: 1 << 18, value_bytes: 4_096 };
@@ -44,7 +44,7 @@ pub(crate) async fn run(options: &Options) -> Result<()> {
 
 async fn measure(system: System, options: &Options) -> Result<Costs> {
     let name = system.name();
-    let side = rounds::start(system, Protection::None, options).await?;
+    let side = rounds::start(system, options).await?;
     let saved = side.cluster.path("backup");
     let backup = timed(save(&side, &saved, options))?;
     println!("{name}: backup in {backup:.1?}");

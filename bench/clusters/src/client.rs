@@ -7,11 +7,10 @@ pub(crate) mod http;
 mod redis;
 
 use anyhow::Result;
-use tokio_rustls::TlsConnector;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::load::keys_from;
-use crate::servers::{CERTIFICATE, NODES, System};
+use crate::servers::{NODES, System};
 use crate::{Keyspace, Via};
 
 /// The usual size of a value.
@@ -21,7 +20,7 @@ pub(crate) const VALUE_BYTES: usize = 256;
 pub(crate) enum Connector {
     Etcd(Vec<Channel>),
     Grpc(Vec<Channel>),
-    Http(Keyspace, Vec<String>, Option<TlsConnector>),
+    Http(Keyspace, Vec<String>),
     /// The addresses of proxies or nodes, and how many keys each request has.
     Pairs(Vec<String>, usize),
     /// The address of the primary.
@@ -52,18 +51,11 @@ impl Connector {
         via: Via,
         addresses: &[String],
     ) -> Result<Self> {
-        use System::{Baseline, Floor, Kv, NineNodes};
+        use System::{Baseline, Kv, NineNodes};
         match (system, via) {
-            (Kv | Baseline | NineNodes | Floor, Via::Http) => {
-                Ok(Self::Http(keyspace, addresses.to_vec(), None))
-            }
-            (Kv | Baseline | NineNodes | Floor, Via::Https) => {
-                Ok(Self::Http(keyspace, addresses.to_vec(), Some(http::trusting(CERTIFICATE)?)))
-            }
-            (Kv | Baseline | NineNodes | Floor, Via::Grpc) => {
-                Ok(Self::Grpc(channels(addresses).await?))
-            }
-            (Kv | Baseline | NineNodes | Floor, Via::Etcd) | (System::Etcd, _) => {
+            (Kv | Baseline | NineNodes, Via::Http) => Ok(Self::Http(keyspace, addresses.to_vec())),
+            (Kv | Baseline | NineNodes, Via::Grpc) => Ok(Self::Grpc(channels(addresses).await?)),
+            (Kv | Baseline | NineNodes, Via::Etcd) | (System::Etcd, _) => {
                 Ok(Self::Etcd(channels(addresses).await?))
             }
             (System::Redis, _) => {
@@ -81,7 +73,7 @@ impl Connector {
         let mut all = Vec::with_capacity(count);
         let size = match self {
             Self::Etcd(channels) | Self::Grpc(channels) => channels.len(),
-            Self::Http(_, addresses, _) => addresses.len(),
+            Self::Http(_, addresses) => addresses.len(),
             Self::Pairs(..) | Self::Redis(_) => NODES,
         };
         for number in 0..count {
@@ -99,12 +91,12 @@ impl Connector {
         Ok(match self {
             Self::Etcd(channels) => Client::Etcd(etcd::Client::new(channels[node].clone())),
             Self::Grpc(channels) => Client::Grpc(grpc::Client::new(channels[node].clone())),
-            Self::Http(keyspace, addresses, tls) => {
+            Self::Http(keyspace, addresses) => {
                 let address = &addresses[node];
-                Client::Http(http::Client::connect(*keyspace, address, tls.as_ref()).await?)
+                Client::Http(http::Client::connect(*keyspace, address).await?)
             }
             Self::Pairs(addresses, keys) => {
-                let client = http::Client::connect(Keyspace::Eventual, &addresses[node], None);
+                let client = http::Client::connect(Keyspace::Eventual, &addresses[node]);
                 Client::Pairs(client.await?, *keys)
             }
             Self::Redis(primary) => Client::Redis(redis::Client::connect(primary).await?),

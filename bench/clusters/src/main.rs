@@ -16,15 +16,13 @@
 //! benchmark checks how many syncs per second the disk can do. If this rate changes by more than a factor of
 //! two, the comparison does not count.
 //!
-//! kv and etcd use the same election timeout. The cost of idle watchers is measured only for kv's strong
-//! keyspace, compared with kv without watchers.
+//! kv and etcd use the same election timeout.
 //!
 //! | file | purpose |
 //! | --- | --- |
 //! | `options.rs` | lists the benchmarks, each of which has a file of its name |
 //! | `servers.rs` | starts and stops the nodes |
 //! | `client.rs` | clients for etcd over gRPC, for Redis, and for kv over HTTP or gRPC |
-//! | `floor.rs` | a server that only answers |
 //! | `load.rs` | runs many clients and measures them |
 //! | `fixed_rate.rs` | runs clients on a schedule |
 //! | `mixes.rs` | chooses keys as YCSB does |
@@ -32,7 +30,6 @@
 //! | `slow_reads.rs` | delays the reads of files |
 //! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
-//! | `watchers.rs` | measures the cost of a thousand idle watchers |
 //! | `table.rs` | shows medians and ratios, and compares them with goals |
 //!
 //! Clients and servers share the processors. All clients run in one thread. Their processor time is shown,
@@ -40,12 +37,9 @@
 
 mod backup;
 mod capacity;
-mod causal;
 mod client;
-mod console;
 mod delay;
 mod fixed_rate;
-mod floor;
 mod latency;
 mod load;
 mod measure;
@@ -54,15 +48,12 @@ mod options;
 mod overload;
 mod plot;
 mod proxy;
-mod repair;
 mod rounds;
 mod scaling;
 mod search;
-mod secure;
 mod servers;
 mod slow_reads;
 mod table;
-mod watchers;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -71,14 +62,9 @@ use anyhow::{Context, Result};
 
 use load::Operation;
 use options::{Benchmark, Comparison, Keyspace, Options, Plan, Via};
-use servers::System;
 
 fn main() -> ExitCode {
-    let result = match floor::address() {
-        Some(address) => floor::serve(&address),
-        None => run(&Options::from_command_line()),
-    };
-    match result {
+    match run(&Options::from_command_line()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -111,18 +97,12 @@ fn run(options: &Options) -> Result<()> {
 async fn measure(plan: &Plan, options: &Options) -> Result<()> {
     match &options.benchmark {
         Benchmark::Eventual(how) | Benchmark::Strong(how) => compare(how, plan, options).await?,
-        Benchmark::Causal { slow_reads: true } => {
-            compare(&options.comparison(), plan, options).await?;
-        }
-        Benchmark::Causal { .. } => print!("{}", causal::run(plan, options).await?),
+        Benchmark::Causal { .. } => compare(&options.comparison(), plan, options).await?,
         Benchmark::Search => search::run(plan, options)?,
-        Benchmark::Secure => print!("{}", secure::run(plan, options).await?),
         Benchmark::Proxy => print!("{}", proxy::run(plan, options).await?),
         Benchmark::Overload { target, bytes } => overload::run(target, *bytes, options).await?,
         Benchmark::Capacity { gigabytes } => capacity::run(*gigabytes, options).await?,
         Benchmark::Backup => backup::run(options).await?,
-        Benchmark::Console => console::run(options).await?,
-        Benchmark::Repair => print!("{}", repair::run(options).await?),
         Benchmark::Scaling { nodes, keys } => scaling::run(nodes, keys, options).await?,
     }
     Ok(())
@@ -144,12 +124,6 @@ async fn compare(how: &Comparison, plan: &Plan, options: &Options) -> Result<()>
         print!("{}", table::goals_with_slow_reads(&results));
     } else if options.is_usual() {
         print!("{}", table::goals(options.keyspace, &results));
-        if options.keyspace == Keyspace::Strong
-            && options.operation.is_none()
-            && plan.systems.contains(&System::Kv)
-        {
-            print!("{}", watchers::run(plan, options).await?);
-        }
     }
     Ok(())
 }

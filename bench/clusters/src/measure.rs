@@ -76,3 +76,8 @@ pub(crate) fn syncs_per_second(folder: &Path, time: Duration) -> Result<f64> {
     fs::remove_file(&path)?;
     Ok(rate)
 }
+
+pub(crate) fn median(mut numbers: Vec<f64>) -> f64 {
+    numbers.sort_by(f64::total_cmp);
+    numbers.get(numbers.len() / 2).copied().unwrap_or(f64::NAN)
+}

@@ -8,7 +8,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 
 use crate::load::{Data, Operation};
 use crate::servers::System;
-use crate::{backup, console, mixes, overload, slow_reads};
+use crate::{backup, mixes, overload, slow_reads};
 
 /// A keyspace of kv.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -17,18 +17,15 @@ pub(crate) enum Keyspace {
     Eventual,
     /// Compared with etcd.
     Strong,
-    /// Compared with the other two keyspaces.
+    /// No other system has it.
     Causal,
-    /// `eventual` with quorums of one.
-    #[value(skip)]
-    EventualOfOne,
 }
 
 impl Keyspace {
     /// The name in kv's API.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::Eventual | Self::EventualOfOne => "eventual",
+            Self::Eventual => "eventual",
             Self::Causal => "causal",
             Self::Strong => "strong",
         }
@@ -40,9 +37,6 @@ impl Keyspace {
 pub(crate) enum Via {
     /// HTTP, with one connection for each client.
     Http,
-    /// HTTP with TLS, which requires nodes with a certificate.
-    #[value(skip)]
-    Https,
     /// gRPC, with one connection to each node that all clients share, as for etcd.
     Grpc,
     /// The API of etcd, with the very same client.
@@ -69,9 +63,6 @@ pub(crate) struct Options {
     /// Also measure this other build of kv
     #[arg(long, global = true, value_name = "PATH")]
     pub(crate) baseline: Option<PathBuf>,
-    /// Also measure servers that only answer: the most that these clients can reach
-    #[arg(long, global = true)]
-    pub(crate) floor: bool,
     /// Folder for the data of the nodes
     #[arg(long, global = true, default_value = "target/bench/clusters")]
     pub(crate) folder: PathBuf,
@@ -107,16 +98,14 @@ pub(crate) enum Benchmark {
     Eventual(Comparison),
     /// The strong keyspace, compared with etcd (10 minutes)
     Strong(Comparison),
-    /// The causal keyspace, compared with the other two (6 minutes)
+    /// The causal keyspace alone, or beside --baseline
     Causal {
-        /// Measure only causal, as with this option of the other two
+        /// Add 5 ms to each read of a file, as for the other keyspaces
         #[arg(long)]
         slow_reads: bool,
     },
     /// A search in the simulator, compared with --baseline
     Search,
-    /// The cost of a cluster secret and TLS for the strong keyspace
-    Secure,
     /// The proxy, in front of the eventual keyspace (10 minutes)
     Proxy,
     /// Overload of all keyspaces, the proxy and etcd (17 minutes)
@@ -132,10 +121,6 @@ pub(crate) enum Benchmark {
     Capacity { gigabytes: u64 },
     /// Backup, restore and recovery, with 1 GiB in the strong keyspace
     Backup,
-    /// What ten viewers of the console and the recorder cost; needs Valgrind
-    Console,
-    /// Anti-entropy, with a million keys in the eventual keyspace
-    Repair,
     /// How costs grow
     Scaling {
         /// Measure clusters with these numbers of nodes
@@ -183,10 +168,9 @@ impl Options {
     pub(crate) fn from_command_line() -> Self {
         let options = Self::parse();
         let keyspace = match options.benchmark {
-            Benchmark::Eventual(_)
-            | Benchmark::Proxy
-            | Benchmark::Repair
-            | Benchmark::Scaling { .. } => Keyspace::Eventual,
+            Benchmark::Eventual(_) | Benchmark::Proxy | Benchmark::Scaling { .. } => {
+                Keyspace::Eventual
+            }
             Benchmark::Causal { .. } => Keyspace::Causal,
             _ => Keyspace::Strong,
         };
@@ -204,7 +188,7 @@ impl Options {
     /// The program of a system's nodes.
     pub(crate) fn program(&self, system: System) -> &Path {
         match system {
-            System::Kv | System::NineNodes | System::Floor => &self.kv,
+            System::Kv | System::NineNodes => &self.kv,
             System::Baseline => self.baseline.as_ref().unwrap_or(&self.kv),
             System::Etcd => &self.etcd,
             System::Redis => &self.redis,
@@ -214,14 +198,13 @@ impl Options {
     /// How clients connect to kv. Only the strong keyspace has a choice.
     pub(crate) fn via(&self) -> Via {
         let is_compared = self.keyspace == Keyspace::Strong
-            && !matches!(self.benchmark, Benchmark::Secure | Benchmark::Overload { .. });
+            && !matches!(self.benchmark, Benchmark::Overload { .. });
         self.via.unwrap_or(if is_compared { Via::Etcd } else { Via::Http })
     }
 
     /// What the clusters are filled with. Over a long distance, the usual data would take minutes.
     pub(crate) fn data(&self) -> Data {
         match self.benchmark {
-            Benchmark::Console => console::DATA,
             Benchmark::Backup => backup::DATA,
             _ if self.comparison().slow_reads => slow_reads::DATA,
             _ if self.comparison().mixes => mixes::DATA,
@@ -242,9 +225,7 @@ impl Options {
                 vec![System::Kv, System::Etcd, System::Redis],
                 vec![Operation::Put, Operation::PutNew, Operation::Read],
             ),
-            Keyspace::Causal | Keyspace::EventualOfOne => {
-                (vec![System::Kv], vec![Operation::Put, Operation::Read])
-            }
+            Keyspace::Causal => (vec![System::Kv], vec![Operation::Put, Operation::Read]),
             Keyspace::Strong if self.via() == Via::Etcd => (
                 vec![System::Kv, System::Etcd],
                 vec![Operation::Put, Operation::Update, Operation::Read],
@@ -267,7 +248,6 @@ impl Options {
         systems.extend(self.baseline.as_ref().map(|_| System::Baseline));
         systems.extend(self.comparison().nine_nodes.then_some(System::NineNodes));
         systems.retain(|system| self.is_installed(*system));
-        systems.extend(self.floor.then_some(System::Floor));
         let (clients, rounds, seconds) =
             if self.quick { (vec![1, 64], 3, 1.0) } else { (vec![1, 16, 64, 256], 7, 4.0) };
         let clients = if has_slow_reads { vec![64, 512] } else { clients };

@@ -149,7 +149,7 @@ async fn terms(target: Target, cluster: &Cluster, clients: &Clients) -> Result<u
     if target == Target::Etcd {
         return Ok(clients.etcd_term());
     }
-    let mut client = http::Client::connect(Keyspace::Strong, &cluster.addresses[0], None).await?;
+    let mut client = http::Client::connect(Keyspace::Strong, &cluster.addresses[0]).await?;
     let metrics = client.text_of("/metrics").await?;
     let terms = metrics.lines().filter(|line| line.starts_with("kv_raft_term{"));
     terms.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?)).sum()

@@ -73,6 +73,5 @@ fn colour(system: System) -> RGBColor {
         System::Etcd => RGBColor(230, 159, 0),
         System::Redis => RGBColor(204, 121, 167),
         System::Baseline | System::NineNodes => RGBColor(86, 180, 233),
-        System::Floor => RGBColor(0, 158, 115),
     }
 }

@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 
 use crate::client::Connector;
 use crate::load::{self, Data, Load, Operation};
+use crate::measure::median;
 use crate::rounds;
-use crate::servers::{Cluster, NODES, Protection, System};
-use crate::watchers::median;
+use crate::servers::{Cluster, NODES, System};
 use crate::{Options, Plan};
 
 /// The number of clients that send single keys.
@@ -37,23 +37,13 @@ type Results = BTreeMap<Operation, [Vec<f64>; 3]>;
 
 /// Runs the measurements, and returns the results as text.
 pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
-    let cluster = rounds::start(System::Kv, Protection::None, options).await?.cluster;
+    let cluster = rounds::start(System::Kv, options).await?.cluster;
     let replicated = text(in_front_of(cluster, plan, options).await?);
     let nodes = Cluster::start_standalone(&options.kv, &options.folder)?;
     let standalone = text(in_front_of(nodes, plan, options).await?);
-    let floor = if options.floor { floor(plan, options).await? } else { String::new() };
     Ok(format!(
-        "A cluster with three replicas:\n{replicated}\nThree standalone nodes:\n{standalone}{floor}"
+        "A cluster with three replicas:\n{replicated}\nThree standalone nodes:\n{standalone}"
     ))
-}
-
-/// Writes long lists to servers that only answer.
-async fn floor(plan: &Plan, options: &Options) -> Result<String> {
-    let servers = rounds::start(System::Floor, Protection::None, options).await?.cluster;
-    let (lists, processes) =
-        (Connector::Pairs(servers.addresses.clone(), LIST), servers.processes());
-    let run = load::run(&lists, &processes, Operation::Put, LIST_CLIENTS, plan.time, 0).await?;
-    Ok(format!("\nThe floor:\nPut processor time per list: {:.0} µs\n", run.server_processor))
 }
 
 async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Result<Results> {

@@ -11,7 +11,7 @@ use anyhow::{Context, Result};
 use crate::client::{Connector, http};
 use crate::load::{self, Data, Load, Numbers, Operation};
 use crate::measure::syncs_per_second;
-use crate::servers::{Cluster, NODES, Protection, System};
+use crate::servers::{Cluster, NODES, System};
 use crate::slow_reads::SlowReads;
 use crate::{Keyspace, Options, Plan, Via};
 
@@ -91,7 +91,7 @@ impl Side {
     async fn counters(&self) -> Result<[Option<f64>; 2]> {
         let mut pages = Vec::new();
         for address in self.cluster.addresses.iter().filter(|_| self.system.is_kv()) {
-            let mut client = http::Client::connect(Keyspace::Eventual, address, None).await?;
+            let mut client = http::Client::connect(Keyspace::Eventual, address).await?;
             pages.push(client.text_of("/metrics").await?);
         }
         let sum = |pages: &[String], name: &str| {
@@ -120,7 +120,7 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<Results> {
             && options.is_usual()
             && plan.operations.contains(&Operation::Read)
         {
-            for side in sides.iter().filter(|side| side.system != System::Floor) {
+            for side in &sides {
                 results.listings.entry(side.system).or_default().push(list(side).await?);
             }
         }
@@ -144,22 +144,18 @@ async fn list(side: &Side) -> Result<f64> {
 pub(crate) async fn start_all(plan: &Plan, options: &Options) -> Result<Vec<Side>> {
     let mut sides = Vec::new();
     for &system in &plan.systems {
-        sides.push(start(system, Protection::None, options).await?);
+        sides.push(start(system, options).await?);
     }
     Ok(sides)
 }
 
 /// Starts a cluster and writes every key once.
-pub(crate) async fn start(
-    system: System,
-    protection: Protection,
-    options: &Options,
-) -> Result<Side> {
-    let mut cluster = Cluster::start(system, protection, options)?;
+pub(crate) async fn start(system: System, options: &Options) -> Result<Side> {
+    let mut cluster = Cluster::start(system, options)?;
     let started = Instant::now();
     let connector = loop {
         cluster.check().with_context(|| format!("{} cannot start", system.name()))?;
-        match reach(system, protection, options, &cluster).await {
+        match reach(system, options, &cluster).await {
             Ok(connector) => break connector,
             Err(error) if started.elapsed() > START_WAIT => {
                 return Err(error.context(format!("{} does not respond", system.name())));
@@ -175,14 +171,9 @@ pub(crate) async fn start(
 }
 
 /// Connects to a cluster, and checks that every node accepts a write.
-async fn reach(
-    system: System,
-    protection: Protection,
-    options: &Options,
-    cluster: &Cluster,
-) -> Result<Connector> {
-    let via = if protection == Protection::Tls { Via::Https } else { options.via() };
-    let connector = Connector::new(system, options.keyspace, via, &cluster.addresses).await?;
+async fn reach(system: System, options: &Options, cluster: &Cluster) -> Result<Connector> {
+    let connector =
+        Connector::new(system, options.keyspace, options.via(), &cluster.addresses).await?;
     for client in &mut connector.clients(cluster.addresses.len()).await? {
         client.put("ready", b"yes", false).await?;
     }
@@ -199,11 +190,7 @@ async fn compare(
 ) -> Result<()> {
     let (operation, count) = row;
     let mut comparison = Comparison { systems: BTreeMap::new(), syncs: Vec::new() };
-    let is_able = |system| match system {
-        System::Redis => operation != Operation::MixE,
-        System::Floor => matches!(operation, Operation::Put | Operation::PutNew | Operation::Read),
-        System::Kv | System::Etcd | System::Baseline | System::NineNodes => true,
-    };
+    let is_able = |system| system != System::Redis || operation != Operation::MixE;
     for side in sides.iter_mut().filter(|side| is_able(side.system)) {
         let syncs = syncs_per_second(&options.folder, SYNC_TIME)?;
         let seed = (round * 1_000 + count) as u64;

@@ -5,9 +5,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::measure::median;
 use crate::measure::processor_micros;
 use crate::table::Limit;
-use crate::watchers::median;
 use crate::{Options, Plan};
 
 /// Each round has its own. Two builds may do different things with one seed, so only many seeds say anything.

@@ -12,7 +12,7 @@ use clap::ValueEnum;
 use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
 use crate::slow_reads::SlowReads;
-use crate::{Benchmark, Options, backup, delay, floor};
+use crate::{Benchmark, Options, backup, delay};
 
 /// The usual number of nodes of a cluster.
 pub(crate) const NODES: usize = 3;
@@ -34,8 +34,6 @@ pub(crate) enum System {
     Baseline,
     /// This project, with three times as many nodes.
     NineNodes,
-    /// Servers that only answer, and store nothing.
-    Floor,
 }
 
 impl System {
@@ -47,7 +45,6 @@ impl System {
             Self::Redis => "Redis",
             Self::Baseline => "baseline",
             Self::NineNodes => "9 nodes",
-            Self::Floor => "floor",
         }
     }
 
@@ -59,33 +56,6 @@ impl System {
         matches!(self, Self::Kv | Self::Baseline | Self::NineNodes)
     }
 }
-
-/// The protection of a kv cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Protection {
-    /// No protection.
-    None,
-    /// A cluster secret, which enables TLS between nodes.
-    Secret,
-    /// A cluster secret, and TLS for clients.
-    Tls,
-}
-
-impl Protection {
-    /// The name in the output.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::None => "without protection",
-            Self::Secret => "with a secret",
-            Self::Tls => "with a secret and TLS",
-        }
-    }
-}
-
-/// The certificate of the nodes.
-pub(crate) const CERTIFICATE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/certificates/node.pem");
-const KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/certificates/node.key");
 
 /// The nodes of a cluster.
 pub(crate) struct Cluster {
@@ -102,9 +72,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts a cluster with empty data folders.
-    pub(crate) fn start(system: System, protection: Protection, options: &Options) -> Result<Self> {
-        let mut cluster =
-            Self::prepare(options.folder.join(format!("{} {}", system.name(), protection.name())))?;
+    pub(crate) fn start(system: System, options: &Options) -> Result<Self> {
+        let mut cluster = Self::prepare(options.folder.join(system.name()))?;
         let how = options.comparison();
         let has_budget =
             how.mixes || how.slow_reads || matches!(options.benchmark, Benchmark::Backup);
@@ -113,10 +82,10 @@ impl Cluster {
             how.slow_reads.then(|| SlowReads::build(&cluster.folder)).transpose()?;
         cluster.budget = has_budget.then_some(options.memory);
         cluster.round_trip = how.round_trip.map(Duration::from_millis);
-        cluster.launch(system, protection, options.program(system))
+        cluster.launch(system, options.program(system))
     }
 
-    /// Starts a cluster without protection. Each of kv's processes has a memory budget of this many MiB.
+    /// Starts a cluster. Each of kv's processes has a memory budget of this many MiB.
     pub(crate) fn start_within(
         budget: u32,
         system: System,
@@ -125,19 +94,14 @@ impl Cluster {
     ) -> Result<Self> {
         let mut cluster = Self::prepare(folder.join(system.name()))?;
         cluster.budget = Some(budget);
-        cluster.launch(system, Protection::None, program)
+        cluster.launch(system, program)
     }
 
-    fn launch(self, system: System, protection: Protection, program: &Path) -> Result<Self> {
+    fn launch(self, system: System, program: &Path) -> Result<Self> {
         let commands = match system {
-            System::Kv | System::Baseline | System::NineNodes => self.kv(program, protection)?,
+            System::Kv | System::Baseline | System::NineNodes => self.kv(program)?,
             System::Etcd => self.etcd(program)?,
             System::Redis => self.redis(program)?,
-            System::Floor => self
-                .addresses
-                .iter()
-                .map(|address| floor::command(address))
-                .collect::<Result<_>>()?,
         };
         self.run(commands)
     }
@@ -160,7 +124,7 @@ impl Cluster {
         let mut node = Self::prepare(folder.join("single"))?;
         node.addresses.truncate(1);
         node.budget = Some(budget);
-        node.launch(System::Kv, Protection::None, program)
+        node.launch(System::Kv, program)
     }
 
     /// Starts one node from a backup of kv or a snapshot of etcd.
@@ -174,7 +138,7 @@ impl Cluster {
             backup::timed(unpack)?;
             node.etcd(&options.etcd)?
         } else {
-            let mut commands = node.kv(&options.kv, Protection::None)?;
+            let mut commands = node.kv(&options.kv)?;
             commands[0].arg("--restore").arg(backup);
             commands
         };
@@ -184,18 +148,7 @@ impl Cluster {
     /// Kills the nodes of kv, and starts them again with their data.
     pub(crate) fn restart(mut self, program: &Path) -> Result<Self> {
         self.stop();
-        self.launch(System::Kv, Protection::None, program)
-    }
-
-    /// Kills kv's nodes, and starts each again as the arguments of another command.
-    pub(crate) fn restart_under(&mut self, wrapper: &Command, program: &Path) -> Result<()> {
-        self.stop();
-        for node in self.kv(program, Protection::None)? {
-            let mut command = Command::new(wrapper.get_program());
-            command.args(wrapper.get_args()).arg(program).args(node.get_args());
-            self.spawn(&command)?;
-        }
-        Ok(())
+        self.launch(System::Kv, program)
     }
 
     /// Kills the nodes, and keeps their data.
@@ -251,12 +204,7 @@ impl Cluster {
         addresses.iter().map(|address| delay::relay(address, round_trip)).collect()
     }
 
-    fn kv(&self, program: &Path, protection: Protection) -> Result<Vec<Command>> {
-        let secret = self.folder.join("secret");
-        if protection != Protection::None {
-            let made = Command::new(program).arg("secret").arg(&secret).output()?;
-            anyhow::ensure!(made.status.success(), "`kv secret` failed");
-        }
+    fn kv(&self, program: &Path) -> Result<Vec<Command>> {
         let list = cluster_list(&self.as_dialled(&self.addresses)?);
         let node = |number: usize| {
             let mut command = Command::new(program);
@@ -264,12 +212,6 @@ impl Cluster {
             command.args(["--cluster", &list, "--listen", &self.addresses[number - 1]]);
             command.args(self.budget.map(|mib| format!("--memory={mib}")));
             command.arg("--data").arg(self.folder.join(number.to_string()));
-            if protection != Protection::None {
-                command.arg("--secret-file").arg(&secret);
-            }
-            if protection == Protection::Tls {
-                command.args(["--tls-cert", CERTIFICATE, "--tls-key", KEY]);
-            }
             command
         };
         Ok((1..=self.addresses.len()).map(node).collect())

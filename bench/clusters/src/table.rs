@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use crate::load::{Numbers, Operation};
 use crate::rounds::{Results, Row};
 use crate::servers::System;
-use crate::{Keyspace, Plan, watchers};
+use crate::{Keyspace, Plan, measure};
 
 type Pick = fn(&Numbers) -> Option<f64>;
 
@@ -39,7 +39,7 @@ pub(crate) enum Limit {
 
 use Limit::{AtLeast, AtMost};
 
-const STRONG: [Goal; 10] = [
+const STRONG: [Goal; 9] = [
     rate("puts, 64 clients", System::Etcd, (Operation::Put, 64), 3.0),
     rate("updates, 64 clients", System::Etcd, (Operation::Update, 64), 2.0),
     rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 2.7),
@@ -48,23 +48,13 @@ const STRONG: [Goal; 10] = [
     cost("p99 of reads, 64 clients", (Operation::Read, 64), |it| Some(it.p99), 0.6),
     cost("processor time per put", (Operation::Put, 64), |it| Some(it.server_processor), 0.33),
     cost("processor time per read", (Operation::Read, 64), |it| Some(it.server_processor), 0.33),
-    SERIAL_TIME,
     LATENCY,
 ];
 
-const EVENTUAL: [Goal; 7] = [
+const EVENTUAL: [Goal; 5] = [
     rate("overwrites, 64 clients", System::Redis, (Operation::Put, 64), 1.0),
     rate("new keys, 64 clients", System::Redis, (Operation::PutNew, 64), 1.1),
     rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 3.0),
-    Goal {
-        peer: System::Baseline,
-        ..cost(
-            "processor time per overwrite",
-            (Operation::Put, 64),
-            |it| Some(it.server_processor),
-            0.75,
-        )
-    },
     // Nine nodes may cost 1.35 times as much as three.
     Goal {
         name: "processor time per overwrite",
@@ -73,15 +63,9 @@ const EVENTUAL: [Goal; 7] = [
         pick: |it| Some(it.server_processor),
         limit: AtLeast(0.74),
     },
-    SERIAL_TIME,
     LATENCY,
 ];
 
-/// The goals against a baseline assume release 0.2.0, with `bench/serial-time-0.2.0.patch`.
-const SERIAL_TIME: Goal = Goal {
-    peer: System::Baseline,
-    ..cost("serial time per put", (Operation::Put, 64), |it| it.serial, 0.65)
-};
 const LATENCY: Goal = Goal {
     peer: System::Baseline,
     ..cost("p50 of puts, 1 client", (Operation::Put, 1), |it| Some(it.p50), 1.1)
@@ -146,7 +130,7 @@ pub(crate) fn goals(keyspace: Keyspace, results: &Results) -> String {
         let (name, peer) = (goal.name, goal.peer.name());
         let _ = writeln!(text, "{name:<28} kv/{peer:<5}{}", goal.limit.verdict(ratio));
     }
-    let seconds = |system| results.listings.get(&system).cloned().map(watchers::median);
+    let seconds = |system| results.listings.get(&system).cloned().map(measure::median);
     if let (Some(kv), Some(etcd)) = (seconds(System::Kv), seconds(System::Etcd)) {
         let (ratio, name) = (kv / etcd, "time to list all keys");
         let result = if ratio <= LISTING_MAX { "met" } else { "MISSED" };

@@ -5,17 +5,12 @@
 //! supports only the part of HTTP/1.1 that kv's responses use.
 
 use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::Keyspace;
 
@@ -23,17 +18,12 @@ use crate::Keyspace;
 /// the write replaces. The text is that of kv-core's `Context::default()`.
 const NOTHING_SEEN: &str = "kv-context: AQAA\r\n";
 
-/// A connection, with TLS or without.
-trait Stream: AsyncRead + AsyncWrite + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
-
 pub(crate) struct Client {
-    stream: Box<dyn Stream>,
+    stream: TcpStream,
     keyspace: Keyspace,
     host: String,
     /// The context of the last answer of the causal keyspace.
-    pub(crate) context: String,
+    context: String,
     request: Vec<u8>,
     response: Vec<u8>,
 }
@@ -63,17 +53,9 @@ impl std::fmt::Display for Failure {
 impl std::error::Error for Failure {}
 
 impl Client {
-    pub(crate) async fn connect(
-        keyspace: Keyspace,
-        address: &str,
-        tls: Option<&TlsConnector>,
-    ) -> Result<Self> {
+    pub(crate) async fn connect(keyspace: Keyspace, address: &str) -> Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let stream: Box<dyn Stream> = match tls {
-            Some(tls) => Box::new(tls.connect(ServerName::try_from("localhost")?, stream).await?),
-            None => Box::new(stream),
-        };
         let (request, response) = (Vec::with_capacity(1_024), Vec::with_capacity(4_096));
         Ok(Self {
             stream,
@@ -90,7 +72,6 @@ impl Client {
         let (options, context) = match (self.keyspace, is_new) {
             (Keyspace::Eventual, true) => ("?w=2", NOTHING_SEEN),
             (Keyspace::Eventual, false) => ("?w=2", ""),
-            (Keyspace::EventualOfOne, _) => ("?r=1&w=1", ""),
             (Keyspace::Strong | Keyspace::Causal, _) => ("", ""),
         };
         self.request.clear();
@@ -106,7 +87,6 @@ impl Client {
     pub(crate) async fn read(&mut self, key: &str) -> Result<usize> {
         let options = match self.keyspace {
             Keyspace::Eventual => "?r=2",
-            Keyspace::EventualOfOne => "?r=1",
             Keyspace::Strong | Keyspace::Causal => "",
         };
         self.request.clear();
@@ -245,15 +225,6 @@ fn pair(key: &str, value: &str) -> String {
 /// A string as `/set` and `/fetch` write it. It must not contain quotes.
 fn string(data: &str) -> String {
     format!("{{\"encoding\":\"string\",\"data\":\"{data}\"}}")
-}
-
-/// Creates a TLS client that trusts the certificate in a file.
-#[expect(deprecated, reason = "the same provider as in the nodes")]
-pub(super) fn trusting(path: &str) -> Result<TlsConnector> {
-    let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(path)?)?;
-    let config = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
-    Ok(TlsConnector::from(Arc::new(config)))
 }
 
 /// The position after the head of a response; `None` if the head is not complete yet.

@@ -158,7 +158,7 @@ impl Shared {
             Target::Causal => Keyspace::Causal,
             Target::Eventual | Target::Proxy => Keyspace::Eventual,
         };
-        Ok(Client::Http(http::Client::connect(keyspace, &self.addresses[node], None).await?))
+        Ok(Client::Http(http::Client::connect(keyspace, &self.addresses[node]).await?))
     }
 
     async fn write_until(self: Rc<Self>, number: usize, end: Instant) {

@@ -85,7 +85,7 @@ impl Drop for Nodes {
 }
 
 pub(super) async fn connect(port: u16) -> Result<Client> {
-    Client::connect(Keyspace::Eventual, &address(port), None).await
+    Client::connect(Keyspace::Eventual, &address(port)).await
 }
 
 /// Waits until the body of a path contains a text.
