@@ -153,7 +153,7 @@ fn control_characters_in_a_share_link_are_escaped() {
 #[ignore = "slow"]
 fn invalid_arguments_are_refused_with_an_error() {
     let cut = share_link::encode(&a_run());
-    let cases: [(&[&str], &str); 18] = [
+    let cases: [(&[&str], &str); 17] = [
         (&["sim", "--faults", "crash,flood"], "the kinds are crash, pause, wipe, cut, loss, disk"),
         (&["sim", "--seeds", "5..3"], "is greater than the last"),
         (&["sim", "--seeds", "many"], "is not a number"),
