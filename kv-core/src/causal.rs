@@ -38,11 +38,13 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::io::outbox::Outbox;
 use crate::model::id::{
     BootCount, FileId, Generation, Incarnation, LogPosition, NodeId, PrefetchId, RequestId,
 };
 use crate::model::limit::Limit;
 use crate::model::message::causal::CausalMessage;
+use crate::model::message::correlation_base;
 use crate::model::message::{CorrelationId, Hello, Message};
 use crate::model::request::causal::CausalRequest;
 use crate::model::request::{ReplyLimit, Request};
@@ -50,10 +52,9 @@ use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
-use crate::outbox::Outbox;
-use crate::pins::Pins;
-use crate::requests::{Origin, correlation_base};
+use crate::requests::Origin;
 use crate::storage::disk::Disk;
+use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
 use replica::Replica;
 use reshard_proposals::Changes;

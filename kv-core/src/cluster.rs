@@ -13,6 +13,7 @@
 
 pub mod change;
 mod founding;
+pub mod health;
 mod joining;
 mod namesakes;
 mod pending;
@@ -30,8 +31,8 @@ pub use crate::format::node::Promise;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use crate::collections;
 use crate::io::Boot;
+use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::Hello;
@@ -42,8 +43,8 @@ use crate::model::ring::sharding::{ContextKey, ShardingChange};
 use crate::model::ring::spread;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
-use crate::outbox::Outbox;
-use crate::timers::Timer;
+use crate::model::timers::Timer;
+use crate::util::collections;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
 const RETRY: Micros = Micros::from_millis(300);

@@ -42,6 +42,7 @@ use self::replica::answers::Sender;
 use self::replica::merkle::Tree;
 use self::replica::partition_clock::clock_key;
 use self::scan::Scans;
+use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{
     BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, PrefetchId, RequestId,
@@ -54,12 +55,11 @@ use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
+use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
-use crate::outbox::Outbox;
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
-use crate::timers::earliest;
 
 pub(crate) use self::merge_copies::values_of;
 pub use self::objects::{object_key, parse_object_key};

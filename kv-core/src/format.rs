@@ -5,7 +5,7 @@
 //! | the keys in a node's store | [`keys`] |
 //! | their values, the commands in Raft logs, and the pages of backups | the table of [`Record`]s below |
 //! | the frames of a link | a [`Hello`](crate::Hello), and then [`Envelope`](crate::Envelope)s |
-//! | inquiries between servers, and the recorder | JSON with the types of [`crate::health`], which may gain optional fields |
+//! | inquiries between servers, and the recorder | JSON with the types of [`crate::cluster::health`], which may gain optional fields |
 //! | every type that occurs in these, and sample bytes | `kv-core/tests/formats/` |
 //! | the files that contain a store | [`crate::storage`] |
 //!
@@ -39,7 +39,6 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::codec::{self, DecodeError};
 use crate::model::causality::Version;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
@@ -53,6 +52,7 @@ use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
+use crate::util::codec::{self, DecodeError};
 
 /// A value that is stored. Its encoding begins with a tag, so it is never mistaken for another record or version.
 pub trait Record: Serialize {

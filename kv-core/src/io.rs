@@ -6,6 +6,8 @@
 //! [`Node::next_deadline`](crate::node::Node::next_deadline). A recording of every `(now, input)` and of
 //! the disk's answers is enough to replay a node exactly.
 
+pub mod outbox;
+
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -47,7 +47,6 @@ pub use bytes::Bytes;
 
 #[doc(inline)]
 pub use self::{
-    codec::{DecodeError, decode_frame, encode_frame},
     io::{Boot, Founding, Input, Output},
     model::auth::{AccessRules, Caller, Identity},
     model::event::Event,
@@ -58,65 +57,37 @@ pub use self::{
     model::version::Context,
     model::{Keyspace, error, id, request, status, time},
     node::{Halt, Node, OpenError},
+    util::codec::{DecodeError, decode_frame, encode_frame},
 };
 
 // Not part of the API: only for kv's own simulator, shells and tests.
 // These may change in any release, and are documented only with `--cfg internals`.
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod admission;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod backup;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod causal;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod checks;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod cluster;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod codec;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod collections;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod eventual;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod format;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod gossip;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod hash;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod health;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod injected_bugs;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod io;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod links;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod model;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod node;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod outbox;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod outdated_detection;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod pins;
+pub mod peers;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod raft;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod rng;
+pub mod requests;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod strong;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod text;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod watch;
-
-mod catch_up;
-mod detours;
-mod requests;
-mod timers;
+pub mod util;
 
 /// A stamp of the sources this core was built from. Nodes report it in their status.
 pub const BUILD: &str = env!("KV_BUILD");

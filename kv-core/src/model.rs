@@ -11,12 +11,15 @@ mod keyspace;
 pub mod limit;
 pub mod memory;
 pub mod message;
+pub(crate) mod rate;
 pub mod release;
+pub(crate) mod replication_lag;
 pub mod request;
 pub mod ring;
 pub mod settings;
 pub mod status;
 pub mod time;
+pub(crate) mod timers;
 pub mod version;
 
 pub use keyspace::Keyspace;

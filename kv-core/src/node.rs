@@ -48,13 +48,10 @@ use self::settings::SettingsInForce;
 use self::step_aside::Condition;
 use self::store_maintenance::Upkeep;
 use crate::causal::{self, Causal};
-use crate::checks::{self, Checks};
 use crate::cluster::{Adoption, Cluster};
-use crate::detours::Detours;
 use crate::eventual::{Env, Eventual};
 use crate::format::keys::LAYOUT;
-use crate::gossip::Gossip;
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::io::{Boot, Input, Output};
 use crate::model::error::Unavailable;
 use crate::model::event::{EventKind, raft};
@@ -67,16 +64,19 @@ use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
-use crate::outbox::Outbox;
-use crate::outdated_detection::{self, Witness};
-use crate::pins::Pins;
+use crate::model::timers::earliest;
+use crate::peers::detours::Detours;
+use crate::peers::gossip::Gossip;
+use crate::peers::outdated_folders::{self, FolderChecks};
 use crate::raft::RaftEvent;
+use crate::raft::consistency_checks::{self, Checks};
 use crate::raft::groups::Groups;
-use crate::rng::Rng;
 use crate::storage::disk::{Disk, DiskError};
+use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Batch, JobResult, Outcome, Store};
 use crate::strong::{self, Strong};
-use crate::timers::earliest;
+use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::rng::Rng;
 
 pub use halt::Halt;
 pub use opening::OpenError;
@@ -103,7 +103,7 @@ pub struct Node {
     rng: Rng,
     settings: SettingsInForce,
     detours: Detours,
-    witness: Witness,
+    folder_checks: FolderChecks,
     early_requests: EarlyRequests,
     cold_inputs: ColdInputs,
     gossip: Gossip,
@@ -194,7 +194,7 @@ impl Node {
             return None;
         }
         let deadlines = [
-            self.witness.next_deadline(),
+            self.folder_checks.next_deadline(),
             self.gossip.next_deadline(),
             self.cluster.next_deadline(),
             self.eventual.next_deadline(),
@@ -216,7 +216,7 @@ impl Node {
     /// stop, call this when nothing is outstanding, and go on until [`Self::has_recorded_stop`].
     pub fn prepare_stop(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.halted.is_none() {
-            self.with_witness(now, |witness, env| witness.save(env, disk));
+            self.with_folder_checks(now, |folder_checks, env| folder_checks.save(env, disk));
             self.store.record_end();
             self.settle(now, false, disk);
         }
@@ -242,7 +242,7 @@ impl Node {
             slow: self.gossip.slow(),
             straggler: self.gossip.straggler(),
             crowded: self.gossip.crowded(),
-            unchecked_start: self.witness.unchecked_start(layout),
+            unchecked_start: self.folder_checks.unchecked_start(layout),
             store: &mut self.store,
             disk,
             clock: &mut self.clock,
@@ -270,7 +270,7 @@ impl Node {
             slow: self.gossip.slow(),
             straggler: self.gossip.straggler(),
             crowded: self.gossip.crowded(),
-            unchecked_start: self.witness.unchecked_start(layout),
+            unchecked_start: self.folder_checks.unchecked_start(layout),
             store: &mut self.store,
             disk,
             clock: &mut self.clock,
@@ -326,25 +326,28 @@ impl Node {
         &mut self,
         now: Now,
         disk: &mut dyn Disk,
-        run: impl FnOnce(&mut Checks, &mut checks::Env<'_>),
+        run: impl FnOnce(&mut Checks, &mut consistency_checks::Env<'_>),
     ) {
         if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
             return;
         }
         let (now, me, reachable) = (now.mono, self.replica(), self.gossip.reachable());
         let Self { checks, settings, groups, store, out, .. } = self;
-        run(checks, &mut checks::Env { now, me, settings, reachable, groups, store, disk, out });
+        run(
+            checks,
+            &mut consistency_checks::Env { now, me, settings, reachable, groups, store, disk, out },
+        );
     }
 
     /// Runs the machine that checks folders with what it needs.
-    fn with_witness<R>(
+    fn with_folder_checks<R>(
         &mut self,
         now: Now,
-        run: impl FnOnce(&mut Witness, &mut outdated_detection::Env<'_>) -> R,
+        run: impl FnOnce(&mut FolderChecks, &mut outdated_folders::Env<'_>) -> R,
     ) -> R {
-        let Self { witness, cluster, store, out, .. } = self;
+        let Self { folder_checks, cluster, store, out, .. } = self;
         let (me, layout) = (cluster.hello(), cluster.layout());
-        run(witness, &mut outdated_detection::Env { now: now.mono, me, layout, store, out })
+        run(folder_checks, &mut outdated_folders::Env { now: now.mono, me, layout, store, out })
     }
 
     fn with_settings<R>(
@@ -399,7 +402,7 @@ impl Node {
         }
         self.gossip.note_sync(self.condition.on_synced(now.mono, &mut self.out));
         self.store.synced(upto);
-        self.out.announce(self.witness.record().announced(&self.store));
+        self.out.announce(self.folder_checks.record().announced(&self.store));
         self.out.release(upto);
         self.groups.synced(now.mono, upto);
         self.upkeep.on_synced(now.mono);
@@ -427,7 +430,7 @@ impl Node {
                 self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
             }
         }
-        self.with_witness(now, |witness, env| witness.on_timer(env, disk));
+        self.with_folder_checks(now, |folder_checks, env| folder_checks.on_timer(env, disk));
         if halt::follow_verdict(self, now) {
             return;
         }

@@ -39,6 +39,7 @@
 
 mod candidate;
 mod compaction;
+pub mod consistency_checks;
 mod core;
 mod diverged_log;
 mod election;
@@ -62,7 +63,7 @@ use alloc::sync::Arc;
 
 use bytes::Bytes;
 
-use self::candidate::{Candidate, Stage};
+use self::candidate::{Candidate, VoteKind};
 use self::core::{After, Core, Outgoing, Unwritten};
 use self::follower::Follower;
 pub use self::forced_recovery::{Received, is_quorum};
@@ -72,16 +73,16 @@ pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_o
 pub use self::view::{GroupView, PeerView};
 use alloc::collections::{BTreeMap, BTreeSet};
 
-use crate::catch_up::CatchUp;
 pub use crate::format::raft::Promises;
-use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::event::raft::{DropReason, RaftEvent};
 use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::message::raft::{Entry, EntryId, Membership, Payload, RaftBody, RaftMessage};
+use crate::model::replication_lag::CatchUp;
 pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
-use crate::rng::Rng;
-use crate::timers::earliest;
+use crate::model::timers::earliest;
+use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::rng::Rng;
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -546,7 +547,7 @@ impl Group {
     /// Whether this replica waits for votes. A pre-vote does not count, because the others may still have a leader then.
     #[must_use]
     pub fn stands_for_election(&self) -> bool {
-        matches!(&self.role, Role::Candidate(it) if it.stage == Stage::Election)
+        matches!(&self.role, Role::Candidate(it) if it.kind == VoteKind::Election)
     }
 
     /// The leader, as far as this replica knows.

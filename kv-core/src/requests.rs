@@ -4,7 +4,9 @@
 //!
 //! Left out: how requests are carried out and answered. That differs between the keyspaces.
 
+pub mod admission;
 mod replay_window;
+pub mod watch;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -13,7 +15,7 @@ use core::mem;
 use self::replay_window::ReplayWindow;
 use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
 use crate::model::memory;
-use crate::model::message::{CorrelationId, Lane};
+use crate::model::message::{CorrelationId, Lane, correlation_base};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
@@ -62,13 +64,6 @@ pub(crate) trait OpenRequest {
     fn bytes(&self) -> u64 {
         0
     }
-}
-
-/// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
-/// A node with a new disk keeps its name and counts its boots from 1 again, so the random incarnation decides
-/// where in the first half of that range they begin.
-pub(crate) fn correlation_base(incarnation: Incarnation, boot: BootCount) -> CorrelationId {
-    (boot.0 << 40) + incarnation.0 % (1 << 39)
 }
 
 impl<T: OpenRequest> Requests<T> {

@@ -64,6 +64,8 @@ mod log_writer;
 mod memtable;
 mod merge;
 mod options;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod pinned_snapshots;
 mod prefetcher;
 mod prefetches;
 mod range_tombstones;

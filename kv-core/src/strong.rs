@@ -57,7 +57,7 @@ use self::shard::{Shards, state_location};
 pub use self::store_key::{data as data_key, describe_key, value_of};
 use alloc::collections::BTreeSet;
 
-use crate::checks::Checks;
+use crate::io::outbox::Outbox;
 use crate::model::id::{
     BootCount, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, RequestId, ShardId,
 };
@@ -68,15 +68,15 @@ use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
-use crate::outbox::Outbox;
-use crate::pins::Pins;
+use crate::model::timers::earliest;
+use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError, Opened, RaftEvent};
 use crate::requests::Origin;
-use crate::rng::Rng;
 use crate::storage::disk::Disk;
+use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Batch, Store, Unreadable};
-use crate::timers::earliest;
+use crate::util::rng::Rng;
 
 /// The parts of the node that the strong keyspace uses during a call.
 #[allow(missing_docs, reason = "the other fields are described by their types")]

@@ -2,9 +2,6 @@
 
 mod pool;
 
-use kv_core::admission::{
-    Admission, Attempts, Client, Patience, Place, REPLY_LIMIT_MIN, Retry, Turn, WatchAttempts,
-};
 use kv_core::model::auth::KeyRange;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, ShardId};
@@ -12,6 +9,9 @@ use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::request::strong::{Freshness, Range, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::{Micros, Mono};
+use kv_core::requests::admission::{
+    Admission, Attempts, Client, Patience, Place, REPLY_LIMIT_MIN, Retry, Turn, WatchAttempts,
+};
 
 const TIMEOUT: Micros = Micros::from_millis(2_000);
 

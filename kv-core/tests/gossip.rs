@@ -1,8 +1,8 @@
 //! The failure detector on its own: when nodes are suspected, and when they are not.
 
 use kv_core::cluster::change;
-use kv_core::gossip::Gossip;
 use kv_core::io::Output;
+use kv_core::io::outbox::Outbox;
 use kv_core::model::event::{Cause, EventKind};
 use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
 use kv_core::model::message::Message;
@@ -13,8 +13,8 @@ use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
 use kv_core::model::time::{Micros, Mono, Now, Stamp, Wall};
-use kv_core::outbox::Outbox;
-use kv_core::rng::Rng;
+use kv_core::peers::gossip::Gossip;
+use kv_core::util::rng::Rng;
 
 /// A member and its gossip output.
 struct TestNode {
@@ -86,7 +86,7 @@ impl TestNode {
         else {
             return Vec::new();
         };
-        let digest = kv_core::gossip::Digest {
+        let digest = kv_core::peers::gossip::Digest {
             interval: *interval,
             allowed: *allowed,
             settings: *settings,
@@ -196,7 +196,7 @@ fn a_heartbeat_with_different_settings_is_answered_with_the_settings() {
     else {
         panic!("expected a heartbeat first");
     };
-    let digest = kv_core::gossip::Digest {
+    let digest = kv_core::peers::gossip::Digest {
         interval: *interval,
         allowed: *allowed,
         settings: *settings,

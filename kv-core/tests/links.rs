@@ -7,7 +7,7 @@ mod timing;
 use std::sync::Arc;
 
 use kv_core::id::{BootCount, Incarnation, NodeId};
-use kv_core::links::{Backlog, BacklogLimits, Connection, Links, Wire};
+use kv_core::peers::links::{Backlog, BacklogLimits, Connection, Links, Wire};
 use kv_core::time::Mono;
 use kv_core::{ClusterVersion, Hello, Input, Placement, Release};
 

@@ -25,9 +25,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::hash::{self, Rolling};
 use kv_core::io::{Input, Output};
-use kv_core::links::{Parcel, connect_wait};
 use kv_core::model::error::{RequestError, Unknown};
 use kv_core::model::event::{Event, EventKind};
 use kv_core::model::id::{NodeId, RequestId};
@@ -35,6 +33,8 @@ use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::request::Reply;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Halt, Node};
+use kv_core::peers::links::{Parcel, connect_wait};
+use kv_core::util::hash::{self, Rolling};
 
 use crate::testbed::action::{Action, TimedAction};
 use crate::testbed::config::{ActionRefused, SimConfig};

@@ -1,6 +1,6 @@
 //! The end of every test of a documented procedure: all members say "healthy", and no log has a surprise.
 
-use kv_core::health::Diagnosis;
+use kv_core::cluster::health::Diagnosis;
 use serde_json::{Value, json};
 
 use crate::{NodeProcess, eventually};

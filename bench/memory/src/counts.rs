@@ -5,9 +5,9 @@ use std::alloc::System;
 use std::process::ExitCode;
 use std::{array, env, fs};
 
-use kv_core::codec;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::rng::Ratio;
+use kv_core::util::codec;
+use kv_core::util::rng::Ratio;
 use kv_sim::{Action, NetworkConfig, SimConfig, Workload, World};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use kv_core::codec::{decode_frame, decode_frame_of_many, encode_frame};
+use kv_core::util::codec::{decode_frame, decode_frame_of_many, encode_frame};
 use kv_core::model::message::{Envelope, Hello};
 use libfuzzer_sys::fuzz_target;
 

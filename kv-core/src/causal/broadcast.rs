@@ -17,12 +17,12 @@ use super::state::Claims;
 use super::timers::IDLE_TICK;
 use super::{Env, MESSAGE_BYTES, send};
 use crate::format::causal::State;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A repair is large if its size times this exceeds that of a full message.
 const LARGE_PER_MESSAGE: u64 = 16;

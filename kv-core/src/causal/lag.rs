@@ -5,9 +5,9 @@ use alloc::collections::BTreeMap;
 use super::Env;
 use super::state::Claims;
 use super::timers::IDLE_TICK;
-use crate::catch_up::CatchUp;
 use crate::model::causality::Seen;
 use crate::model::id::NodeId;
+use crate::model::replication_lag::CatchUp;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
 

@@ -8,13 +8,13 @@ use alloc::vec::Vec;
 
 use super::state::Claims;
 use super::{CHANGES_MAX, Env};
+use crate::io::outbox::Outbox;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{Generation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
 use crate::model::request::Reply;
 use crate::model::ring::sharding::{SHARD_NODES_MIN, ShardingChange, across_zones};
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
 
 /// With more temporary actors in a shard, a new generation begins. Each write stores a counter for each of them.
 const TEMPORARY_ACTORS_MAX: Limit = Limit { usual: 16, lowest: 2 };

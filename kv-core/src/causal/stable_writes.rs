@@ -11,11 +11,11 @@ use alloc::collections::BTreeMap;
 
 use super::state::Claims;
 use super::{Env, send};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, Vector};
 use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::ring::sharding::Sharding;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// What a replica knows about the stable writes of the current generation.
 #[derive(Clone, Debug, Default)]

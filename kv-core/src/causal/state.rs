@@ -16,7 +16,6 @@ use super::{Env, stored};
 use crate::format;
 use crate::format::causal::State;
 use crate::format::keys::CAUSAL;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalDot, Span, Version};
 use crate::model::error::RequestError;
 use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId};
@@ -25,6 +24,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::Progress;
 use crate::model::time::Stamp;
 use crate::storage::{Batch, StoreError, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;

@@ -2,7 +2,7 @@
 //! shell, so that the writes of one turn are broadcast together.
 
 use crate::model::time::{Micros, Mono};
-use crate::timers::earliest;
+use crate::model::timers::earliest;
 
 /// How often a node repeats its requests and checks deadlines while anything waits.
 pub(super) const BUSY_TICK: Micros = Micros::from_millis(100);

@@ -23,7 +23,6 @@ use super::stable_writes::Stability;
 use super::state::Claims;
 use super::stored::{self, EXAMINED_BYTES};
 use super::timers::Timers;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{CausalContext, CausalDot, PARTITIONS, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
@@ -33,6 +32,7 @@ use crate::model::request::causal::Cursor;
 use crate::model::ring::sharding::Sharding;
 use crate::model::settings::Settings;
 use crate::storage::{Batch, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many tombstones a node keeps track of. It searches its store for the others later.
 const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };

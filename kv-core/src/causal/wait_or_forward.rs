@@ -11,7 +11,7 @@ use super::scan_barrier::Barrier;
 use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PrefetchId, RequestId};
@@ -23,9 +23,9 @@ use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
 use crate::requests::{LARGE_WRITE, OpenRequest, Origin, Requests};
 use crate::storage::Waits;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);

@@ -10,7 +10,6 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::{recovery, shard_placement};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, JoinConflict, RequestError, Unavailable};
 use crate::model::id::{ClusterId, Epoch, NodeId, ShardId};
 use crate::model::message::cluster::ClusterCommand;
@@ -19,6 +18,7 @@ use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
 use crate::model::ring::sharding::{Sharding, ShardingChange};
 use crate::model::settings::Setting;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of members of a cluster.
 pub const MEMBERS_MAX: usize = 200;

@@ -18,6 +18,7 @@ use super::founding::Ballot;
 use super::{Adoption, BadClaim, CHANGE_TIMEOUT, Cluster, PendingChange, change};
 use crate::format::backup::Description;
 use crate::io::Founding;
+use crate::io::outbox::Outbox;
 use crate::model::auth::Auth;
 use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
 use crate::model::event::EventKind;
@@ -27,7 +28,6 @@ use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Mono, Now};
-use crate::outbox::Outbox;
 
 /// The progress of a node on its way into a cluster.
 #[derive(Clone, Debug)]

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::CHANGE_TIMEOUT;
+use crate::io::outbox::Outbox;
 use crate::model::auth::AuthChange;
 use crate::model::error::Unknown;
 use crate::model::id::{Epoch, Incarnation, LogPosition, NodeId, RequestId};
@@ -15,7 +16,6 @@ use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Stage};
 use crate::model::time::Mono;
-use crate::outbox::Outbox;
 
 /// A node that has missed this change serves everybody, even alone. So it is complete only when all members have it.
 const ENABLE: PendingChange = PendingChange::Auth(AuthChange::Enabled(true));

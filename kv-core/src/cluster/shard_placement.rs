@@ -6,10 +6,10 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::collections;
 use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::ring::layout::{Layout, Shard};
 use crate::model::ring::spread;
+use crate::util::collections;
 
 /// Brings each shard one step closer to its best placement. `before` is the layout before the current command.
 /// Returns whether any shard must move.

@@ -24,7 +24,7 @@ use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
 use super::{Env, OPERATIONS_MAX, Outcome, deliver, deliver_by};
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::{CorrelationId, Lane};
@@ -32,9 +32,9 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
+use crate::model::timers::earliest;
 use crate::requests::{Origin, Requests};
-use crate::timers::earliest;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Coordinator {

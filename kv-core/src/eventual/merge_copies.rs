@@ -3,10 +3,10 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-use crate::collections;
 use crate::model::request::eventual::ReadValue;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Dot, Object, Sibling};
+use crate::util::collections;
 
 /// What a replica holds under a key.
 #[derive(Clone, Debug)]

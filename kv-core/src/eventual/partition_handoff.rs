@@ -27,7 +27,6 @@ use super::objects::{Objects, OnDamage, object_key};
 use super::replica::Replica;
 use super::throttle::Throttle;
 use crate::format::keys::OBJECTS;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
@@ -42,6 +41,7 @@ use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;

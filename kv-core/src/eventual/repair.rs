@@ -33,8 +33,8 @@ use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::model::timers::earliest;
 use crate::storage::Waits;
-use crate::timers::earliest;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Repairs {

@@ -27,18 +27,18 @@ use self::repair_traffic::Traffic;
 use self::watch_feed::Feed;
 use super::Env;
 use super::objects::{Objects, OnDamage, object_key, range_of};
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::error::ReadFault;
 use crate::model::id::{BootCount, FileId, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
+use crate::model::message::correlation_base;
 use crate::model::message::eventual::anti_entropy::Covered;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Stamp;
 use crate::model::version::{Clock, Dot, Object};
-use crate::outbox::Outbox;
-use crate::requests::correlation_base;
 use crate::storage::{Store, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of objects to examine in one step.
 pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };

@@ -24,8 +24,7 @@ use super::merge_copies::{Copy, merge_all, values_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver, deliver_by};
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
 use crate::model::message::CorrelationId;
@@ -37,9 +36,10 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
-use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
 use crate::storage::Waits;
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;

@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use self::tracer::Tracer;
 use super::{Record, strong};
-use crate::codec;
 use crate::model::message::{Envelope, Hello};
 use crate::model::release::ClusterVersion;
+use crate::util::codec;
 
 const NEWEST: u16 = ClusterVersion::NEWEST.0;
 

@@ -12,11 +12,11 @@ use alloc::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::collections::pairs::Pairs;
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Generation;
 use crate::model::time::Stamp;
+use crate::util::collections::pairs::Pairs;
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The number of partitions. Even the 100 shards of the largest cluster get almost equal shares.
 pub const PARTITIONS: u16 = 4_096;

@@ -10,8 +10,8 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::hash;
 use crate::model::time::Wall;
+use crate::util::hash;
 
 macro_rules! identifiers {
     ($($(#[$doc:meta])* $name:ident($inner:ty);)*) => {$(

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::hash;
+use crate::util::hash;
 
 /// A limit on a number or a size. [`Settings::limit`](super::settings::Settings::limit) gives its value.
 #[derive(Clone, Copy, Debug)]

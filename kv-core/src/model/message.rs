@@ -91,6 +91,13 @@ pub enum Lane {
 /// Matches an answer to its request: the answer repeats it. Unique on the node that asked.
 pub type CorrelationId = u64;
 
+/// Each boot has correlation ids of its own, so that late answers to an earlier boot match nothing.
+/// A node with a new disk keeps its name and counts its boots from 1 again, so the random incarnation decides
+/// where in the first half of that range they begin.
+pub(crate) fn correlation_base(incarnation: Incarnation, boot: BootCount) -> CorrelationId {
+    (boot.0 << 40) + incarnation.0 % (1 << 39)
+}
+
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Message {

@@ -24,9 +24,9 @@ use alloc::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::hash;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::release::ClusterVersion;
+use crate::util::hash;
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
 pub const PARTITIONS: core::ops::RangeInclusive<u16> = 8..=4096;
@@ -155,7 +155,7 @@ mod tests {
     use alloc::string::ToString;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::util::rng::Rng;
 
     const NEWEST: ClusterVersion = ClusterVersion::NEWEST;
 

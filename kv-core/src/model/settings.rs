@@ -18,13 +18,13 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::hash;
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
 use crate::model::memory::Share;
 use crate::model::release::ClusterVersion;
 use crate::model::time::{Micros, Stamp, Wall};
+use crate::util::codec;
+use crate::util::hash;
 pub use error::SettingError;
 
 /// A live setting. Its discriminant is its index in [`TABLE`] and its encoding on the wire.

@@ -31,12 +31,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::collections::pairs::Pairs;
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{ClusterId, Incarnation};
 use crate::model::time::{Stamp, Wall};
+use crate::util::codec;
+use crate::util::collections::pairs::Pairs;
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The unique name of one write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -490,7 +490,7 @@ impl Object {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Rng;
+    use crate::util::rng::Rng;
 
     fn dot(actor: u64, counter: u64) -> Dot {
         Dot { actor: Incarnation(actor), counter }

@@ -15,8 +15,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::known_users::{DOUBT_MAX, KnownUsers, READ_AGAIN, Standing};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Output;
+use crate::io::outbox::Outbox;
 use crate::model::auth::{Auth, Caller};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::RequestId;
@@ -24,7 +24,7 @@ use crate::model::request::admin::{AdminRequest, Certainty};
 use crate::model::request::{Permissions, Reply, ReplyLimit, Request};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
-use crate::outbox::Outbox;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A request that has not begun.
 #[derive(Clone, Debug)]

@@ -14,6 +14,7 @@ use smallvec::SmallVec;
 use super::access::Call;
 use crate::causal::stored::version_key;
 use crate::eventual::object_key;
+use crate::io::outbox::Outbox;
 use crate::model::error::RequestError;
 use crate::model::event::DropReason;
 use crate::model::id::{ClusterId, NodeId, PrefetchId, Replica, RequestId};
@@ -32,12 +33,11 @@ use crate::model::request::eventual::EventualRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
+use crate::model::timers::earliest;
 use crate::model::version::Object;
-use crate::outbox::Outbox;
-use crate::pins;
 use crate::storage::disk::Disk;
+use crate::storage::pinned_snapshots;
 use crate::storage::{Key, Store, Waits};
-use crate::timers::earliest;
 
 /// The most inputs that wait.
 pub(super) const WAITING_MAX: usize = 4_096;
@@ -113,7 +113,7 @@ impl ColdInputs {
             return work.give_up(env.out);
         }
         let usual = match work.is_export() {
-            true => pins::TIMEOUT,
+            true => pinned_snapshots::TIMEOUT,
             false => env.settings.span(Setting::RequestTimeoutMs),
         };
         let deadline =

@@ -1,6 +1,6 @@
 //! Passes messages, changes of links and requests to the parts that they are for, and drops or refuses the rest.
 //!
-//! A link reaches the protocols only after the [witness](crate::outdated_detection) has checked it. They do not
+//! A link reaches the protocols only after the [check of folders](crate::peers::outdated_folders) has checked it. They do not
 //! know whether it is a [detour](detours).
 
 use alloc::boxed::Box;
@@ -11,10 +11,7 @@ use super::cold_inputs::{self, ColdInputs, Progress, Work};
 use super::metadata::{self, METADATA};
 use super::{Call, Node, halt, inputs, layout_switch};
 use crate::cluster::BadClaim;
-use crate::detours::{self, Change, Detours};
 use crate::eventual::{Eventual, OBJECTS};
-use crate::gossip::Digest;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::io::Frame;
 use crate::model::event::{Cause, DropReason, EventKind, raft};
 use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, PrefetchId, Replica, RequestId};
@@ -27,9 +24,12 @@ use crate::model::message::{Envelope, Hello, Message};
 use crate::model::request::Request;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
+use crate::peers::detours::{self, Change, Detours};
+use crate::peers::gossip::Digest;
 use crate::raft::RaftEvent;
 use crate::storage::Waits;
 use crate::storage::disk::Disk;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 // Messages.
 impl Node {
@@ -39,7 +39,7 @@ impl Node {
             self.out.dropped(envelope.from, DropReason::Misdirected);
             return;
         }
-        let is_accepted = self.witness.accepts(now.mono, &envelope);
+        let is_accepted = self.folder_checks.accepts(now.mono, &envelope);
         let Envelope { cluster, from, incarnation, message, .. } = envelope;
         if !is_accepted && !matches!(message, Message::Folder(_)) {
             return; // For the protocols, the link is not up yet.
@@ -54,7 +54,7 @@ impl Node {
         }
         match message {
             Message::Folder(check) => {
-                self.with_witness(now, |it, env| it.on_check(env, sender, &check));
+                self.with_folder_checks(now, |it, env| it.on_check(env, sender, &check));
                 halt::follow_verdict(self, now);
             }
             Message::Cluster(message) => {
@@ -86,7 +86,7 @@ impl Node {
             }
             Message::Gossip(message) => {
                 self.cluster.note_same_cluster(sender);
-                self.witness.set_forked(from, false);
+                self.folder_checks.set_forked(from, false);
                 self.on_gossip(now, from, message, disk);
             }
             Message::Causal(message) if self.causal.proves_loss(&message) => {
@@ -197,7 +197,7 @@ impl Node {
                 && mine.eras != layout.eras
                 && !layout.replaces(mine, self.replica())
         });
-        self.witness.set_forked(sender.node, is_rival && !is_before_recovery);
+        self.folder_checks.set_forked(sender.node, is_rival && !is_before_recovery);
         let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
         let (epoch, mut lacks_users) = (layout.epoch, false);
         let has_objects = || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));
@@ -329,7 +329,7 @@ impl Node {
     /// Says how long running members need to link to this node, including those that its folder does not know. After
     /// a restart, it waits that long for a proof that the folder is outdated. Call this before the first input.
     pub fn expect_links_within(&mut self, now: Now, wait: Micros) {
-        self.with_witness(now, |it, env| it.wait_at_start(env, wait));
+        self.with_folder_checks(now, |it, env| it.wait_at_start(env, wait));
     }
 
     pub(super) fn with_detours(&mut self, run: impl FnOnce(&mut Detours, &mut detours::Env<'_>)) {
@@ -345,7 +345,7 @@ impl Node {
                 // For the peer, the link may be a new one.
                 Change::Direct(peer) => {
                     self.out.event(EventKind::LinkUp(peer));
-                    self.with_witness(now, |it, env| it.send_check(env, peer, false));
+                    self.with_folder_checks(now, |it, env| it.send_check(env, peer, false));
                     self.with_strong(now, disk, |it, env| it.on_new_path(env, peer));
                 }
                 Change::Load(peer, Load::Crowded, has) => self.gossip.set_crowded(peer, has),
@@ -375,11 +375,11 @@ impl Node {
                 [through, ..] => EventKind::Detour { to: node, through: *through },
             });
             self.cluster.on_hello(&peer);
-            self.with_witness(now, |it, env| it.on_link_up(env, peer));
+            self.with_folder_checks(now, |it, env| it.on_link_up(env, peer));
             halt::follow_verdict(self, now);
         } else {
             self.out.event(EventKind::LinkDown(node));
-            self.with_witness(now, |it, env| it.on_link_down(env, node, disk));
+            self.with_folder_checks(now, |it, env| it.on_link_down(env, node, disk));
             self.cluster.link(peer, false);
             self.gossip.link(node, false);
             self.groups.doubt_leader(now.mono, node);
@@ -393,11 +393,11 @@ impl Node {
 
     /// Passes on the links that have passed their check, and then the requests that have waited for that.
     pub(super) fn continue_after_checks(&mut self, now: Now, disk: &mut dyn Disk) {
-        while let Some(peer) = self.witness.next_link() {
+        while let Some(peer) = self.folder_checks.next_link() {
             self.on_link_up(now, peer, disk);
         }
         while let Some(call) =
-            self.early_requests.next_ready(|request| self.witness.holds_up(request))
+            self.early_requests.next_ready(|request| self.folder_checks.holds_up(request))
         {
             self.update_access(now);
             self.on_request(now, call, disk);
@@ -499,7 +499,7 @@ impl Node {
 // Requests.
 impl Node {
     pub(super) fn on_request(&mut self, now: Now, call: Call, disk: &mut dyn Disk) {
-        if self.witness.holds_up(&call.request) {
+        if self.folder_checks.holds_up(&call.request) {
             return self.early_requests.push(call);
         }
         let operation = inputs::operation_of(&call.request);

@@ -1,12 +1,12 @@
-//! The requests that wait until the [witness](crate::outdated_detection) has checked data folders, in the order of their arrival.
+//! The requests that wait until the [check of folders](crate::peers::outdated_folders) has checked data folders, in the order of their arrival.
 
 use alloc::collections::VecDeque;
 
 use super::access::Call;
+use crate::io::outbox::Outbox;
 use crate::model::error::Unavailable;
 use crate::model::id::RequestId;
 use crate::model::request::Request;
-use crate::outbox::Outbox;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct EarlyRequests(VecDeque<Call>);

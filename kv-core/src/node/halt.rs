@@ -11,7 +11,7 @@ use crate::model::id::NodeId;
 use crate::model::message::raft::EntryId;
 use crate::model::release::ClusterVersion;
 use crate::model::time::Now;
-use crate::outdated_detection::{Verdict, Witness};
+use crate::peers::outdated_folders::{FolderChecks, Verdict};
 use crate::raft::groups::Groups;
 
 /// Why a node has stopped for good.
@@ -33,7 +33,7 @@ pub enum Halt {
 
 /// Halts a node if the checks of its folder have proved something against it. Returns whether they have.
 pub(super) fn follow_verdict(node: &mut Node, now: Now) -> bool {
-    let verdict = node.with_witness(now, Witness::verdict);
+    let verdict = node.with_folder_checks(now, FolderChecks::verdict);
     match verdict {
         Some(Verdict::Outdated { by, has_run }) => as_outdated(node, by, has_run),
         Some(Verdict::Stray) => node.halt_with(Halt::Stray, &"its data folder is a stray copy"),
@@ -46,8 +46,8 @@ pub(super) fn follow_verdict(node: &mut Node, now: Now) -> bool {
 /// used the folder since.
 pub(super) fn as_outdated(node: &mut Node, by: NodeId, has_run: bool) {
     let (event, layout) = (EventKind::Outdated { by }, node.cluster.layout());
-    let name = |other: NodeId| match node.witness.peer(other) {
-        Some(peer) => crate::text::line(&peer.name),
+    let name = |other: NodeId| match node.folder_checks.peer(other) {
+        Some(peer) => crate::util::text::line(&peer.name),
         None => layout.map_or_else(|| other.to_string(), |it| it.name_of(other)),
     };
     let has_diverged = has_run || node.opened_logs != ends_of_logs(&node.groups);

@@ -1,4 +1,4 @@
-//! Builds the report that a node contributes to the [health](crate::health) of its cluster.
+//! Builds the report that a node contributes to the [health](crate::cluster::health) of its cluster.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -6,7 +6,7 @@ use alloc::format;
 use super::readiness::is_behind;
 use super::{Node, PeerView};
 use crate::cluster::claims_place;
-use crate::health::{Disagreement, GroupReport, MemberReport};
+use crate::cluster::health::{Disagreement, GroupReport, MemberReport};
 use crate::model::id::{GroupId, Replica, ShardId};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
@@ -68,7 +68,11 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         unadmitted: unadmitted.map(|peer| peer.name.clone()).collect(),
         in_other_clusters: elsewhere.map(|it| it.name.clone()).collect(),
         older_cluster: cluster.older_cluster(),
-        strays: node.witness.strays(layout).map(|peer| crate::text::line(&peer.name)).collect(),
+        strays: node
+            .folder_checks
+            .strays(layout)
+            .map(|peer| crate::util::text::line(&peer.name))
+            .collect(),
         refilling: node.is_refilling,
         lossy_links: gossip.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),
         ..MemberReport::default()

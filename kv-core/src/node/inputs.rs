@@ -6,7 +6,6 @@ use core::task::Poll;
 use super::Node;
 use super::metadata::METADATA;
 use crate::causal;
-use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::io::Input;
 use crate::model::error::{RequestError, Unavailable};
@@ -19,6 +18,7 @@ use crate::model::request::causal::{Access, CausalRequest};
 use crate::model::request::eventual::EventualRequest;
 use crate::model::request::strong::StrongRequest;
 use crate::model::status::Agreement;
+use crate::raft::consistency_checks::Checks;
 use crate::storage::Waits;
 use crate::storage::disk::Disk;
 

@@ -10,9 +10,8 @@ use super::{
     Halt, Node, NodeView, NotReady, Queue, REVIEW, health_report, queues, readiness, step_aside,
 };
 use crate::causal;
+use crate::cluster::health::MemberReport;
 use crate::eventual::{self, Eventual, TreeView};
-use crate::gossip::HeartbeatView;
-use crate::health::MemberReport;
 use crate::model::Keyspace;
 use crate::model::causality::Version;
 use crate::model::id::{Epoch, GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
@@ -23,11 +22,12 @@ use crate::model::settings::Settings;
 use crate::model::status::NodeStatus;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Dot, Object};
+use crate::peers::gossip::HeartbeatView;
 use crate::raft::Group;
+use crate::requests::watch;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::strong::{self};
-use crate::watch;
 
 impl Node {
     /// What this node sends first on every link.
@@ -223,21 +223,21 @@ impl Node {
     /// The past of its data folder.
     #[must_use]
     pub fn past(&self) -> Past {
-        self.witness.record().past(&self.store)
+        self.folder_checks.record().past(&self.store)
     }
 
     /// The point in that past on which anything that the node has sent may depend, also before this start.
     #[must_use]
     pub fn own_mark(&self) -> Option<Mark> {
         let start = self.past().starts.pop()?;
-        let seq = self.witness.record().announced(&self.store).max(start.found);
+        let seq = self.folder_checks.record().announced(&self.store).max(start.found);
         Some(Mark { boot: start.boot, start: start.id, seq })
     }
 
     /// How far the node knows another data folder to have got.
     #[must_use]
     pub fn mark_of(&self, folder: Replica) -> Option<Mark> {
-        self.witness.record().mark(folder)
+        self.folder_checks.record().mark(folder)
     }
 
     /// What this node itself stores under a key of the eventual keyspace.

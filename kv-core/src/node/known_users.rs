@@ -21,10 +21,10 @@ use alloc::vec::Vec;
 
 use self::confirmations::Confirmations;
 pub(super) use self::confirmations::READ_AGAIN;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Epoch, NodeId};
 use crate::model::time::{Micros, Mono, Now};
 use crate::raft::ReadId;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a member is awaited that is being dialled, or is about to send its layout.
 const SLOW_WAIT: Micros = Micros::from_millis(7_000);

@@ -14,10 +14,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::checks::Checks;
 use crate::cluster::Cluster;
+use crate::format;
 use crate::format::node::Proposal;
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::error::ReadFault;
 use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::limit::Limit;
@@ -27,12 +27,13 @@ use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
 use crate::model::status::Agreement;
 use crate::model::time::Mono;
-use crate::outbox::Outbox;
+use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, Limits, OpenError, Opened, ReadId};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::{format, hash};
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The id of the metadata group.
 pub const METADATA: GroupId = GroupId(0);

@@ -15,17 +15,14 @@ use super::cold_inputs::ColdInputs;
 use super::metadata::{self, Metadata};
 use super::{Admin, Condition, EarlyRequests, KnownUsers, Node, SettingsInForce, Upkeep};
 use crate::causal::Causal;
-use crate::checks::Checks;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
-use crate::detours::Detours;
 use crate::eventual::{Counters, Eventual, PartitionClocks};
 use crate::format;
 use crate::format::backup::Description;
 use crate::format::keys::{IDENTITY, LAYOUT, PAST, PROMISE, RESTORE, SETTINGS};
 use crate::format::node::{Identity, Restore};
-use crate::gossip::Gossip;
-use crate::hash;
+use crate::io::outbox::Outbox;
 use crate::io::{Boot, Founding};
 use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId};
@@ -36,15 +33,18 @@ use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::{Layout, Member, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
-use crate::outbox::Outbox;
-use crate::outdated_detection::{self, Record, Witness, is_log_outdated};
-use crate::pins::Pins;
+use crate::peers::detours::Detours;
+use crate::peers::gossip::Gossip;
+use crate::peers::outdated_folders::{self, FolderChecks, Record, is_log_outdated};
 use crate::raft;
+use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
-use crate::rng::Rng;
 use crate::storage::disk::Disk;
+use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{self, Batch, Store};
 use crate::strong::{self, Strong};
+use crate::util::hash;
+use crate::util::rng::Rng;
 
 const LOG_OUTDATED: &str = "the log is older than the tables";
 
@@ -216,7 +216,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let correlation = hash::of_value(&(incarnation, count)) >> 1;
     let mut node = Node {
         detours: Detours::new(&hello),
-        witness: Witness::new(record, now.mono, &hello, layout.as_ref()),
+        folder_checks: FolderChecks::new(record, now.mono, &hello, layout.as_ref()),
         early_requests: EarlyRequests::default(),
         cold_inputs: ColdInputs::default(),
         gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
@@ -275,7 +275,7 @@ fn record_start(
         Record::new(stored, Start { boot: identity.boot, id, found: store.last_seq() });
     let mut batch = Batch::default();
     batch.put_record(IDENTITY, identity);
-    if outdated_detection::may_store(layout) {
+    if outdated_folders::may_store(layout) {
         record.add_to(&mut batch);
     }
     Ok((record, store.apply_beyond_limit(&batch, disk).map_err(OpenError::Write)?))

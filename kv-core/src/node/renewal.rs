@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 
 use super::opening::read;
 use super::{METADATA, OpenError};
-use crate::checks::Checks;
 use crate::eventual::Counters;
 use crate::format::causal::State;
 use crate::format::check::{StopReason, StoppedReplica};
@@ -21,17 +20,18 @@ use crate::format::keys::{
     CAUSAL, CLOCKS, IDENTITY, LAYOUT, PAST, PROMISE, PROMISES, RESERVATIONS, RESTORE, SETTINGS,
 };
 use crate::format::node::Identity;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::Seen;
 use crate::model::id::{BootCount, Epoch, Incarnation, NodeId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::settings::SettingsDocument;
 use crate::model::time::Mono;
-use crate::outdated_detection::is_log_outdated;
+use crate::peers::outdated_folders::is_log_outdated;
+use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{self, Batch, Store, StoreOptions};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Renews the folder of a stopped node. After an error or a crash, call it again. `has_diverged` is from
 /// [`Halt::Outdated`](super::Halt::Outdated), and `entropy` must be random.

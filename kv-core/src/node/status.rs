@@ -7,7 +7,6 @@ use alloc::vec::Vec;
 
 use super::describe_entries::{describe_key, describe_last_key};
 use super::{NodeView, PeerView};
-use crate::collections;
 use crate::eventual::RepairView;
 use crate::model::id::{FileId, LogPosition, NodeId, PartitionId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Stage};
@@ -19,6 +18,7 @@ use crate::model::status::{
 use crate::model::time::Micros;
 use crate::raft::{self, GroupView};
 use crate::storage::{LevelView, StoreView, Suspect, TableView};
+use crate::util::collections;
 
 impl NodeView {
     /// The part of this view that may leave the process.

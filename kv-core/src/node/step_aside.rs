@@ -9,16 +9,16 @@
 
 use alloc::collections::BTreeSet;
 
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::error::Unknown;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PrefetchId};
 use crate::model::message::gossip::Condition as Announced;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
+use crate::model::timers::{self, Timer};
 use crate::storage::Store;
-use crate::timers::{self, Timer};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How often a stopping node asks the members that have not released it.
 const ASK_AGAIN: Micros = Micros::from_millis(20);

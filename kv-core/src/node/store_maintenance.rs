@@ -3,15 +3,15 @@
 
 use alloc::collections::BTreeSet;
 
+use crate::io::outbox::Outbox;
 use crate::model::error::RequestError;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, RequestId};
 use crate::model::request::Reply;
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
+use crate::model::timers::{self, Timer};
 use crate::storage::disk::Disk;
 use crate::storage::{Outcome, Store, Suspect};
-use crate::timers::{self, Timer};
 
 /// How long after the last sync the node writes a marker that its whole log is durable.
 const IDLE: Micros = Micros::from_millis(1_000);

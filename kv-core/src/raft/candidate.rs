@@ -13,13 +13,13 @@ use crate::model::message::raft::RaftBody;
 /// A replica that wants to become leader.
 #[derive(Clone, Debug)]
 pub(super) struct Candidate {
-    pub(super) stage: Stage,
+    pub(super) kind: VoteKind,
     votes: BTreeMap<Replica, bool>,
 }
 
-/// The stage of a candidacy.
+/// The kind of a candidacy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum VoteKind {
     /// The replica asks whether it would win an election.
     PreVote,
     /// The replica asks for votes.
@@ -35,7 +35,7 @@ impl Candidate {
         to_all(core, |core, voter| {
             core.send_in(term, voter, After::Nothing, body.clone());
         });
-        Self { stage: Stage::PreVote, votes }
+        Self { kind: VoteKind::PreVote, votes }
     }
 
     /// Starts an election in a new term. `transfer` is set if the leader ordered it.
@@ -45,7 +45,7 @@ impl Candidate {
         // The log must be durable first. Otherwise the replica could win with entries that a crash then
         // takes.
         to_all(core, |core, voter| core.send(voter, After::Log, body.clone()));
-        Self { stage: Stage::Election, votes: BTreeMap::new() }
+        Self { kind: VoteKind::Election, votes: BTreeMap::new() }
     }
 
     /// Records a reply. Only the first reply of each voter counts.
@@ -55,15 +55,15 @@ impl Candidate {
 
     /// The term that the candidacy is for.
     pub(super) fn term(&self, core: &Core) -> Term {
-        match self.stage {
-            Stage::PreVote => core.term.next(),
-            Stage::Election => core.term,
+        match self.kind {
+            VoteKind::PreVote => core.term.next(),
+            VoteKind::Election => core.term,
         }
     }
 
     /// The current result of the vote.
     pub(super) fn election(&mut self, core: &Core) -> Election {
-        if self.stage == Stage::Election && core.state_is_durable() {
+        if self.kind == VoteKind::Election && core.state_is_durable() {
             self.votes.insert(core.me, true);
         }
         quorum::election(core.membership(), |voter| self.votes.get(&voter).copied())

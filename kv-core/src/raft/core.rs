@@ -13,14 +13,14 @@ use super::leadership_transfer::Retreat;
 use super::log::Log;
 use super::snapshot::Incoming;
 use super::{Limits, RaftEvent, ReadError, ReadId};
-use crate::catch_up::CatchUp;
-use crate::injected_bugs::{Bug, Constant, altered, is_injected};
 use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{
     Entry, EntryId, Manifest, Membership, Payload, RaftBody, RaftMessage,
 };
+use crate::model::replication_lag::CatchUp;
 use crate::model::time::{Micros, Mono};
-use crate::rng::Rng;
+use crate::util::injected_bugs::{Bug, Constant, altered, is_injected};
+use crate::util::rng::Rng;
 
 /// The fields of a replica that do not depend on its role.
 #[derive(Clone, Debug)]

@@ -3,15 +3,15 @@
 //! A replica that was cut off cannot depose a healthy leader: the leader and everybody who heard from it recently
 //! ignore requests for votes, unless the leader itself ordered the election.
 
-use super::candidate::{Candidate, Stage};
+use super::candidate::{Candidate, VoteKind};
 use super::core::{After, Core};
 use super::leader::Leader;
 use super::quorum::Election;
 use super::{Group, RaftEvent, Role};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{NodeId, Replica, Term};
 use crate::model::message::raft::{EntryId, RaftBody};
 use crate::model::time::{Micros, Mono};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// After how many election timeouts a removed replica asks again.
 const REMOVED_PAUSE: u64 = 10;
@@ -37,7 +37,7 @@ impl Group {
 
     /// Makes a replica that has asked for pre-votes in vain ask again soon, because it now reaches this node.
     pub(super) fn ask_again(&mut self, now: Mono, node: NodeId) {
-        let is_asking = matches!(&self.role, Role::Candidate(it) if it.stage == Stage::PreVote);
+        let is_asking = matches!(&self.role, Role::Candidate(it) if it.kind == VoteKind::PreVote);
         if is_asking && self.membership().voters.iter().any(|voter| voter.node == node) {
             let pause = self.core.rng.below(self.core.limits.election_timeout.0 / 4 + 1);
             self.core.deadline = self.core.deadline.min(now + Micros(pause));
@@ -66,7 +66,7 @@ impl Group {
     /// Handles a granted pre-vote.
     pub(super) fn on_pre_vote_granted(&mut self, now: Mono, from: Replica, term: Term) {
         if let Role::Candidate(candidate) = &mut self.role
-            && candidate.stage == Stage::PreVote
+            && candidate.kind == VoteKind::PreVote
             && candidate.term(&self.core) == term
         {
             candidate.on_vote(from, true);
@@ -130,11 +130,11 @@ impl Group {
     /// Acts on the result of a pre-vote or an election.
     pub(super) fn settle_role(&mut self, now: Mono) {
         while let Role::Candidate(candidate) = &mut self.role {
-            match (candidate.election(&self.core), candidate.stage) {
+            match (candidate.election(&self.core), candidate.kind) {
                 (Election::Open, _) => return,
                 (Election::Lost, _) => self.follow(now, None),
-                (Election::Won, Stage::PreVote) => self.start_election(now, false),
-                (Election::Won, Stage::Election) => {
+                (Election::Won, VoteKind::PreVote) => self.start_election(now, false),
+                (Election::Won, VoteKind::Election) => {
                     self.core.event(RaftEvent::Elected { term: self.core.term });
                     self.core.leader = Some(self.core.me);
                     self.core.catch_up.finish();

@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 
 use super::core::{After, Core};
 use super::{DropReason, RaftEvent, ReadError, ReadId};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
 use crate::model::time::Mono;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A replica that neither leads nor wants to.
 #[derive(Clone, Debug, Default)]

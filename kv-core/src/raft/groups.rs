@@ -8,14 +8,14 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::{Group, Limits, RaftEvent, ReadError, ReadId};
+use crate::io::outbox::Outbox;
 use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica};
 use crate::model::message::raft::{Entry, RaftMessage};
 use crate::model::message::{Lane, Message};
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
+use crate::model::timers::earliest;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
-use crate::timers::earliest;
 
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]

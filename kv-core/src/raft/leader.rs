@@ -21,10 +21,10 @@ use super::core::{After, Core};
 use super::progress::Progress;
 use super::quorum;
 use super::{RaftEvent, TransferError};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Entry, Manifest, Payload, RaftBody};
 use crate::model::time::Mono;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The state of a leader.
 #[derive(Clone, Debug)]

@@ -11,9 +11,9 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, LogPosition, Term};
 use crate::model::message::raft::{Entry, EntryId, Membership, Payload};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The Raft log of one replica.
 #[derive(Clone, Debug)]

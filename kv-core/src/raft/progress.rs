@@ -14,10 +14,10 @@
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::Index;
 use crate::model::message::raft::Manifest;
 use crate::model::time::Mono;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A replica is stuck if it lacks something, and has accepted nothing for this many heartbeats.
 const STUCK_AFTER: u32 = 100;

@@ -3,7 +3,7 @@
 //! A message with a later term ends the current one. A candidate or leader with an earlier term is told the
 //! current one; other messages from earlier terms are ignored.
 
-use super::candidate::Stage;
+use super::candidate::VoteKind;
 use super::core::{After, Core};
 use super::follower::Follower;
 use super::leader::Leadership;
@@ -98,7 +98,7 @@ impl Group {
             RaftBody::Vote { last, .. } => self.on_vote_request(now, from, last),
             RaftBody::VoteReply { granted } => {
                 if let Role::Candidate(candidate) = &mut self.role
-                    && candidate.stage == Stage::Election
+                    && candidate.kind == VoteKind::Election
                 {
                     candidate.on_vote(from, granted);
                 }

@@ -96,9 +96,9 @@ impl Group {
     fn role_view(&self) -> RaftRole {
         match &self.role {
             Role::Leader(_) => RaftRole::Leader,
-            Role::Candidate(candidate) => match candidate.stage {
-                super::Stage::PreVote => RaftRole::PreCandidate,
-                super::Stage::Election => RaftRole::Candidate,
+            Role::Candidate(candidate) => match candidate.kind {
+                super::VoteKind::PreVote => RaftRole::PreCandidate,
+                super::VoteKind::Election => RaftRole::Candidate,
             },
             Role::Follower(_) if self.core.membership().learners.contains(&self.core.me) => {
                 RaftRole::Learner

@@ -11,9 +11,9 @@ use super::log_record::{self, BLOCK, FORMAT, SegmentStart};
 use super::log_writer::Segment;
 use super::memtable::Memtable;
 use super::root::Root;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// What opening a store found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -293,7 +293,7 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::util::rng::Rng;
 
     type Model = BTreeMap<(Vec<u8>, core::cmp::Reverse<u64>), Option<Vec<u8>>>;
 

@@ -21,9 +21,9 @@ use serde::{Deserialize, Serialize};
 use super::log_recovery::OpenError;
 use super::table::TableMeta;
 use super::table::section::checksum;
-use crate::codec;
 use crate::model::id::{FileId, FileKind};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
+use crate::util::codec;
 
 /// The files that belong to a store, and where its log begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

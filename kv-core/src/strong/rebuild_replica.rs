@@ -1,4 +1,4 @@
-//! Recovery of shards whose state is damaged on this node, or [differs](crate::checks) from that of the others.
+//! Recovery of shards whose state is damaged on this node, or [differs](crate::raft::consistency_checks) from that of the others.
 //!
 //! The leader of the shard sends a snapshot. If the damaged node is itself the leader, it first transfers
 //! its leadership. Until the snapshot is installed, the other replicas serve the shard. If there are none,

@@ -15,7 +15,6 @@ use super::store_key::{self, Expiring};
 use crate::format;
 use crate::format::keys::GROUPS;
 use crate::format::strong::{Chunk, End, Stored, StoredLease};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, Replica, ShardId};
 use crate::model::message::raft::{Entry, EntryId, Payload};
@@ -24,6 +23,7 @@ use crate::model::time::{LogTime, Mono, Wall};
 use crate::raft::{Group, Limits, OpenError, Opened};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 const INCOMPLETE: ReadFault = ReadFault::Undecodable("a snapshot of a shard");
 

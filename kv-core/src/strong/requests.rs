@@ -24,6 +24,7 @@ use self::outgoing::{Outgoing, lane_of_answer};
 use self::watch_sources::{Probe, Sources};
 use super::Env;
 use super::shard::Shards;
+use crate::io::outbox::Outbox;
 use crate::model::error::{ReadFault, RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
@@ -32,9 +33,8 @@ use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
+use crate::model::timers::earliest;
 use crate::requests::{Origin, Requests};
-use crate::timers::earliest;
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;

@@ -14,11 +14,11 @@ use alloc::vec::Vec;
 
 use super::command::WriteId;
 use crate::format::strong::Session;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
 use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
 use crate::model::time::{LogTime, Micros};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
 const SESSIONS_MAX: usize = 10_000;

@@ -49,9 +49,9 @@ use crate::model::message::raft::{Entry, Payload};
 use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{KeyChange, Scope, StrongReply, Transaction};
 use crate::model::time::LogTime;
+use crate::model::timers::earliest;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
-use crate::timers::earliest;
 
 /// The most bytes of a transaction's answer that a session keeps.
 const SESSION_REPLY_BYTES: u64 = 8 << 10;

@@ -1,6 +1,6 @@
 //! Which connection becomes the link.
 
-use kv_core::links::{CloseReason, Verdict};
+use kv_core::peers::links::{CloseReason, Verdict};
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! What happens to messages that wait: on dormant links, and on slow ones.
 
 use kv_core::id::MessageId;
-use kv_core::links::{Parcel, Verdict};
 use kv_core::model::message::eventual::EventualMessage;
+use kv_core::peers::links::{Parcel, Verdict};
 use kv_core::{Envelope, Lane};
 
 use super::*;

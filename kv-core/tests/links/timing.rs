@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use kv_core::links::{DialOutcome, Dialler, Liveness, Peers, Pulse, Traffic};
+use kv_core::peers::links::{DialOutcome, Dialler, Liveness, Peers, Pulse, Traffic};
 
 use super::*;
 

@@ -1,8 +1,7 @@
 //! Replicas that apply entries wrongly, or have committed other entries than their leader.
 
 use bytes::Bytes;
-use kv_core::health::{Problem, Topology, diagnose};
-use kv_core::injected_bugs::Bug;
+use kv_core::cluster::health::{Problem, Topology, diagnose};
 use kv_core::model::auth::AuthChange;
 use kv_core::model::error::Unavailable;
 use kv_core::model::id::{GroupId, ShardId};
@@ -14,6 +13,7 @@ use kv_core::model::request::strong::Freshness;
 use kv_core::model::status::Agreement::{self, Agrees, Conflicts, Differs, Disputed, Rebuilt};
 use kv_core::model::time::Mono;
 use kv_core::node::metadata::METADATA;
+use kv_core::util::injected_bugs::Bug;
 
 use super::calls::get;
 use super::damaged_shards::{assert_repaired, key, read, read_as, written};

@@ -1,12 +1,12 @@
 //! Shards whose state is damaged on one replica, and is repaired from the others.
 
 use bytes::Bytes;
-use kv_core::hash;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, ShardId};
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::request::strong::{Freshness, StrongReply};
 use kv_core::model::request::{Reply, Request};
+use kv_core::util::hash;
 
 use super::calls::has_raft;
 use super::damaged_tables::tables;

@@ -1,6 +1,6 @@
 //! Members without a link that reach each other through others. The drill "partial partition" tries many more shapes.
 
-use kv_core::health::{Topology, diagnose};
+use kv_core::cluster::health::{Topology, diagnose};
 use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{LeaseId, ShardId};

@@ -8,9 +8,9 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{KeyChange, StrongReply};
 use kv_core::model::settings::Settings;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::watch::{
-    Creation, End, Env, Follower, News, Refusal, ShardWatch, Slot, Step, StreamEvent, StrongWatch,
-    Subject, WatchStream,
+use kv_core::requests::watch::{
+    Creation, End, Env, News, Refusal, ShardWatch, Slot, Step, StreamEvent, StrongWatch, Subject,
+    WatchStream, Watcher,
 };
 
 use super::net::Net;
@@ -19,7 +19,7 @@ use super::strong::{put, written};
 /// Runs a follower at the first node.
 struct Shell<F>(F, BTreeMap<Slot, RequestId>);
 
-impl<F: Follower> Shell<F> {
+impl<F: Watcher> Shell<F> {
     /// The next event; `None` if the node is silent for a while.
     fn next(&mut self, net: &mut Net) -> Result<Option<F::Event>, End> {
         let (Self(follower, open), layout) = (self, net.layout(0).expect("the node is a member"));

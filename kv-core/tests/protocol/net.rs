@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use kv_core::injected_bugs::{Bug, inject};
 use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, PrefetchId, RequestId, ShardId};
@@ -20,9 +19,10 @@ use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Mono, Now, Wall};
 use kv_core::model::version::Object;
 use kv_core::node::Node;
-use kv_core::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Prefetch, StoreOptions};
+use kv_core::util::injected_bugs::{Bug, inject};
+use kv_core::util::rng::Rng;
 
 use super::calls::is_written;
 

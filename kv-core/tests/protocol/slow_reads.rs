@@ -223,7 +223,9 @@ fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself(
             .map(|it| {
                 format!(
                     "{:x}",
-                    kv_core::hash::of(&[it.to_le_bytes(), (number as u64).to_le_bytes()].concat())
+                    kv_core::util::hash::of(
+                        &[it.to_le_bytes(), (number as u64).to_le_bytes()].concat()
+                    )
                 )
             })
             .collect();

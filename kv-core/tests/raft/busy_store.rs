@@ -1,11 +1,11 @@
 //! Groups whose writes or snapshots must wait, because the store is busy.
 
+use kv_core::io::outbox::Outbox;
 use kv_core::model::id::{Era, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
 use kv_core::model::message::raft::{
     Appended, EntryId, Manifest, Membership, RaftBody, RaftMessage,
 };
 use kv_core::model::time::{Mono, Now};
-use kv_core::outbox::Outbox;
 use kv_core::raft::groups::Groups;
 use kv_core::raft::{Group, Limits, Opened};
 use kv_core::storage::disk::memory::MemoryDisk;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use kv_core::io::{Boot, Founding};
-use kv_core::links::LINKED_WITHIN;
 use kv_core::node::{Node, OpenError};
+use kv_core::peers::links::LINKED_WITHIN;
 use tracing::info;
 
 use super::backup::Restore;

@@ -13,8 +13,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kv_core::hash;
 use kv_core::model::ring::partition_of;
+use kv_core::util::hash;
 
 use super::server::Server;
 use crate::api::http::Failure;

@@ -40,9 +40,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kv_core::health::NearLimit;
+use kv_core::cluster::health::NearLimit;
 use kv_core::io::{Input, Output};
-use kv_core::links::{BacklogLimits, CloseReason, ConnectionId, FirstDials, Parcel, Verdict};
 use kv_core::model::error::Unavailable;
 use kv_core::model::event::EventKind;
 use kv_core::model::id::{NodeId, RequestId};
@@ -50,6 +49,9 @@ use kv_core::model::message::cluster::ClusterMessage;
 use kv_core::model::message::{Hello, Message};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{BadClaim, Halt, Node, claims_place};
+use kv_core::peers::links::{
+    BacklogLimits, CloseReason, ConnectionId, FirstDials, Parcel, Verdict,
+};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::warn;

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use kv_core::health::{MemberReport, Topology, Vitals};
+use kv_core::cluster::health::{MemberReport, Topology, Vitals};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::backup::{Position, Progress};
-use kv_core::codec;
 use kv_core::format::backup::Part;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{NodeId, PartitionId};
+use kv_core::util::codec;
 
 use super::{Error, Service};
 use crate::server::auth::new_key;

@@ -6,7 +6,6 @@ mod shards;
 use std::time::Instant;
 
 use bytes::Bytes;
-use kv_core::admission::Patience;
 use kv_core::model::causality::{Actor, CausalContext, CausalDot};
 use kv_core::model::error::Unavailable;
 use kv_core::model::request::admin::Certainty;
@@ -15,6 +14,7 @@ use kv_core::model::request::causal::{
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::requests::admission::Patience;
 
 use super::{Error, Service};
 pub(crate) use context::{CONTEXT_BYTES_MAX, InvalidContext};

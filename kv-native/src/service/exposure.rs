@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kv_core::health::Exposure;
+use kv_core::cluster::health::Exposure;
 use tokio::time::sleep;
 use tracing::{info, warn};
 

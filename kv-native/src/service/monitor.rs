@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use kv_core::health::{MemberReport, OutdatedFolder, Topology, Vitals};
+use kv_core::cluster::health::{MemberReport, OutdatedFolder, Topology, Vitals};
 use kv_core::model::id::NodeId;
 use kv_core::model::ring::layout::Layout;
 use serde::de::DeserializeOwned;

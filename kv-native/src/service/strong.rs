@@ -15,7 +15,7 @@ mod watch;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kv_core::health::NearLimit;
+use kv_core::cluster::health::NearLimit;
 use kv_core::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{

@@ -1,4 +1,4 @@
-//! Runs the watches of all keyspaces and dialects. [`kv_core::watch`] has their rules; this sends their requests, keeps
+//! Runs the watches of all keyspaces and dialects. [`kv_core::requests::watch`] has their rules; this sends their requests, keeps
 //! their time and counts their memory.
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use kv_core::model::error::Unavailable;
 use kv_core::model::request::Request;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::watch::{Answer, End, Env, Event, Follower, Slot, Step};
+use kv_core::requests::watch::{Answer, End, Env, Event, Slot, Step, Watcher};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Error, Service};
@@ -35,7 +35,7 @@ pub(crate) struct Running<F> {
     reads: Service,
 }
 
-impl<F: Follower> Running<F> {
+impl<F: Watcher> Running<F> {
     pub(crate) fn new(service: &Service, follower: F) -> Self {
         let (open, answers, current, reported_at) = Default::default();
         let (reads, service, origin) = (service.for_step(0), service.clone(), Instant::now());
@@ -142,7 +142,7 @@ pub(crate) struct Watch<F> {
     _memory: WatchMemory,
 }
 
-impl<C, F: Follower<Event = Event<C>>> Watch<F> {
+impl<C, F: Watcher<Event = Event<C>>> Watch<F> {
     /// Waits until a follower has begun.
     pub(super) async fn begin(
         mut running: Running<F>,

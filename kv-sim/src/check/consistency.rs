@@ -34,8 +34,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::time::Mono;
+use kv_core::util::collections;
 
 /// The result of a checker.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The open requests of all kinds of clients: their way through the [admission](kv_core::admission) of their
+//! The open requests of all kinds of clients: their way through the [admission](kv_core::requests::admission) of their
 //! node, and when their clients give up.
 //!
 //! A client runs on the same machine as the node that it asks. If the node crashes or does not answer for a
@@ -9,7 +9,6 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use kv_core::admission::{Admission, Attempts, Client, PAUSE_MAX, Patience, Place, Retry, Turn};
 use kv_core::io::Input;
 use kv_core::model::auth::Caller;
 use kv_core::model::error::RequestError;
@@ -20,6 +19,9 @@ use kv_core::model::request::strong::{Detail, Step, StrongRequest};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::requests::admission::{
+    Admission, Attempts, Client, PAUSE_MAX, Patience, Place, Retry, Turn,
+};
 
 use crate::clients::client::ClientId;
 use crate::clients::timers::{Due, Reminders};
@@ -93,13 +95,13 @@ struct Open {
     gives_up: Option<Ticket>,
     client: Client,
     attempts: Box<Attempts>,
-    stage: Stage,
+    stage: RequestState,
     /// The reminder at which the stage ends, if it does.
     stage_ends: Option<Ticket>,
 }
 
 #[derive(Clone, Debug)]
-enum Stage {
+enum RequestState {
     /// It waits for its next attempt.
     Pausing,
     /// It waits for a place.
@@ -174,7 +176,7 @@ impl Requests {
         if let Some(limit) = limit {
             attempts.begin_with(limit);
         }
-        let (client, stage) = (client.unwrap_or(Client::Own), Stage::Pausing);
+        let (client, stage) = (client.unwrap_or(Client::Own), RequestState::Pausing);
         self.open.insert(
             id,
             Open { node, purpose, gives_up, client, attempts, stage, stage_ends: None },
@@ -191,7 +193,7 @@ impl Requests {
         outcome: &Outcome,
     ) -> bool {
         let (Some(open), now) = (self.open.get_mut(&id), testbed.now()) else { return false };
-        if let (Err(RequestError::Busy), Stage::Asking(place)) = (outcome, &open.stage)
+        if let (Err(RequestError::Busy), RequestState::Asking(place)) = (outcome, &open.stage)
             && self.waits_while_busy
         {
             let placed = self.admissions.get(&open.node).zip(place.as_ref());
@@ -212,7 +214,7 @@ impl Requests {
             Some(Retry::Now) => Micros(0),
             Some(Retry::After(pause)) => pause,
         };
-        open.begin(testbed, reminders, id, Stage::Pausing, Some(pause));
+        open.begin(testbed, reminders, id, RequestState::Pausing, Some(pause));
         true
     }
 
@@ -226,11 +228,11 @@ impl Requests {
         let Some(open) = self.open.get_mut(&id) else { return Ok(None) };
         open.stage_ends = None;
         match (&open.stage, open.node) {
-            (Stage::Pausing, node) => {
+            (RequestState::Pausing, node) => {
                 Ok(self.enter(testbed, reminders, id).map(|input| (node, input)))
             }
-            (Stage::Queued, _) => Err(RequestError::Busy),
-            (Stage::Asking(_), _) => {
+            (RequestState::Queued, _) => Err(RequestError::Busy),
+            (RequestState::Asking(_), _) => {
                 self.leave(testbed, reminders, id, None);
                 Ok(None)
             }
@@ -254,7 +256,7 @@ impl Requests {
             Turn::Queued => admission.wait(&ticket),
             Turn::Refused => Micros(0),
         };
-        open.begin(testbed, reminders, id, Stage::Queued, Some(wait));
+        open.begin(testbed, reminders, id, RequestState::Queued, Some(wait));
         None
     }
 
@@ -269,13 +271,15 @@ impl Requests {
         let (Some(open), now) = (self.open.get_mut(&id), testbed.now()) else { return };
         let admitted =
             match (self.admissions.get_mut(&open.node), &open.stage, open.attempts.gate()) {
-                (Some(it), Stage::Asking(Some(place)), _) => it.leave(place, reply_bytes, now),
-                (Some(it), Stage::Queued, Some(gate)) => {
+                (Some(it), RequestState::Asking(Some(place)), _) => {
+                    it.leave(place, reply_bytes, now)
+                }
+                (Some(it), RequestState::Queued, Some(gate)) => {
                     it.withdraw(gate, &open.client, now, |it| *it == id)
                 }
                 _ => Vec::new(),
             };
-        open.begin(testbed, reminders, id, Stage::Asking(None), None);
+        open.begin(testbed, reminders, id, RequestState::Asking(None), None);
         for (id, place) in admitted {
             if let Some(open) = self.open.get_mut(&id) {
                 let input = open.ask(testbed, reminders, id, Some(place));
@@ -312,7 +316,7 @@ impl Open {
         testbed: &mut Testbed,
         reminders: &mut Reminders,
         id: RequestId,
-        stage: Stage,
+        stage: RequestState,
         lasts: Option<Micros>,
     ) {
         if let Some(ticket) = self.stage_ends {
@@ -331,7 +335,13 @@ impl Open {
         place: Option<Place>,
     ) -> Input {
         self.attempts.on_admitted(testbed.now());
-        self.begin(testbed, reminders, id, Stage::Asking(place), self.attempts.place_limit());
+        self.begin(
+            testbed,
+            reminders,
+            id,
+            RequestState::Asking(place),
+            self.attempts.place_limit(),
+        );
         self.input(id)
     }
 

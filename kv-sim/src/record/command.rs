@@ -15,12 +15,12 @@ use core::fmt;
 use core::iter::Peekable;
 use core::str::Chars;
 
-use kv_core::collections;
 use kv_core::model::id::{FileId, GroupId};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
-use kv_core::rng::Ratio;
 use kv_core::storage::disk::memory::BadSector;
+use kv_core::util::collections;
+use kv_core::util::rng::Ratio;
 use operation::operation_of;
 pub use operation::{is_operation, quoted};
 

@@ -8,14 +8,14 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::collections;
 use kv_core::model::id::NodeId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
-use kv_core::text;
+use kv_core::util::collections;
+use kv_core::util::text;
 
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Outcome;

@@ -55,7 +55,7 @@ pub struct Drill {
     pub promise: &'static str,
     /// What happens.
     pub name: &'static str,
-    stage: Stage,
+    stage: Procedure,
 }
 
 /// All drills.
@@ -149,11 +149,11 @@ pub const DRILLS: &[Drill] = &[
     drill("operations", "damaged logs", recovery::damaged_logs),
 ];
 
-const fn drill(promise: &'static str, name: &'static str, stage: Stage) -> Drill {
+const fn drill(promise: &'static str, name: &'static str, stage: Procedure) -> Drill {
     Drill { promise, name, stage }
 }
 
-type Stage = fn(&mut Cluster) -> Verdict;
+type Procedure = fn(&mut Cluster) -> Verdict;
 
 /// The outcome of a step of a drill. The error becomes the description of the [`Violation`].
 type Verdict<T = ()> = Result<T, String>;

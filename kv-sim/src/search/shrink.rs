@@ -10,7 +10,7 @@
 //! of later messages, so this step tries several seeds.
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::rng::Ratio;
+use kv_core::util::rng::Ratio;
 
 use crate::check::consistency::Guarantee;
 use crate::search::trial::{self, Report, Schedule};
@@ -23,7 +23,7 @@ pub struct Shrinking {
     guarantee: Guarantee,
     best: Report,
     trials: u64,
-    stage: Stage,
+    stage: Pass,
     /// Whether anything was removed since the stages last started over.
     progress: bool,
     keeps_settings: bool,
@@ -31,7 +31,7 @@ pub struct Shrinking {
 
 /// What to try next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum Pass {
     /// Turn the operations of generated clients into actions.
     Script,
     /// Keep only operations on the key of the violation. The number counts the seeds tried.
@@ -60,7 +60,7 @@ impl Shrinking {
     #[must_use]
     pub fn new(best: Report) -> Option<Self> {
         let guarantee = best.violation.as_ref()?.guarantee;
-        let stage = Stage::Script;
+        let stage = Pass::Script;
         Some(Self { guarantee, best, trials: 0, stage, progress: false, keeps_settings: false })
     }
 
@@ -85,90 +85,90 @@ impl Shrinking {
     /// Whether nothing more can be left out.
     #[must_use]
     pub fn is_done(&self) -> bool {
-        self.stage == Stage::Done
+        self.stage == Pass::Done
     }
 
     /// Runs the next trial.
     pub fn step(&mut self) {
         match self.stage {
-            Stage::Script => {
+            Pass::Script => {
                 let scripted = scripted(&self.best);
                 self.attempt(scripted);
-                self.stage = Stage::Key(0);
+                self.stage = Pass::Key(0);
             }
-            Stage::Key(nth) => {
+            Pass::Key(nth) => {
                 let smaller = only_key(&self.best, nth).filter(|_| nth < SEEDS);
                 let again = smaller.is_some_and(|schedule| !self.attempt(schedule));
-                self.stage = if again { Stage::Key(nth + 1) } else { self.first_actions() };
+                self.stage = if again { Pass::Key(nth + 1) } else { self.first_actions() };
             }
-            Stage::Actions { chunk, from } => self.actions(chunk, from),
-            Stage::Pair { first, second } => self.pair(first, second),
-            Stage::Nodes(nodes) => {
+            Pass::Actions { chunk, from } => self.actions(chunk, from),
+            Pass::Pair { first, second } => self.pair(first, second),
+            Pass::Nodes(nodes) => {
                 let fewer = nodes < self.best.schedule.config.nodes;
                 self.stage = match fewer && !self.attempt(with_nodes(&self.best.schedule, nodes)) {
-                    true => Stage::Nodes(nodes + 1),
-                    false => Stage::Setting(0),
+                    true => Pass::Nodes(nodes + 1),
+                    false => Pass::Setting(0),
                 };
             }
-            Stage::Setting(FIXED) if self.keeps_settings => self.stage = Stage::Pause(0),
-            Stage::Setting(which) => {
+            Pass::Setting(FIXED) if self.keeps_settings => self.stage = Pass::Pause(0),
+            Pass::Setting(which) => {
                 self.stage = match simpler(&self.best.schedule, which) {
                     Some(schedule) => {
                         let smaller = schedule != self.best.schedule && self.attempt(schedule);
                         // A removed setting makes room for the next one at the same place.
-                        Stage::Setting(which + usize::from(!smaller || which < FIXED))
+                        Pass::Setting(which + usize::from(!smaller || which < FIXED))
                     }
-                    None => Stage::Pause(0),
+                    None => Pass::Pause(0),
                 };
             }
-            Stage::Pause(which) => {
+            Pass::Pause(which) => {
                 self.stage = match sooner(&self.best.schedule, which) {
                     Some(schedule) => {
                         if schedule != self.best.schedule {
                             self.attempt(schedule);
                         }
-                        Stage::Pause(which + 1)
+                        Pass::Pause(which + 1)
                     }
                     None if core::mem::take(&mut self.progress) => self.first_actions(),
-                    None => Stage::Done,
+                    None => Pass::Done,
                 };
             }
-            Stage::Done => {}
+            Pass::Done => {}
         }
     }
 
-    fn first_actions(&self) -> Stage {
-        Stage::Actions { chunk: self.best.schedule.actions.len().div_ceil(2).max(1), from: 0 }
+    fn first_actions(&self) -> Pass {
+        Pass::Actions { chunk: self.best.schedule.actions.len().div_ceil(2).max(1), from: 0 }
     }
 
     fn actions(&mut self, chunk: usize, from: usize) {
         let count = self.best.schedule.actions.len();
         if from >= count {
             self.stage = match chunk {
-                0 | 1 if count <= PAIRS_MAX => Stage::Pair { first: 0, second: 1 },
-                0 | 1 => Stage::Nodes(1),
-                _ => Stage::Actions { chunk: chunk.div_ceil(2), from: 0 },
+                0 | 1 if count <= PAIRS_MAX => Pass::Pair { first: 0, second: 1 },
+                0 | 1 => Pass::Nodes(1),
+                _ => Pass::Actions { chunk: chunk.div_ceil(2), from: 0 },
             };
             return;
         }
         let mut smaller = self.best.schedule.clone();
         smaller.actions.drain(from..count.min(from + chunk));
         let left_out = self.attempt(smaller);
-        self.stage = Stage::Actions { chunk, from: if left_out { from } else { from + chunk } };
+        self.stage = Pass::Actions { chunk, from: if left_out { from } else { from + chunk } };
     }
 
     fn pair(&mut self, first: usize, second: usize) {
         let count = self.best.schedule.actions.len();
         self.stage = if count <= first + 1 {
-            Stage::Nodes(1)
+            Pass::Nodes(1)
         } else if count <= second {
-            Stage::Pair { first: first + 1, second: first + 2 }
+            Pass::Pair { first: first + 1, second: first + 2 }
         } else {
             let mut smaller = self.best.schedule.clone();
             smaller.actions.remove(second);
             smaller.actions.remove(first);
             let left_out = self.attempt(smaller);
-            Stage::Pair { first, second: if left_out { first + 1 } else { second + 1 } }
+            Pass::Pair { first, second: if left_out { first + 1 } else { second + 1 } }
         };
     }
 

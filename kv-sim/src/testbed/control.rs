@@ -5,7 +5,6 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use kv_core::links::{AddressCheck, Liveness};
 use kv_core::model::error::Unknown;
 use kv_core::model::id::{FileId, NodeId};
 use kv_core::model::limit::Scale;
@@ -13,8 +12,9 @@ use kv_core::model::ring::Placement;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::offline_recovery::{RecoveryError, Survivor};
 use kv_core::node::{Halt, Node};
-use kv_core::rng::Rng;
+use kv_core::peers::links::{AddressCheck, Liveness};
 use kv_core::storage::{Job, StoreOptions};
+use kv_core::util::rng::Rng;
 
 use crate::testbed::arrangement::Arrangement;
 use crate::testbed::config::{ActionRefused, RandomSource, refuse};

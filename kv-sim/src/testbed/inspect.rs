@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::health::{Diagnosis, Topology, diagnose};
+use kv_core::cluster::health::{Diagnosis, Topology, diagnose};
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{self, Version};
 use kv_core::model::id::{Index, NodeId, Revision, ShardId};

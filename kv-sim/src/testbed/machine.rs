@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 
 use kv_core::AccessRules;
 use kv_core::io::{Boot, Founding, Input, Output};
-use kv_core::links::AddressCheck;
 use kv_core::model::id::NodeId;
 use kv_core::model::limit::Scale;
 use kv_core::model::release::{ClusterVersion, Release};
@@ -16,9 +15,10 @@ use kv_core::model::ring::Placement;
 use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
 use kv_core::node::{Node, OpenError};
-use kv_core::rng::Rng;
+use kv_core::peers::links::AddressCheck;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
+use kv_core::util::rng::Rng;
 
 use crate::testbed::clock::Clocks;
 use crate::testbed::config::{RandomSource, SimConfig};

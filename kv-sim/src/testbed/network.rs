@@ -27,12 +27,12 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use kv_core::codec;
-use kv_core::links::Links;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::time::Mono;
-use kv_core::rng::Rng;
+use kv_core::peers::links::Links;
+use kv_core::util::codec;
+use kv_core::util::rng::Rng;
 
 use crate::testbed::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
 use connection::Bandwidth;
@@ -383,7 +383,7 @@ mod tests {
     use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::ring::Placement;
     use kv_core::model::time::Micros;
-    use kv_core::rng::Ratio;
+    use kv_core::util::rng::Ratio;
 
     use super::direction::Delivery;
     use super::*;

@@ -1,12 +1,12 @@
 //! What a client was told, in a word and in a sentence.
 
-use kv_core::collections;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
+use kv_core::util::collections;
 use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
 use super::answer_anomalies::{is_read, missed_write, sources};

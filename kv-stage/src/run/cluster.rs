@@ -1,12 +1,12 @@
 //! A simulated cluster with the keys that are shown of it, and what can be read from its nodes and links.
 
-use kv_core::collections;
-use kv_core::gossip::HeartbeatView;
 use kv_core::model::Keyspace;
 use kv_core::model::id::{NodeId, PartitionId};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
+use kv_core::peers::gossip::HeartbeatView;
 use kv_core::raft::GroupView;
+use kv_core::util::collections;
 use kv_sim::action::command::quoted;
 use kv_sim::{Action, ActionRefused, SimConfig, World};
 

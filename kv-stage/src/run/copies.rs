@@ -3,7 +3,6 @@
 //! One rule serves all keyspaces: a value is old if a running node or a client knows of a write that has replaced it.
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::Keyspace;
 use kv_core::model::id::GroupId;
 use kv_core::model::request::Reply;
@@ -11,6 +10,7 @@ use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
 use kv_core::raft::{Group, GroupView, RaftRole};
+use kv_core::util::collections;
 use kv_sim::{Action, OperationRecord};
 
 use super::cluster::Cluster;

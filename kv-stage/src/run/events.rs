@@ -1,8 +1,8 @@
 //! Which actions, and which events of the servers, a figure tells of.
 
-use kv_core::hash;
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
+use kv_core::util::hash;
 use kv_sim::Action;
 
 use super::cluster::Cluster;

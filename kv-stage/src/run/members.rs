@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use kv_core::health::Diagnosis;
+use kv_core::cluster::health::Diagnosis;
 use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::node::metadata::METADATA;

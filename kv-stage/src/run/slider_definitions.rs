@@ -1,8 +1,8 @@
 //! The definitions of the sliders: their names, their labels and all values that they can have.
 
-use kv_core::injected_bugs::Constant;
 use kv_core::model::settings::{Kind, Setting};
 use kv_core::model::time::Micros;
+use kv_core::util::injected_bugs::Constant;
 use kv_sim::{Action, ActionRefused, World};
 use std::sync::LazyLock;
 

@@ -1,6 +1,6 @@
 //! What the checkers and an operator would say about a run.
 
-use kv_core::health::Diagnosis;
+use kv_core::cluster::health::Diagnosis;
 use kv_sim::checker::{Property, Verdict};
 use serde::Serialize;
 use tsify::Tsify;

@@ -3,7 +3,7 @@
 use std::thread;
 
 use kv_core::Placement;
-use kv_core::health::Topology;
+use kv_core::cluster::health::Topology;
 use kv_core::time::Micros;
 use kv_sim::{Action, Arrangement, SimConfig, World};
 use kv_tests::{Cluster, NodeProcess, wait_for, wait_until};

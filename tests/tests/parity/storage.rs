@@ -2,12 +2,12 @@
 //! tables on every level, compressed or not. The results of reads and the files on the disk must be the same
 //! on every platform.
 
-use kv_core::hash;
 use kv_core::model::id::JobId;
-use kv_core::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Job, Snapshot, Store, StoreError, StoreOptions};
+use kv_core::util::hash;
+use kv_core::util::rng::Rng;
 
 /// The number of recorded histories.
 pub(crate) const SEEDS: u64 = 8;

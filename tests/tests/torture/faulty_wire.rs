@@ -5,7 +5,7 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use kv_core::rng::Rng;
+use kv_core::util::rng::Rng;
 use kv_tests::wait_for;
 
 /// While damage is due, it hits one of this many pieces.

@@ -20,44 +20,41 @@ enum Level {
 
 use Level::{Independent, Ordered};
 
-/// All modules of kv-core, from the bottom up. See ARCHITECTURE.md.
-const CORE: [Level; 9] = [
-    Ordered(&["injected_bugs", "hash", "rng", "codec", "collections", "text"]),
-    // The modules in `model`.
-    Ordered(&[
-        // First, so that it cannot include a type that holds secrets.
-        "status",
-        "time",
-        "id",
-        "release",
-        "keyspace",
-        "limit",
-        "memory",
-        "settings",
-        "error",
-        "version",
-        "causality",
-        "auth",
-        "ring",
-        "event",
-        "request",
-        "message",
-    ]),
-    Independent(&["format", "health"]),
-    Ordered(&["timers", "requests", "catch_up"]),
-    Independent(&["storage", "watch"]),
-    Ordered(&["io", "outbox", "pins", "admission"]),
-    Ordered(&["raft", "checks"]),
-    Independent(&[
-        "detours",
-        "outdated_detection",
-        "gossip",
-        "cluster",
-        "eventual",
-        "strong",
-        "causal",
-    ]),
-    Ordered(&["links", "backup", "node"]),
+/// The folders of kv-core, and the modules of its model, from the bottom up. See ARCHITECTURE.md.
+const CORE: [(&str, &[Level]); 2] = [
+    (
+        "crate",
+        &[
+            Ordered(&["util", "model", "format", "storage", "io", "peers", "requests", "raft"]),
+            Independent(&["cluster", "eventual", "strong", "causal"]),
+            Ordered(&["backup", "node"]),
+        ],
+    ),
+    (
+        "crate::model",
+        &[Ordered(&[
+            // First, so that it cannot include a type that holds secrets.
+            "status",
+            "time",
+            "timers",
+            "rate",
+            "replication_lag",
+            "id",
+            "release",
+            "keyspace",
+            "limit",
+            "memory",
+            "settings",
+            "error",
+            "version",
+            "causality",
+            "auth",
+            "ring",
+            "event",
+            "request",
+            "message",
+        ])],
+    ),
 ];
 
 /// The layers of kv-sim, and the modules within the upper ones, from the bottom up.
@@ -173,15 +170,12 @@ const STAGE: [(&str, &[Level]); 5] = [
 /// Items that `lib.rs` and `model.rs` themselves provide. All modules may use them.
 const ROOT: [&str; 3] = ["BUILD", "build", "Keyspace"];
 
-/// The folder whose modules have levels of their own.
-const MODEL: &str = "model";
-
 const RULE: &str = "module levels";
 
 /// Checks one file.
 pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
     let (tables, file): (&[(&str, &[Level])], _) = match source.path.split_once("/src/") {
-        Some(("kv-core", file)) => (&[("crate", &CORE)], file),
+        Some(("kv-core", file)) => (&CORE, file),
         Some(("kv-sim", file)) => (&SIM, file),
         Some(("kv-native", file)) => (&NATIVE, file),
         Some(("kv-stage", file)) => (&STAGE, file),
@@ -247,12 +241,12 @@ fn check_no_http(path: &[String]) -> Option<String> {
     })
 }
 
-/// The rest of a path that begins with `parent`. The modules in [`MODEL`] count as children of the crate.
+/// The rest of a path that begins with `parent`.
 fn below<'a>(parent: &str, mut path: &'a [String]) -> Option<&'a [String]> {
     for name in parent.split("::") {
         path = path.split_first().filter(|(first, _)| *first == name)?.1;
     }
-    Some(path.strip_prefix(&[MODEL.to_owned()]).unwrap_or(path))
+    Some(path)
 }
 
 /// The level of a module, and its position within that level.
@@ -275,30 +269,33 @@ mod tests {
     #[test]
     fn a_module_may_use_only_lower_levels() {
         assert!(
-            lines("storage/log_writer.rs", "use crate::{model::id::NodeId, rng::{Rng}};")
+            lines("storage/log_writer.rs", "use crate::{model::id::NodeId, util::{rng}};")
                 .is_empty()
         );
         assert_eq!(lines("model/id.rs", "use crate::model::ring::Ring;"), [1]);
-        assert_eq!(lines("id.rs", "use crate::{\n    ring::Ring,\n    node::Node,\n};"), [2, 3]);
+        assert_eq!(lines("util.rs", "use crate::{\n    model::id,\n    node::Node,\n};"), [2, 3]);
     }
 
     #[test]
     fn protocols_must_not_use_each_other() {
-        assert_eq!(lines("raft/log.rs", "fn f() {\n    g(vec![crate::gossip::Probe]);\n}"), [2]);
+        assert_eq!(lines("strong/log.rs", "fn f() {\n    g(vec![crate::causal::Probe]);\n}"), [2]);
         assert!(lines("raft/log.rs", "use crate::raft::Term; use super::vote::Vote;").is_empty());
     }
 
     #[test]
     fn paths_through_super_are_resolved() {
-        assert_eq!(lines("raft/log.rs", "use super::super::gossip::Probe;"), [1]);
-        assert_eq!(lines("raft.rs", "use super::gossip::Probe;"), [1]);
+        assert_eq!(lines("raft/log.rs", "use super::super::causal::Probe;"), [1]);
+        assert_eq!(lines("raft.rs", "use super::causal::Probe;"), [1]);
     }
 
     #[test]
     fn tests_and_comments_are_ignored() {
         assert!(
-            lines("id.rs", "// crate::node::Node\n#[cfg(test)]\nmod tests { use crate::node::N; }")
-                .is_empty()
+            lines(
+                "util.rs",
+                "// crate::node::Node\n#[cfg(test)]\nmod tests { use crate::node::N; }"
+            )
+            .is_empty()
         );
     }
 
@@ -312,8 +309,8 @@ mod tests {
 
     #[test]
     fn in_an_ordered_level_a_module_may_use_only_earlier_ones() {
-        assert!(lines("io.rs", "use crate::message::Message;").is_empty());
-        assert_eq!(lines("message.rs", "use crate::io::Input;"), [1]);
+        assert!(lines("io.rs", "use crate::model::message::Message;").is_empty());
+        assert_eq!(lines("model.rs", "use crate::io::Input;"), [1]);
     }
 
     fn native_allows(path: &str, text: &str) -> bool {

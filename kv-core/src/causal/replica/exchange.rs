@@ -13,7 +13,6 @@ use super::Replica;
 use crate::causal::partition_transfer::is_before;
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Seen, Vector, partition_of};
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
@@ -23,6 +22,7 @@ use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::Stamp;
 use crate::storage::{Batch, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Replica {
     /// Handles another replica's report of what it has on disk.

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use super::Replica;
 use crate::causal::state::value_bytes;
 use crate::causal::{Env, MESSAGE_BYTES, stored};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId};
@@ -25,6 +24,7 @@ use crate::model::request::causal::{
 use crate::model::request::{Coverage, Reply};
 use crate::model::time::Stamp;
 use crate::storage::{Batch, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Replica {
     pub(crate) fn serves(&self, partition: u16) -> bool {

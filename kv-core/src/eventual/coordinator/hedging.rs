@@ -18,8 +18,9 @@ use crate::model::limit::Limit;
 use crate::model::message::CorrelationId;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
-use crate::timers::earliest;
-use crate::{collections, hash};
+use crate::model::timers::earliest;
+use crate::util::collections;
+use crate::util::hash;
 
 /// A coordinator is busy while this many operations are open, and for [`BUSY_AFTERWARDS`].
 const BUSY_OPERATIONS: Limit = Limit { usual: 8, lowest: 1 };

@@ -16,7 +16,6 @@ use super::write_quorum::Write;
 use crate::eventual::Env;
 use crate::eventual::merge_copies::Copy;
 use crate::eventual::replica::Replica;
-use crate::hash;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
@@ -26,6 +25,7 @@ use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::requests::{OpenRequest, Origin, Requests};
+use crate::util::hash;
 
 /// An entry in the table of open operations.
 #[derive(Clone, Debug)]

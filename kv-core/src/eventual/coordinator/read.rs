@@ -23,8 +23,6 @@ use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, values_of};
 use crate::eventual::objects::load;
 use crate::eventual::replica::answers::{Sender, fit};
 use crate::eventual::replica::changes::Failure;
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId};
@@ -34,6 +32,8 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions};
 use crate::model::version::{Clock, Context, Object};
 use crate::requests::Origin;
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
     pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {

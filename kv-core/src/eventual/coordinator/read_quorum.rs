@@ -8,10 +8,8 @@ use alloc::vec::Vec;
 
 use super::plan::Plan;
 use super::stand_ins::{Quorum, StandIns};
-use crate::collections::pairs::Pairs;
 use crate::eventual::Env;
 use crate::eventual::merge_copies::Copy;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::Unavailable;
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
@@ -19,6 +17,8 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::Receipt;
 use crate::model::time::Mono;
 use crate::model::version::{Clock, Object};
+use crate::util::collections::pairs::Pairs;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readers {

@@ -12,11 +12,11 @@ use super::plan::Plan;
 use super::write_quorum::Write;
 use crate::eventual::Env;
 use crate::eventual::repair::hinted_handoff::Hints;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::Mono;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of copies to wait for. Beyond that, the oldest become hints at once.
 const COPIES_MAX: usize = 50_000;

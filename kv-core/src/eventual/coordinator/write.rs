@@ -18,7 +18,6 @@ use super::stand_ins::StandIns;
 use super::write_quorum::{Write, outrun, reachable_quorums};
 use crate::eventual::replica::changes::Failure;
 use crate::eventual::{Env, Outcome, deliver};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::CorrelationId;
@@ -27,6 +26,7 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::version::Context;
 use crate::requests::{LARGE_WRITE, Origin};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
     /// Starts a write, or forwards its request if another node must coordinate it.

@@ -11,13 +11,13 @@ use super::plan::{Plan, QuorumSizes};
 use super::stand_ins::{Quorum, StandIns};
 use crate::eventual::replica::changes::Written;
 use crate::eventual::{Env, Outcome};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Epoch, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{EventualReply, Receipt};
 use crate::model::settings::{Setting, Settings};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A write that waits for its quorums. Its receipt lists those who have confirmed.
 #[derive(Clone, Debug)]

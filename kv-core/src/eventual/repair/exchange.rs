@@ -9,12 +9,12 @@ use bytes::Bytes;
 use crate::eventual::objects::load;
 use crate::eventual::replica::{Page, Replica, merkle};
 use crate::eventual::{Env, UNAWAITED};
-use crate::hash;
 use crate::model::event::EventKind;
 use crate::model::id::NodeId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::version::Object;
 use crate::storage::Waits;
+use crate::util::hash;
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
 /// may hold more in the same range.

@@ -20,7 +20,6 @@ use crate::eventual::Env;
 use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::{Changes, Loss};
 use crate::eventual::replica::{Replica, STEP_OBJECTS};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, PartitionId};
 use crate::model::memory;
@@ -30,6 +29,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::storage::Waits;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long an owner may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(2_000);

@@ -1,7 +1,7 @@
 //! When repairs run. Once in each interval, a *round* looks for work. Short *steps* then do it, with pauses between.
 
 use crate::model::time::{Micros, Mono};
-use crate::timers::earliest;
+use crate::model::timers::earliest;
 
 /// How long the node rests between two steps of background work.
 const PAUSE: Micros = Micros::from_millis(5);

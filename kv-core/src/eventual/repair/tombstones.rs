@@ -12,12 +12,12 @@ use crate::eventual::objects::{load, poll_keys};
 use crate::eventual::replica::changes::Changes;
 use crate::eventual::replica::merkle::Tree;
 use crate::eventual::replica::{Replica, STEP_OBJECTS};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::event::EventKind;
 use crate::model::id::PartitionId;
 use crate::model::message::eventual::Refusal;
 use crate::model::version::Clock;
 use crate::storage::Waits;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Examines some tombstones from `start` on. Returns where to continue, unless the walk has ended.
 pub(super) fn remove_tombstones(

@@ -14,7 +14,6 @@ use crate::eventual::objects::{
     Objects, OnDamage, UNDECODABLE, load, object_key, parse_object_key,
 };
 use crate::eventual::{Env, deliver};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
 use crate::model::limit::Limit;
@@ -29,6 +28,7 @@ use crate::model::version::Object;
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, Step, Store, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
 const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };

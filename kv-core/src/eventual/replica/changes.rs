@@ -10,8 +10,6 @@ use super::merkle::{Change, Summary};
 use super::partition_clock::PartitionClocks;
 use crate::eventual::Env;
 use crate::eventual::objects::{load, object_key};
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, Invalid, RequestError, Unknown};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, PartitionId};
@@ -21,6 +19,8 @@ use crate::model::request::eventual::{Basis, KeyWrite};
 use crate::model::time::Wall;
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
 use crate::storage::{Batch, StoreError};
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;

@@ -20,12 +20,12 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::format::{self, keys::RESERVATIONS, node};
-use crate::hash;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::version::Dot;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The number of counters in one reservation.
 const RESERVED: u64 = 1_024;

@@ -17,10 +17,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::hash::{self, Rolling};
 use crate::model::id::PartitionId;
 use crate::model::time::Wall;
 use crate::model::version::Object;
+use crate::util::hash::{self, Rolling};
 
 /// The number of leaves of a tree, and the maximum number of buckets.
 pub(super) const LEAVES: usize = 1_024;
@@ -305,7 +305,7 @@ mod tests {
     use crate::model::id::Incarnation;
     use crate::model::time::Stamp;
     use crate::model::version::{Context, Dot, Sibling};
-    use crate::rng::Rng;
+    use crate::util::rng::Rng;
 
     const PARTITIONS: u16 = 8;
 

@@ -1,13 +1,13 @@
 //! All messages of hints and anti-entropy pass through here, so that their rate can be limited.
 
-use crate::codec;
 use crate::eventual::Env;
 use crate::eventual::throttle::Throttle;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::settings::Setting;
+use crate::util::codec;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The traffic of repairs, in both directions.
 #[derive(Clone, Debug, Default)]

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::eventual::{Env, Outcome, deliver};
-use crate::hash;
+use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId};
 use crate::model::limit::Limit;
@@ -22,10 +22,10 @@ use crate::model::request::eventual::watch::{ChangedKeys, FeedPosition, WatchReq
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::model::timers::earliest;
 use crate::model::version::Object;
-use crate::outbox::Outbox;
 use crate::requests::{OpenRequest, Origin, Requests};
-use crate::timers::earliest;
+use crate::util::hash;
 
 /// The maximum number of keys in one answer.
 const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };

@@ -14,7 +14,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use crate::rng::Rng;
+use crate::util::rng::Rng;
 
 type Traced<T> = Result<T, Error>;
 

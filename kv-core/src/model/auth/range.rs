@@ -101,7 +101,7 @@ mod tests {
     use alloc::collections::BTreeSet;
 
     use super::*;
-    use crate::rng::Rng;
+    use crate::util::rng::Rng;
 
     #[test]
     fn a_prefix_is_a_range() {

@@ -12,8 +12,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{CorrelationId, Envelope, Hello, Lane};
-use crate::codec;
 use crate::model::id::NodeId;
+use crate::util::codec;
 
 /// The member that has opened a detour, and its number for it.
 pub type DetourId = (NodeId, CorrelationId);

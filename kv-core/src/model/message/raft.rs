@@ -24,9 +24,9 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::hash;
 use crate::model::id::{Era, GroupId, Incarnation, Index, Replica, Term};
+use crate::util::codec;
+use crate::util::hash;
 
 /// A message from one replica of a Raft group to another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,11 +9,11 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::{Placement, spread};
-use crate::collections;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::NodeId;
 use crate::model::release::ClusterVersion;
-use crate::rng::Rng;
+use crate::util::collections;
+use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::rng::Rng;
 
 /// How many partitions in a row should have different claimants, where that is possible.
 const SPREAD: usize = 3;

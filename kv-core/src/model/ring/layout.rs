@@ -22,8 +22,6 @@ use serde::{Deserialize, Serialize};
 
 use super::sharding::{Progress, Sharding, ShardingChange};
 use super::{PARTITIONS, Placement, Ring, position_of};
-use crate::collections;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::Auth;
 use crate::model::error::RequestError;
 use crate::model::id::{
@@ -33,6 +31,8 @@ use crate::model::limit::Limit;
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::settings::Setting;
 use crate::model::settings::Settings;
+use crate::util::collections;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
 const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);

@@ -1,10 +1,11 @@
-//! The pages of a backup. They are read on the member that has the [pin](crate::pins), so clients may have to wait.
+//! The pages of a backup. They are read on the member that has the [pin](crate::storage::pinned_snapshots), so clients may have to wait.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use core::task::Poll;
 
 use super::Env;
+use crate::io::outbox::Outbox;
 use crate::model::error::Unavailable;
 use crate::model::id::{LogPosition, NodeId, RequestId};
 use crate::model::message::export::ExportMessage;
@@ -12,9 +13,8 @@ use crate::model::message::{CorrelationId, Message};
 use crate::model::request::export::ExportCursor;
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Mono;
-use crate::outbox::Outbox;
-use crate::pins;
 use crate::storage::Waits;
+use crate::storage::pinned_snapshots;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Exports {
@@ -48,7 +48,10 @@ impl Exports {
             }
         } else if env.gossip.reachable().contains(&member) {
             *last_id += 1;
-            self.waiting.insert(*last_id, Waiting { id, member, deadline: now + pins::TIMEOUT });
+            self.waiting.insert(
+                *last_id,
+                Waiting { id, member, deadline: now + pinned_snapshots::TIMEOUT },
+            );
             let read = ExportMessage::Read { correlation: *last_id, cursor, reply_limit };
             env.out.send_unordered(member, LogPosition::START, Message::Export(read));
         } else {

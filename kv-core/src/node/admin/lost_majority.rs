@@ -8,7 +8,6 @@ use alloc::vec::Vec;
 
 use super::{Env, removal};
 use crate::cluster::PendingChange;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::CorrelationId;
@@ -21,6 +20,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::node::metadata;
 use crate::raft::is_quorum;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a survey waits for answers, besides the time after which a silent member is suspected.
 const TIMEOUT: Micros = Micros::from_millis(10_000);

@@ -5,9 +5,9 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::AccessRules;
 use crate::model::time::{Micros, Mono, Now};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How often the read is repeated while something waits for it.
 pub(in crate::node) const READ_AGAIN: Micros = Micros::from_millis(100);

@@ -15,24 +15,24 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 
 use super::{Leader, Leadership};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Membership, Payload, RaftBody};
 use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
 use crate::raft::{ChangeError, RaftEvent};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A requested membership change.
 #[derive(Clone, Debug)]
 pub(in crate::raft) struct Change {
     voters: BTreeSet<Replica>,
     learners: BTreeSet<Replica>,
-    stage: Stage,
+    stage: ChangeStep,
 }
 
 /// The stage of a change.
 #[derive(Clone, Debug)]
-enum Stage {
+enum ChangeStep {
     /// The newcomers catch up in rounds. A round ends when they have all entries that existed when it
     /// began.
     CatchUp {
@@ -74,7 +74,7 @@ impl Leader {
         {
             return Ok(()); // This change is already in progress.
         }
-        let is_entered = matches!(&self.change, Some(Change { stage: Stage::Entered, .. }));
+        let is_entered = matches!(&self.change, Some(Change { stage: ChangeStep::Entered, .. }));
         let is_open = is_entered || current.is_joint() || core.commit < at;
         if self.transfer.is_some() || (is_open && one_change_at_a_time()) {
             return Err(ChangeError::Busy);
@@ -89,7 +89,7 @@ impl Leader {
         learning.learners.retain(|learner| !learning.voters.contains(learner));
         let has_changed = learning != **current;
         let stage =
-            Stage::CatchUp { target: core.log.last().index, began: now, moved: now, sum: 0 };
+            ChangeStep::CatchUp { target: core.log.last().index, began: now, moved: now, sum: 0 };
         self.change =
             Some(Change { voters: requested.voters, learners: requested.learners, stage });
         if has_changed {
@@ -107,7 +107,7 @@ impl Leader {
     /// Continues the change if the newcomers have caught up.
     pub(super) fn on_caught_up(&mut self, core: &mut Core, now: Mono) {
         let Some(change) = &mut self.change else { return };
-        let Stage::CatchUp { target, began, moved, sum } = &mut change.stage else { return };
+        let ChangeStep::CatchUp { target, began, moved, sum } = &mut change.stage else { return };
         let (at, current) = core.log.membership();
         if core.commit < at && one_change_at_a_time() {
             return;
@@ -143,7 +143,7 @@ impl Leader {
     /// Appends the requested membership, as a joint one if the voters change.
     fn enter_change(&mut self, core: &mut Core, now: Mono) {
         let Some(change) = &mut self.change else { return };
-        change.stage = Stage::Entered;
+        change.stage = ChangeStep::Entered;
         let current = core.log.membership().1;
         // A voter that becomes a learner keeps its vote until the joint membership ends.
         let mut next = Membership {
@@ -181,7 +181,7 @@ impl Leader {
             return Leadership::Leads;
         }
         self.dismiss_removed(core);
-        if self.change.as_ref().is_some_and(|change| matches!(change.stage, Stage::Entered)) {
+        if self.change.as_ref().is_some_and(|change| matches!(change.stage, ChangeStep::Entered)) {
             self.change = None;
             core.event(RaftEvent::Changed { at });
         } else {
@@ -216,7 +216,11 @@ impl Leader {
 
     /// Gives up a change in which no vote has changed yet, so that the leadership can be transferred.
     pub(in crate::raft) fn cancel_change(&mut self, core: &mut Core) {
-        if self.change.take_if(|change| matches!(change.stage, Stage::CatchUp { .. })).is_some() {
+        if self
+            .change
+            .take_if(|change| matches!(change.stage, ChangeStep::CatchUp { .. }))
+            .is_some()
+        {
             core.event(RaftEvent::ChangeFailed);
         }
     }
@@ -225,8 +229,8 @@ impl Leader {
     pub(super) fn give_up_change(&mut self, core: &mut Core, now: Mono) {
         let timeout = core.limits.election_timeout.0.saturating_mul(STALLED_TIMEOUTS);
         let is_stalled = |change: &mut Change| match change.stage {
-            Stage::CatchUp { moved, .. } => timeout < (now - moved).0,
-            Stage::Entered => false,
+            ChangeStep::CatchUp { moved, .. } => timeout < (now - moved).0,
+            ChangeStep::Entered => false,
         };
         if self.change.take_if(is_stalled).is_some() {
             core.event(RaftEvent::ChangeFailed);

@@ -8,12 +8,12 @@
 use alloc::vec::Vec;
 
 use super::Leader;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::RaftBody;
 use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
 use crate::raft::{ReadError, ReadId, quorum};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The reads that wait until the leader has confirmed that it still leads.
 #[derive(Clone, Debug, Default)]

@@ -8,13 +8,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::{Leader, Leadership};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, NodeId, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, Manifest, RaftBody};
 use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
 use crate::raft::progress::{Flow, Progress};
 use crate::raft::{DropReason, RaftEvent};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Leader {
     /// Sends every replica what it may get now. Called once at the end of a turn, so that all proposals of

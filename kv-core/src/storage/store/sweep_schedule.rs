@@ -10,9 +10,9 @@ use super::super::compaction::Compaction;
 use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
 use super::{LEVEL_0_MAX, Store};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::FileId;
 use crate::storage::disk::Disk;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// An ordinary pass leaves a table alone unless more than this percentage of it is dead.
 const DEAD_PERCENT: u64 = 10;

@@ -10,11 +10,11 @@ use super::block::{Block, Search};
 use super::index::{Index, Span};
 use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
-use crate::codec;
-use crate::injected_bugs::{Bug, is_injected};
 pub use crate::model::error::Unreadable;
 use crate::model::id::FileId;
 use crate::storage::disk::{Disk, DiskError};
+use crate::util::codec;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A table of the store. An unreadable table stays in the list, so that reads of its keys fail instead of
 /// returning older values.

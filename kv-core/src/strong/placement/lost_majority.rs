@@ -13,7 +13,6 @@ use bytes::Bytes;
 
 use super::{FIRST, Placement};
 use crate::format::check::StoppedReplica;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::event::EventKind;
 use crate::model::id::{Index, Replica, ShardId};
@@ -32,6 +31,7 @@ use crate::strong::command::{Change, Command};
 use crate::strong::requests::Operations;
 use crate::strong::shard::Shards;
 use crate::strong::state::Effort;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Placement {
     /// Lets a replica that [gives way](gives_way) receive the leader's snapshot, and replaces it once that is complete.

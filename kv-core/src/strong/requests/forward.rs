@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 use super::operation::{Need, Phase, unknown_outcome};
 use super::outgoing::lane_of_request;
 use super::{Answer, Operations};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::RequestError;
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
@@ -20,6 +19,7 @@ use crate::raft::Group;
 use crate::requests::Origin;
 use crate::strong::Env;
 use crate::strong::shard::Shards;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The first pause between two attempts. It doubles after each failed attempt, up to four times.
 const RETRY_PAUSE: Micros = Micros::from_millis(10);

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use super::deleting::Deleting;
 use super::validation;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
@@ -19,6 +18,7 @@ use crate::requests::{OpenRequest, Origin};
 use crate::storage::Waits;
 use crate::strong::Env;
 use crate::strong::command::{Change, WriteId};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum timeout that a client may request.
 const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);

@@ -5,14 +5,14 @@ use alloc::vec::Vec;
 
 use super::Answer;
 use super::operation::{Operation, bytes_of};
-use crate::injected_bugs::{Bug, is_injected};
+use crate::io::outbox::Outbox;
 use crate::model::id::NodeId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{Lane, Message};
 use crate::model::release::ClusterVersion;
 use crate::model::request::strong::StrongRequest;
-use crate::outbox::Outbox;
 use crate::strong::Env;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The approximate size of values at which a message is sent without waiting for more. The receiver can begin only once
 /// all of it has arrived.

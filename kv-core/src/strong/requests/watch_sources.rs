@@ -11,13 +11,13 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use super::operation::Operation;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::id::{NodeId, ShardId};
 use crate::model::request::strong::{Freshness, Range, StrongRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sources {

@@ -2,10 +2,10 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use crate::io::outbox::Outbox;
 use crate::model::error::ReadFault;
 use crate::model::id::{ShardId, Term};
 use crate::model::time::{Micros, Mono};
-use crate::outbox::Outbox;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Damage {

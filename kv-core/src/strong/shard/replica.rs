@@ -15,7 +15,6 @@ use super::snapshot::Transfer;
 use super::ticks::Ticks;
 use super::watch_feed::Feed;
 use super::watches::Watches;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::{ReadFault, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{Index, NodeId, Revision, ShardId};
@@ -27,6 +26,7 @@ use crate::storage::{PASSED_MAX, Store};
 use crate::strong::Env;
 use crate::strong::prefetch::EntryPrefetch;
 use crate::strong::state::{NotApplied, State};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ShardReplica {

@@ -13,9 +13,9 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
+use crate::format;
 use crate::format::Entry;
 use crate::format::strong::Chunk;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, NodeId, PrefetchId, ShardId};
 use crate::model::limit::Limit;
@@ -26,7 +26,8 @@ use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, RETRY_WHILE_READING, Snapshot, Store, Unreadable, Waits};
 use crate::strong::state::{NotApplied, State};
 use crate::strong::{Env, store_key};
-use crate::{format, hash};
+use crate::util::hash;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The approximate size of the keys and values in a chunk.
 pub(crate) const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };
@@ -58,7 +59,7 @@ pub(crate) struct Transfer {
 /// A snapshot that this replica makes for others.
 #[derive(Clone, Debug)]
 struct Source {
-    stage: Stage,
+    stage: InstallStep,
     snapshot: Snapshot,
     /// The last entry that it covers.
     last: Index,
@@ -68,7 +69,7 @@ struct Source {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum InstallStep {
     Hashing,
     Hashed,
     /// Replicas can request it by this id of its manifest.
@@ -102,15 +103,16 @@ impl Transfer {
         if begins {
             self.begin(shard, applied, env.store);
         }
-        if let Some(source) = self.source_in(Stage::Hashed) {
+        if let Some(source) = self.source_in(InstallStep::Hashed) {
             match group.offer_snapshot(source.last, source.hashes.clone()) {
-                Some(manifest) => source.stage = Stage::Offered(manifest.id()),
+                Some(manifest) => source.stage = InstallStep::Offered(manifest.id()),
                 // No replica needs it any more.
                 None => self.release(env.store),
             }
         }
         group.send_chunks(|id, number| {
-            let source = self.source.as_ref().filter(|source| source.stage == Stage::Offered(id));
+            let source =
+                self.source.as_ref().filter(|source| source.stage == InstallStep::Offered(id));
             let chunk =
                 source.and_then(|it| Some((&it.snapshot, it.first_keys.get(number as usize)?)));
             let Some((snapshot, first_key)) = chunk else { return Poll::Ready(None) };
@@ -119,7 +121,7 @@ impl Transfer {
             });
             chunk.map(|chunk| chunk.ok().map(|(bytes, _)| bytes))
         });
-        if group.drop_idle_snapshot() && self.source_in(Stage::Hashing).is_none() {
+        if group.drop_idle_snapshot() && self.source_in(InstallStep::Hashing).is_none() {
             self.release(env.store);
         }
         begins
@@ -134,7 +136,7 @@ impl Transfer {
         if env.now.mono < self.next_step_at {
             return Ok(false);
         }
-        let source = self.source.as_mut().filter(|source| source.stage == Stage::Hashing);
+        let source = self.source.as_mut().filter(|source| source.stage == InstallStep::Hashing);
         let Some(source) = source else { return Ok(false) };
         let Some(first_key) = source.first_keys.last() else { return Ok(false) };
         let chunk = env.store.attempt(&mut self.step_waits, &*env.disk, |store, disk| {
@@ -147,9 +149,9 @@ impl Transfer {
         source.hashes.push(hash::of(&bytes));
         match next {
             Some(next) => source.first_keys.push(next),
-            None => source.stage = Stage::Hashed,
+            None => source.stage = InstallStep::Hashed,
         }
-        Ok(source.stage == Stage::Hashed)
+        Ok(source.stage == InstallStep::Hashed)
     }
 
     /// Reads the next chunk of a received snapshot.
@@ -175,16 +177,16 @@ impl Transfer {
         [self.step_waits, self.send_waits].iter().any(|waits| waits.awaited() == Some(read))
     }
 
-    fn source_in(&mut self, stage: Stage) -> Option<&mut Source> {
+    fn source_in(&mut self, stage: InstallStep) -> Option<&mut Source> {
         self.source.as_mut().filter(|source| source.stage == stage)
     }
 
     /// Starts to make a snapshot that covers the entries up to `last`, unless one is already being made.
     fn begin(&mut self, shard: ShardId, last: Index, store: &mut Store) {
-        if self.source_in(Stage::Hashing).is_none() {
+        if self.source_in(InstallStep::Hashing).is_none() {
             self.release(store);
             let first_keys = Vec::from([store_key::prefix(shard).to_vec()]);
-            let (stage, snapshot) = (Stage::Hashing, store.snapshot());
+            let (stage, snapshot) = (InstallStep::Hashing, store.snapshot());
             self.source = Some(Source { stage, snapshot, last, first_keys, hashes: Vec::new() });
         }
     }
@@ -201,7 +203,7 @@ impl Transfer {
         if !group.only_stuck_replicas_wait(full) {
             return false;
         }
-        if let Some(Source { stage: Stage::Offered(_), hashes, .. }) = &self.source {
+        if let Some(Source { stage: InstallStep::Offered(_), hashes, .. }) = &self.source {
             self.paused_until =
                 now + PAUSE_IF_FULL + Micros(PAUSE_PER_CHUNK.0 * hashes.len() as u64);
             group.withdraw_snapshot();

@@ -12,10 +12,10 @@ use crate::format::strong::Stream;
 use crate::model::id::{Revision, ShardId};
 use crate::model::ring::layout::FOUNDED_AT;
 use crate::raft::Opened;
-use crate::rng::Rng;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 use crate::strong::store_key;
+use crate::util::rng::Rng;
 
 /// The range of store keys that contains the state of a shard. The end is exclusive.
 pub(crate) fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {
@@ -79,7 +79,7 @@ pub fn peek(
 /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It
 /// reads the whole state, so only tests and checkers use it.
 pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
-    let mut rolling = crate::hash::Rolling::default();
+    let mut rolling = crate::util::hash::Rolling::default();
     let (start, end) = range(shard);
     let mut scan = store.scan(&start, Some(&end), crate::storage::Direction::Forward);
     while let Some(item) = scan.next(disk)? {

@@ -3,7 +3,6 @@
 //! The steps of large deletes follow the same rhythm, which leaves room for the entries of clients between them.
 
 use super::clock::LAG_MAX;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Index, ShardId};
 use crate::model::limit::Limit;
 use crate::model::settings::Setting;
@@ -12,6 +11,7 @@ use crate::strong::Env;
 use crate::strong::command::{Change, Command, Portion, Retention, first_portion};
 use crate::strong::full_disk::is_out_of_space;
 use crate::strong::state::{Applied, Effort, State};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many keys one tick deletes, and how many events it removes.
 const WORK_PER_TICK: Limit = Limit { usual: 2_000, lowest: 8 };

@@ -8,10 +8,10 @@ use super::{Shards, state_location};
 use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono, Now};
+use crate::model::timers::earliest;
 use crate::storage::Batch;
 use crate::strong::Env;
 use crate::strong::state::NotApplied;
-use crate::timers::earliest;
 
 /// The minimum time between two ticks.
 const INTERVAL_MIN: Micros = Micros::from_millis(10);

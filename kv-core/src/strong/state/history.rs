@@ -14,7 +14,6 @@ use super::pending_effects::Draft;
 use super::{Failure, View};
 use crate::format;
 use crate::format::strong::{Event, History, Portion};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
 use crate::model::id::{Revision, ShardId};
@@ -24,6 +23,7 @@ use crate::model::time::{LogTime, Micros};
 use crate::storage::{Item, Scan, Store};
 use crate::strong::command::Retention;
 use crate::strong::store_key::{self, Stored};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A limit divided by this is how much history is removed at once, so that ticks are rare.
 const SLACK: u64 = 8;

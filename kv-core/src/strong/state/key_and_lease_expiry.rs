@@ -9,13 +9,13 @@ use bytes::Bytes;
 
 use super::pending_effects::Draft;
 use super::{Failure, View};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::error::ReadFault;
 use crate::model::id::ShardId;
 use crate::model::time::LogTime;
 use crate::storage::disk::Disk;
 use crate::storage::{Scan, Store};
 use crate::strong::store_key::{self, Expiring};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// After this many bytes of records, a tick leaves the rest to the next one.
 const BYTES_PER_TICK: u64 = 4 << 20;

@@ -13,7 +13,6 @@ use super::selection::Selection;
 use super::{Failure, View};
 use crate::format;
 use crate::format::strong::{Portion, StoredLease};
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Denied, ReadFault, RequestError};
 use crate::model::id::LeaseId;
@@ -23,6 +22,7 @@ use crate::model::request::strong::{
 use crate::model::time::LogTime;
 use crate::storage::Direction;
 use crate::strong::store_key::{self, Expiring};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The most keys of a lease that are listed, because that is done in one step.
 const LISTED_MAX: u64 = 250_000;

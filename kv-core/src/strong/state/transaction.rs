@@ -13,7 +13,6 @@ use super::read_at_revision::list;
 use super::selection::Selection;
 use super::{Effort, Failure, View};
 use crate::format::strong::Portion;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Revision;
@@ -22,6 +21,7 @@ use crate::model::request::strong::{
     Transaction,
 };
 use crate::strong::store_key::{End, Stored};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The most bytes of records that a transaction may examine.
 const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
@@ -61,7 +61,7 @@ impl Draft {
         scope: &Scope,
     ) -> Result<Outcome, Failure> {
         let mut leases: Vec<_> = transaction.leases().collect();
-        crate::collections::sort(&mut leases);
+        crate::util::collections::sort(&mut leases);
         leases.dedup();
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);

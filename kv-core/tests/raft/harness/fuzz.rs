@@ -22,7 +22,7 @@ use kv_core::model::message::raft::{Membership, Payload};
 use kv_core::model::time::Micros;
 use kv_core::raft::Group;
 use kv_core::raft::log::Log;
-use kv_core::rng::Rng;
+use kv_core::util::rng::Rng;
 
 pub(crate) use self::profile::Profile;
 use super::{Cluster, Config};

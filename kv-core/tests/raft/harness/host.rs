@@ -4,9 +4,9 @@ use kv_core::model::id::{GroupId, Incarnation, Index, LogPosition, NodeId, Repli
 use kv_core::model::message::raft::EntryId;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::raft::Opened;
-use kv_core::rng::Rng;
 use kv_core::storage::Store;
 use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::util::rng::Rng;
 
 use super::cluster::Config;
 use super::process::{Process, ProcessError, STORE};

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kv_core::model::error::Code;
-use kv_core::watch::{Event, Follower};
+use kv_core::requests::watch::{Event, Watcher};
 use serde::Serialize;
 
 use super::{Call, Failure, headers};
@@ -18,7 +18,7 @@ use crate::service::watch::Watch;
 
 /// Sends the events of a watch until it ends or the client leaves. `data` converts a change for JSON.
 pub(crate) fn respond<C: Send + 'static, D: Serialize + 'static>(
-    watch: Watch<impl Follower<Event = Event<C>> + Send + 'static>,
+    watch: Watch<impl Watcher<Event = Event<C>> + Send + 'static>,
     data: fn(C) -> D,
 ) -> Response {
     let first = sse::Event::default().id(watch.position()).comment("here");

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use kv_core::health::{Diagnosis, Finding, Presence};
+use kv_core::cluster::health::{Diagnosis, Finding, Presence};
 use serde_json::json;
 
 use super::args::AtArgs;

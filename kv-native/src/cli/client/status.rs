@@ -1,6 +1,6 @@
 //! `kv status`, and the table of members that it shares with `kv members`.
 
-use kv_core::health::Diagnosis;
+use kv_core::cluster::health::Diagnosis;
 use kv_core::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, MemberCondition, NodeIdentity, Quotient,
     RepairStatus, SettingsStatus, StorageStatus,

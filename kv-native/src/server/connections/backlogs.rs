@@ -15,7 +15,7 @@ use axum::body::{Body, BodyDataStream};
 use bytes::Bytes;
 use futures_util::stream::Fuse;
 use futures_util::{Stream, StreamExt};
-use kv_core::health::NearLimit;
+use kv_core::cluster::health::NearLimit;
 
 use crate::server::limits::Reservation;
 use crate::server::mutex::lock;

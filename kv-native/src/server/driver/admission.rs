@@ -1,11 +1,11 @@
-//! The way of every request into the node. [`kv_core::admission`] decides; this reserves the memory, and waits.
+//! The way of every request into the node. [`kv_core::requests::admission`] decides; this reserves the memory, and waits.
 
-use kv_core::admission::{
-    Attempts, Gate, Kind, PAUSE_MAX, Patience, REPLY_LIMIT_MIN, Retry, WatchAttempts,
-};
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
+use kv_core::requests::admission::{
+    Attempts, Gate, Kind, PAUSE_MAX, Patience, REPLY_LIMIT_MIN, Retry, WatchAttempts,
+};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 

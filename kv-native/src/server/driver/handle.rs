@@ -5,8 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use kv_core::admission::Patience;
-use kv_core::health::MemberReport;
+use kv_core::cluster::health::MemberReport;
 use kv_core::io::Input;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::{NodeId, RequestId, ShardId, Term};
@@ -16,6 +15,7 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::Mono;
 use kv_core::node::{Node, NodeView};
+use kv_core::requests::admission::Patience;
 use tokio::sync::mpsc::{self, Sender, UnboundedSender};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::timeout;

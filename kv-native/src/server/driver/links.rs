@@ -1,14 +1,14 @@
-//! Puts messages into frames, and queues these on the links that [the core](kv_core::links) keeps.
+//! Puts messages into frames, and queues these on the links that [the core](kv_core::peers::links) keeps.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use kv_core::codec;
-use kv_core::links::{self, Parcel, Wire};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::time::Mono;
+use kv_core::peers::links::{self, Parcel, Wire};
+use kv_core::util::codec;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::warn;
@@ -148,9 +148,9 @@ fn queue(links: &mut Links, now: Mono, peer: NodeId, to: Queue, frame: Outgoing)
 
 #[cfg(test)]
 mod tests {
-    use kv_core::links::BacklogLimits;
     use kv_core::model::id::{BootCount, Epoch, Incarnation, MessageId};
     use kv_core::model::message::eventual::EventualMessage;
+    use kv_core::peers::links::BacklogLimits;
     use kv_core::{ClusterVersion, Hello, Placement, Release};
     use tokio::sync::mpsc;
 

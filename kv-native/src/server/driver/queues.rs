@@ -1,15 +1,15 @@
 //! The queues of the driver, and what they carry.
 
 use bytes::Bytes;
-use kv_core::health::MemberReport;
+use kv_core::cluster::health::MemberReport;
 use kv_core::io::Input;
-use kv_core::links::{ConnectionId, Verdict};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{NodeId, RequestId};
 use kv_core::model::message::{Envelope, Hello};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::ring::layout::Layout;
 use kv_core::node::NodeView;
+use kv_core::peers::links::{ConnectionId, Verdict};
 use tokio::sync::mpsc::{Receiver, UnboundedReceiver};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use kv_core::health::NearLimit;
+use kv_core::cluster::health::NearLimit;
 
 use super::pool::Standing;
 use super::{Cause, Claim, Class, Client, Limits, Permit};

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use kv_core::links;
+use kv_core::peers::links;
 
 /// What a waiting message takes besides its bytes, here and in the core.
 const MESSAGE_BYTES: u64 = 256;

@@ -6,8 +6,8 @@
 use std::mem::{replace, take};
 
 use bytes::Bytes;
-use kv_core::codec;
 use kv_core::model::message::Envelope;
+use kv_core::util::codec;
 
 use super::{FRAME_MESSAGES_MAX, Outgoing, weight_of};
 

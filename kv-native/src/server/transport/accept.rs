@@ -6,7 +6,7 @@ use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::{SinkExt, StreamExt};
-use kv_core::links::CloseReason;
+use kv_core::peers::links::CloseReason;
 use tokio_tungstenite::tungstenite;
 
 use super::{ConnectionError, Frame, Out, READ_BYTES, Transport, Trust};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
-use kv_core::links::orders_handshakes;
 use kv_core::model::id::NodeId;
+use kv_core::peers::links::orders_handshakes;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::server::mutex::lock;

@@ -1,12 +1,12 @@
 //! Reads and writes of long lists of keys, paced so that they leave room for other clients.
 
 use bytes::Bytes;
-use kv_core::admission::Patience;
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Mono;
+use kv_core::requests::admission::Patience;
 
 use super::{Eventual, Read, Written};
 use crate::server::driver::Handle;

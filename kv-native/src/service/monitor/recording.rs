@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use kv_core::health::{Diagnosis, MemberReport, Topology, Vitals, diagnose};
+use kv_core::cluster::health::{Diagnosis, MemberReport, Topology, Vitals, diagnose};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use utoipa::ToSchema;

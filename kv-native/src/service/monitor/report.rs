@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use kv_core::cluster::health::{Diagnosis, MemberReport, Topology, diagnose};
 use kv_core::cluster::preview::preview;
-use kv_core::health::{Diagnosis, MemberReport, Topology, diagnose};
 use kv_core::model::error::{Invalid, RequestError};
 use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::ring::layout::Layout;

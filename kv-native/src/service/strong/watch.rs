@@ -5,7 +5,7 @@ use kv_core::model::id::Revision;
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Micros;
-use kv_core::watch::{StrongWatch, Subject};
+use kv_core::requests::watch::{StrongWatch, Subject};
 
 use super::{Strong, revisions};
 use crate::server::driver::WATCH_BYTES;

@@ -10,10 +10,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::id::Epoch;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
+use kv_core::util::collections;
 
 /// One operation of a client on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,13 +6,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::id::{LeaseId, Revision};
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{
     Detail, Effect, KeyChange, LeaseAction, Lifetime, Record, Step, StrongReply, StrongRequest,
 };
 use kv_core::model::time::Mono;
+use kv_core::util::collections;
 
 use super::model::{self, Records, Run, apply, are_alike, bare, timeless, without_time};
 use crate::clients::history::Exchange;

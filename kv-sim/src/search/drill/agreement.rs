@@ -8,8 +8,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::cluster::health::Problem;
 use kv_core::format::keys::LAYOUT;
-use kv_core::health::Problem;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{GroupId, ShardId};

@@ -4,12 +4,12 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::health::Problem;
+use kv_core::cluster::health::Problem;
 use kv_core::model::Keyspace;
 use kv_core::model::id::{GroupId, ShardId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::time::Micros;
-use kv_core::rng::Ratio;
+use kv_core::util::rng::Ratio;
 
 use super::cluster::{Cluster, failure};
 use super::keyspace::{KEYSPACES, get, has, key, put, replicas};

@@ -4,8 +4,6 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use kv_core::admission;
-use kv_core::links::AddressCheck;
 use kv_core::model::error::{Invalid, RequestError};
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::release::ClusterVersion;
@@ -16,8 +14,10 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
-use kv_core::rng::Rng;
+use kv_core::peers::links::AddressCheck;
+use kv_core::requests::admission;
 use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::util::rng::Rng;
 
 use super::keyspace::request;
 use super::{Verdict, require};

@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
-use kv_core::health::{Diagnosis, Problem};
+use kv_core::cluster::health::{Diagnosis, Problem};
 use kv_core::model::id::{GroupId, PartitionId, ShardId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;

@@ -13,9 +13,9 @@ use kv_core::model::id::Revision;
 use kv_core::model::request::Request;
 use kv_core::model::request::strong::KeyChange;
 use kv_core::model::time::Mono;
-use kv_core::watch::{
-    Creation, End, Env, Event, EventualWatch, Follower, Slot, Step, StreamEvent, StrongWatch,
-    WatchStream,
+use kv_core::requests::watch::{
+    Creation, End, Env, Event, EventualWatch, Slot, Step, StreamEvent, StrongWatch, WatchStream,
+    Watcher,
 };
 
 use super::cluster::Cluster;
@@ -112,7 +112,7 @@ struct Shell<F, T> {
 
 impl<F, T> Shell<F, T>
 where
-    F: Follower + 'static,
+    F: Watcher + 'static,
     T: Fn(&F, &Env<'_>, F::Event) -> Result<Seen, End> + 'static,
 {
     fn boxed(node: u16, follower: F, translate: T) -> Box<dyn OpenWatch> {
@@ -120,7 +120,7 @@ where
     }
 }
 
-impl<F: Follower, T: Fn(&F, &Env<'_>, F::Event) -> Result<Seen, End>> OpenWatch for Shell<F, T> {
+impl<F: Watcher, T: Fn(&F, &Env<'_>, F::Event) -> Result<Seen, End>> OpenWatch for Shell<F, T> {
     fn next(&mut self, cluster: &mut Cluster) -> Result<Option<Seen>, End> {
         loop {
             let now = cluster.world.now();

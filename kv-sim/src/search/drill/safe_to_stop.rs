@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::health::{Presence, Problem};
+use kv_core::cluster::health::{Presence, Problem};
 use kv_core::model::causality::partition_of;
 use kv_core::model::settings::Setting;
 
@@ -17,7 +17,7 @@ use crate::testbed::action::Action;
 /// How many states of each cluster are judged.
 const STATES: usize = 5;
 
-/// A position in [`kv_core::health::Diagnosis::services`], a partition or a shard, and whether it is written.
+/// A position in [`kv_core::cluster::health::Diagnosis::services`], a partition or a shard, and whether it is written.
 type Part = (usize, u64, bool);
 
 /// Breaks copies of a cluster at random, asks a member for its diagnosis, and then stops one.

@@ -5,12 +5,12 @@
 
 use alloc::vec::Vec;
 
-use kv_core::codec;
 use kv_core::io::Input;
-use kv_core::links::{BacklogLimits, Connection, Links, Parcel, Verdict};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::time::{Micros, Mono};
+use kv_core::peers::links::{BacklogLimits, Connection, Links, Parcel, Verdict};
+use kv_core::util::codec;
 
 use super::wire::SimWire;
 use super::{Link, Network, Notice};

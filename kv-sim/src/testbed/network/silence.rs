@@ -3,8 +3,8 @@
 //!
 //! Pings and dials are not simulated one by one. They succeed unless a direction is silent, so only those are checked.
 
-use kv_core::links::{DIAL_WAIT, DialOutcome, Liveness, Pulse, Redial, Traffic};
 use kv_core::model::time::Mono;
+use kv_core::peers::links::{DIAL_WAIT, DialOutcome, Liveness, Pulse, Redial, Traffic};
 
 use super::Network;
 

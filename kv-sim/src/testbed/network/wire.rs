@@ -2,8 +2,8 @@
 
 use alloc::collections::VecDeque;
 
-use kv_core::links::{Backlog, Wire};
 use kv_core::model::time::{Micros, Mono};
+use kv_core::peers::links::{Backlog, Wire};
 
 /// The messages that have not left completely.
 #[derive(Clone, Debug, Default)]

@@ -1,9 +1,9 @@
 //! One client's work on its purpose: when it sends a request, and how the answer reaches its routine.
 
-use kv_core::hash;
 use kv_core::model::Keyspace;
 use kv_core::model::error::Unknown;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::util::hash;
 use kv_sim::{ACTIONS_MAX, Action, ClientOperation, Outcome, World};
 
 use super::ledger::Ledger;

@@ -1,10 +1,10 @@
 //! The Merkle trees of two nodes: the partitions that both own, the buckets of one, and the keys of one bucket.
 
-use kv_core::collections;
 use kv_core::eventual::TreeView;
 use kv_core::model::id::PartitionId;
 use kv_core::model::settings::Setting;
 use kv_core::model::{Keyspace, ring};
+use kv_core::util::collections;
 use serde::Serialize;
 use tsify::Tsify;
 

@@ -1,6 +1,5 @@
 //! The version vectors of the copies of the key that is shown, and the contexts that its clients were given.
 
-use kv_core::collections;
 use kv_core::model::Keyspace;
 use kv_core::model::causality::{Actor, CausalDot};
 use kv_core::model::request::Reply;
@@ -8,6 +7,7 @@ use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Dot;
+use kv_core::util::collections;
 use serde::Serialize;
 use tsify::Tsify;
 

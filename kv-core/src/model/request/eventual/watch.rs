@@ -18,12 +18,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::codec;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
+use crate::util::codec;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Asks a member for the next keys in its feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

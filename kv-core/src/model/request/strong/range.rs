@@ -7,10 +7,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Record;
-use crate::collections;
-use crate::injected_bugs::{Bug, is_injected};
 use crate::model::auth::KeyRange;
 use crate::model::id::Revision;
+use crate::util::collections;
+use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Which records to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

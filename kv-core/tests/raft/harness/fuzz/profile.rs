@@ -5,7 +5,7 @@
 
 use kv_core::model::time::Micros;
 use kv_core::raft::Limits;
-use kv_core::rng::Rng;
+use kv_core::util::rng::Rng;
 
 use super::TIMEOUT;
 use super::actions::Action;

@@ -16,8 +16,8 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::time::Mono;
+use kv_core::util::collections;
 
 use super::item::{Item, Value};
 use super::search::{Found, search};

@@ -22,8 +22,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
-use kv_core::collections;
 use kv_core::model::time::Mono;
+use kv_core::util::collections;
 
 use super::{clients, guarantee_of};
 use crate::check::consistency::counterexample::{first_moment, shrink};

@@ -1,0 +1,429 @@
+//! The findings about a cluster as a whole. Each says what is wrong, what follows, what to do, and how it is known.
+
+mod agreement;
+mod member;
+mod placement;
+mod slow_links;
+mod two_clusters;
+mod users;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use super::observations::Observations;
+use super::quorums::{Quorum, Service};
+use super::words::{by_number, count, listed, span};
+use super::{Availability, Diagnosis, Finding, MemberReport, Presence, Problem, causes};
+use crate::model::settings::Setting;
+use crate::util::collections;
+
+/// The most observations that a finding lists.
+const EVIDENCE_MAX: usize = 12;
+
+/// All findings, the most urgent first. `so_far` lacks only these and its headline.
+pub(super) fn all(
+    seen: &Observations<'_>,
+    so_far: &Diagnosis,
+    existing: &[Quorum],
+    lost: &[Quorum],
+) -> Vec<Finding> {
+    let of_cluster = [
+        silent(seen, so_far),
+        unadmitted(seen),
+        unconfirmed(seen),
+        links(seen),
+        slow_links::finding(seen),
+        slow_links::lossy(seen),
+        addresses(seen),
+        failures(seen),
+        namesakes(seen),
+        missed_writes(seen),
+        settings(seen),
+        two_clusters::finding(seen),
+        two_clusters::strays(seen),
+        users::open_access(seen),
+        users::expiring_tokens(seen),
+        stale_reads(seen),
+    ];
+    let mut findings: Vec<Finding> = of_cluster.into_iter().flatten().collect();
+    findings.extend(agreement::findings(seen));
+    findings.extend(placement::findings(seen, existing));
+    for (service, availability) in Service::ALL.into_iter().zip(&so_far.services) {
+        findings.extend(no_quorum(seen, service, availability, lost));
+        findings.extend(no_leader(service, availability));
+    }
+    findings
+        .extend(seen.reports().flat_map(|(place, report)| member::findings(seen, place, report)));
+    findings.iter_mut().for_each(|finding| finding.evidence.truncate(EVIDENCE_MAX));
+    collections::sort_by_key(&mut findings, |finding| {
+        (finding.problem, finding.members.first().copied())
+    });
+    let mut findings = causes::group(findings);
+    add_last_resort(seen, lost, &mut findings);
+    findings
+}
+
+/// A recovery can lose writes, so it is named only if no repair of a link or a disk would bring a majority back.
+fn add_last_resort(seen: &Observations<'_>, lost: &[Quorum], findings: &mut [Finding]) {
+    let gone: BTreeSet<u16> = lost.iter().flat_map(|quorum| quorum.gone_majority(seen)).collect();
+    let effect = findings.iter().position(|it| {
+        it.problem == Problem::NoQuorum
+            && gone.iter().any(|member| it.members.contains(member) || it.members.is_empty())
+    });
+    if let Some(effect) = effect {
+        let cause = findings[effect].cause.map_or(effect, |it| it as usize);
+        match recovery(seen, lost) {
+            Some(command) => {
+                findings[cause].advice = format!("{command} See \"Lost majority\" in the runbook.")
+            }
+            None => {
+                findings[cause].advice += " Only if the missing replicas are lost for good, see \"Lost majority\" in the runbook."
+            }
+        }
+    }
+}
+
+/// The command that lets the cluster go on, if all its machines run, so that waiting cannot help.
+fn recovery(seen: &Observations<'_>, lost: &[Quorum]) -> Option<String> {
+    if !seen.members().all(|it| seen.report(it).is_some() || seen.is_unadmitted(it)) {
+        return None;
+    }
+    let (_, best) = seen
+        .reports()
+        .max_by_key(|(member, report)| (report.epoch, !report.refilling, Reverse(*member)))?;
+    let name = &best.name;
+    match lost.iter().find(|quorum| quorum.service == Service::Metadata) {
+  None => seen.members().all(|it| !seen.is_unadmitted(it)).then(|| format!("Run kv members remove --force --accept-data-loss at {name}. It removes no member, and each shard goes on with its best replica.")),
+  Some(metadata) if metadata.gone_majority(seen).is_empty() => None,
+  Some(_) => {
+   let others = seen.reports().map(|(_, it)| it.name.as_str()).filter(|it| it != name);
+   let others = Vec::from_iter(others).join(",");
+   let keep = if others.is_empty() { "" } else { " --keep " };
+   Some(format!("Leave the others running, stop {name}, run kv recover DIR{keep}{others} on its data folder, and start it again. If the outdated members have taken writes in strong meanwhile, this chooses the history of {name}."))
+  }
+ }
+}
+
+fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
+    let members: Vec<u16> = seen
+        .members()
+        .filter(|it| seen.presence(*it) == Presence::Silent && !seen.is_unadmitted(*it))
+        .collect();
+    let first = seen.name(*members.first()?);
+    let silences =
+        seen.reports().filter_map(|(_, report)| report.suspected.get(first).filter(|ms| **ms > 0));
+    let summary = match (&members[..], silences.min()) {
+        ([_], Some(ms)) => format!("{first} has been silent for {}.", span(ms / 1_000)),
+        _ => format!("{} {} silent.", seen.names(&members), by_number(&members, "is", "are")),
+    };
+    let mut evidence = Vec::new();
+    for name in members.iter().map(|member| seen.name(*member)) {
+        evidence.push(format!("{name} has sent no report."));
+        let mut add = |what: &str, holds: &dyn Fn(&MemberReport) -> bool| {
+            let witnesses: Vec<u16> =
+                seen.reports().filter(|(_, it)| holds(it)).map(|(it, _)| it).collect();
+            let verb = by_number(&witnesses, "has", "have");
+            evidence.extend(
+                witnesses
+                    .first()
+                    .map(|_| format!("{} {verb} {what} {name}.", seen.names(&witnesses))),
+            );
+        };
+        add("no link to", &|report| report.unlinked.iter().any(|it| it == name));
+        add("no recent heartbeat of", &|report| report.suspected.contains_key(name));
+    }
+    let missed =
+        seen.reports().fold(0_u64, |sum, (_, report)| sum.saturating_add(report.missed_writes));
+    evidence.extend(
+        (missed > 0).then(|| format!("The others keep hints for {}.", count(missed, "write"))),
+    );
+    let needed = seen
+        .reports()
+        .map(|(it, _)| it)
+        .filter(|it| !so_far.members[usize::from(*it)].safe_to_stop);
+    let keep = match seen.names(&needed.collect::<Vec<_>>()) {
+        names if names.is_empty() => names,
+        names => format!("Keep {names} running. "),
+    };
+    let refusal = |member: &u16| {
+        seen.reports().find_map(|(_, report)| report.refused_dials.get(seen.name(*member)))
+    };
+    let remedy = match members.iter().find_map(refusal) {
+        Some(reason) => format!("Links are refused: {}", crate::util::text::line(reason)),
+        None => format!("Check the process and the network of {}", seen.names(&members)),
+    };
+    Some(Finding {
+        problem: Problem::Silent,
+        summary,
+        consequence: format!(
+            "Replicas are missing in {}.",
+            count(so_far.under_replicated_partitions, "partition")
+        ),
+        advice: format!("{keep}{remedy}."),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+/// The incarnation that is a member stays silent for good, although its machine runs.
+fn unadmitted(seen: &Observations<'_>) -> Option<Finding> {
+    let members: Vec<u16> = seen.members().filter(|it| seen.is_unadmitted(*it)).collect();
+    let witnesses = seen.reports().filter(|(_, report)| !report.unadmitted.is_empty());
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::Silent,
+        summary: format!("{} {} to be admitted again.", seen.names(&members), by_number(&members, "waits", "wait")),
+        consequence: "A node whose data folder was outdated or lost counts in no quorum until a majority admits it.".into(),
+        advice: "Start all members that are down.".into(),
+        evidence: witnesses
+            .map(|(_, it)| format!("{} has a link to a new incarnation of {}.", it.name, listed(&it.unadmitted)))
+            .collect(),
+        members,
+        cause: None,
+    })
+}
+
+fn unconfirmed(seen: &Observations<'_>) -> Option<Finding> {
+    let members: Vec<u16> = seen
+        .members()
+        .filter(|it| seen.presence(*it) == Presence::Unconfirmed && !seen.is_unadmitted(*it))
+        .collect();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::Unconfirmed,
+        summary: format!("There is no report from {}.", seen.names(&members)),
+        consequence: "A member without a report does not count when another one is to stop.".into(),
+        advice: "If this lasts, look for overload, a slow link, or an earlier release.".into(),
+        evidence: ["Another member still has a link and a recent heartbeat.".into()].into(),
+        members,
+        cause: None,
+    })
+}
+
+fn links(seen: &Observations<'_>) -> Option<Finding> {
+    let pairs: Vec<String> = seen.cuts().map(|(one, other)| seen.names(&[one, other])).collect();
+    let members: BTreeSet<u16> = seen.cuts().flat_map(|(one, other)| [one, other]).collect();
+    let members: Vec<u16> = members.into_iter().collect();
+    Some(Finding {
+        problem: Problem::LinkDown,
+        summary: match &pairs[..] {
+            [] => return None,
+            [pair] => format!("The link between {pair} is down."),
+            _ => format!("{} links between {} are down.", pairs.len(), seen.names(&members)),
+        },
+        consequence:
+            "A request at one end that needs the other takes a detour, or fails if there is none."
+                .into(),
+        advice: "Check the network, the firewalls and the name servers of these machines.".into(),
+        evidence: pairs
+            .iter()
+            .map(|pair| format!("{pair} both run, and both report the link as down."))
+            .collect(),
+        members,
+        cause: None,
+    })
+}
+
+/// Without a link, the failed dials are only a sign of that. A member that cannot open files fails to dial anybody.
+fn addresses(seen: &Observations<'_>) -> Option<Finding> {
+    let (mut members, mut evidence) = (BTreeSet::new(), Vec::new());
+    for (dialler, report) in seen.reports().filter(|(_, report)| !report.lacks_files) {
+        for (name, address) in &report.cannot_dial {
+            let member = seen.place(name);
+            if seen.report(member).is_some() && seen.are_linked(dialler, member) {
+                members.insert(member);
+                let by = &report.name;
+                evidence
+                    .push(format!("{by} has a link to {name}, but does not find it at {address}."));
+            }
+        }
+    }
+    let members = Vec::from_iter(members);
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::CannotBeDialled,
+        summary: format!("{} cannot be dialled.", seen.names(&members)),
+        consequence: "Proxies and new members cannot reach such a member, and two of them get no link.".into(),
+        advice: "Open the port in the firewall. If the address is wrong, restart the member with the right --advertise.".into(),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+fn no_quorum(
+    seen: &Observations<'_>,
+    service: Service,
+    state: &Availability,
+    lost: &[Quorum],
+) -> Option<Finding> {
+    let mut missing = BTreeSet::new();
+    for quorum in lost.iter().filter(|quorum| quorum.service == service) {
+        missing
+            .extend(quorum.members().into_iter().filter(|member| !quorum.may_count(seen, *member)));
+    }
+    let advice = match Vec::from_iter(missing.iter().copied()) {
+        none if none.is_empty() => "Repair the links between the replicas.".into(),
+        // Otherwise, another finding is the cause, and has the advice.
+        missing => format!(
+            "{} {} no replica that may vote, as after the loss of a data folder.",
+            seen.names(&missing),
+            by_number(&missing, "has", "have")
+        ),
+    };
+    if missing.is_empty() {
+        missing.extend(lost.iter().filter(|it| it.service == service).flat_map(Quorum::members));
+    }
+    let parts = state.unwritable.max(state.unreadable);
+    (parts > 0).then(|| Finding {
+        problem: Problem::NoQuorum,
+        summary: format!("There is no quorum for {}.", service.parts(parts)),
+        consequence: String::from(match service {
+            Service::Metadata => "Members, users and roles cannot be changed.",
+            _ if state.unwritable == 0 => "Reads of these keys fail, and deletes without a context. Puts work.", _ if state.unreadable == 0 => "Writes of these keys fail. Reads work.",
+            _ => "Requests for these keys fail.",
+        }),
+        advice,
+        evidence: [format!(
+            "Too few replicas work and reach each other: for reads in {} of {}, and for writes in {}.",
+            state.unreadable, state.parts, state.unwritable
+        )]
+        .into(),
+        members: seen.members().filter(|member| missing.contains(member)).collect(),
+        cause: None,
+    })
+}
+
+fn no_leader(service: Service, state: &Availability) -> Option<Finding> {
+    (state.leaderless > 0).then(|| Finding {
+        problem: Problem::NoLeader,
+        summary: format!("There is no leader for {}.", service.parts(state.leaderless)),
+        consequence: "Requests that need one wait for the election.".into(),
+        advice: "This should end within seconds. If it does not, raise election_timeout_ms.".into(),
+        evidence: [
+            "A majority of the voters works, but none of them leads in the latest term.".into()
+        ]
+        .into(),
+        members: Vec::new(),
+        cause: None,
+    })
+}
+
+fn failures(seen: &Observations<'_>) -> Option<Finding> {
+    let share = |(member, report): (u16, &MemberReport)| {
+        let vitals = report.vitals.as_ref()?;
+        let percent = vitals
+            .failures_per_minute
+            .saturating_mul(100)
+            .checked_div(vitals.requests_per_minute)?;
+        (percent > 0).then(|| {
+            (
+                member,
+                format!(
+                    "{percent} % of the latest requests at {} have failed or timed out.",
+                    report.name
+                ),
+            )
+        })
+    };
+    let (members, evidence): (Vec<u16>, Vec<String>) = seen.reports().filter_map(share).unzip();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::RequestsFail,
+        summary: format!("Requests fail at {}.", seen.names(&members)),
+        consequence: "Clients must repeat them.".into(),
+        advice: "Look at the recorded errors. Check for overload and slow links.".into(),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+fn namesakes(seen: &Observations<'_>) -> Option<Finding> {
+    let (mut members, mut evidence) = (BTreeSet::new(), Vec::new());
+    for (_, report) in seen.reports() {
+        for (name, address) in report.namesakes.iter().filter(|(it, _)| seen.place(it) < u16::MAX) {
+            members.insert(seen.place(name));
+            evidence.push(format!("{} has refused a second {name} at {address}.", report.name));
+        }
+    }
+    let members: Vec<u16> = members.into_iter().collect();
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::NameConflict,
+        summary: format!("Another machine has tried to join as {}.", seen.names(&members)),
+        consequence: "It was refused, so the member keeps its place and its data.".into(),
+        advice: format!("Give that machine a --name of its own.{}", match members.iter().all(|it| seen.is_long_silent(*it)) {
+            true => " If it is to replace a lost member, first remove the member with kv members remove --force.",
+            false => "",
+        }),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+/// While a member is silent, hints are to be expected.
+fn missed_writes(seen: &Observations<'_>) -> Option<Finding> {
+    let holders = seen.reports().filter(|(_, report)| report.missed_writes > 0);
+    let evidence: Vec<String> = holders
+        .map(|(_, it)| format!("{} keeps hints for {}.", it.name, count(it.missed_writes, "write")))
+        .collect();
+    (!evidence.is_empty() && seen.members().all(|member| seen.works(member))).then(|| Finding {
+        problem: Problem::MissedWrites,
+        summary: "Some writes of eventual have not reached all their owners.".into(),
+        consequence: "They have fewer copies until their hints are delivered.".into(),
+        advice: "If this lasts, look for a slow link or disk.".into(),
+        evidence,
+        members: Vec::new(),
+        cause: None,
+    })
+}
+
+fn settings(seen: &Observations<'_>) -> Option<Finding> {
+    let mut camps: BTreeMap<&str, Vec<u16>> = BTreeMap::new();
+    seen.reports().for_each(|(member, report)| {
+        camps.entry(&report.settings_digest).or_default().push(member)
+    });
+    let members = camps.values().min_by_key(|camp| camp.len()).filter(|_| camps.len() > 1)?.clone();
+    Some(Finding {
+        problem: Problem::SettingsDiffer,
+        summary: format!(
+            "The settings of {} differ from those of the others.",
+            seen.names(&members)
+        ),
+        consequence: "A request uses the settings of the member that coordinates it.".into(),
+        advice: "Changes spread within seconds. If this lasts, check the links and the clocks."
+            .into(),
+        evidence: camps
+            .iter()
+            .map(|(digest, camp)| format!("Digest {digest}: {}.", seen.names(camp)))
+            .collect(),
+        members,
+        cause: None,
+    })
+}
+
+fn stale_reads(seen: &Observations<'_>) -> Option<Finding> {
+    let [r, w, sloppy] = [Setting::ReadQuorum, Setting::WriteQuorum, Setting::SloppyQuorum]
+        .map(|it| seen.topology.setting(it));
+    let n = seen.topology.owners.first()?.len() as u64;
+    let (cause, cure) = match () {
+        () if r.saturating_add(w) <= n => (
+            format!("R + W is {r} + {w}, which does not exceed the {n} replicas."),
+            "raise read_quorum or write_quorum",
+        ),
+        () if sloppy > 0 && n < seen.members().len() as u64 => {
+            ("Quorums are sloppy.".into(), "switch sloppy_quorum off")
+        }
+        () => return None,
+    };
+    Some(Finding {
+        problem: Problem::StaleReads,
+        summary: "The quorums of eventual need not overlap.".into(),
+        consequence: "A read may miss the latest write.".into(),
+        advice: format!("If you do not want that, {cure}."),
+        evidence: [cause].into(),
+        members: Vec::new(),
+        cause: None,
+    })
+}

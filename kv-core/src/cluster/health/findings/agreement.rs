@@ -1,0 +1,89 @@
+//! The findings about replicas of Raft groups that do not have what the others have.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::cluster::health::observations::Observations;
+use crate::cluster::health::words::by_number;
+use crate::cluster::health::{Finding, Problem};
+use crate::model::status::Agreement;
+
+/// One finding for each group and each kind of disagreement.
+pub(super) fn findings(seen: &Observations<'_>) -> Vec<Finding> {
+    let mut found: BTreeMap<(Agreement, Option<u32>), Vec<u16>> = BTreeMap::new();
+    for (member, report) in seen.reports() {
+        for replica in &report.disagreements {
+            found.entry((replica.agreement, replica.shard)).or_default().push(member);
+        }
+    }
+    let finding = |((agreement, shard), members)| finding(seen, agreement, shard, members);
+    found.into_iter().filter_map(finding).collect()
+}
+
+fn finding(
+    seen: &Observations<'_>,
+    agreement: Agreement,
+    shard: Option<u32>,
+    members: Vec<u16>,
+) -> Option<Finding> {
+    let what =
+        shard.map_or_else(|| "the metadata group".into(), |it| format!("shard {it} of strong"));
+    let (names, has) = (seen.names(&members), by_number(&members, "has", "have"));
+    let suspect = "Save the log, test the memory of that machine, and report a bug if it is sound.";
+    let (problem, summary, consequence, advice): (_, _, _, String) = match agreement {
+        Agreement::Agrees => return None,
+        Agreement::Rebuilt => (
+            Problem::ReplicaRebuilt,
+            format!("{names} had a wrong copy of {what} within the last hour."),
+            "It was rebuilt from the others. Before that, it may have given wrong answers.",
+            suspect.into(),
+        ),
+        Agreement::Differs => (
+            Problem::ReplicaDiffers,
+            format!("{names} {has} a wrong copy of {what}."),
+            "It serves nothing until it is rebuilt, and may have given wrong answers.",
+            format!("Keep the other replicas running. {suspect}"),
+        ),
+        Agreement::Conflicts => (
+            Problem::LogsConflict,
+            format!("{names} {has} committed other entries of {what} than the other replicas."),
+            "The others may have lost acknowledged writes. This copy is kept, but not used.",
+            "Save its data folder, and start the member with an empty one. See \"Conflicting logs\" in the runbook."
+                .into(),
+        ),
+        Agreement::Disputed => (
+            Problem::ReplicasDisagree,
+            format!("No majority of the replicas of {what} has the same data."),
+            match shard {
+                Some(_) => "The shard has stopped, so requests for its keys fail.",
+                None => "Members, users, roles and settings cannot be changed.",
+            },
+            dispute_advice(seen, shard),
+        ),
+    };
+    let evidence = [format!("{names} {has} compared {what} with the other replicas.")].into();
+    Some(Finding {
+        problem,
+        members,
+        summary,
+        consequence: consequence.into(),
+        advice,
+        evidence,
+        cause: None,
+    })
+}
+
+/// Choosing one replica drops the data of the others, and one that is down may yet decide the dispute.
+fn dispute_advice(seen: &Observations<'_>, shard: Option<u32>) -> String {
+    let voters = seen.group(shard).into_iter().flat_map(|it| &it.voters).map(|it| seen.place(it));
+    let mut awaited = voters.filter(|it| seen.report(*it).is_none());
+    if awaited.any(|it| !seen.is_long_silent(it) && !seen.is_unadmitted(it)) {
+        return "Start all its replicas.".into();
+    }
+    format!(
+        "Start all its replicas. If they still disagree, run kv trust {} at the one to keep. See \"Replicas disagree\" in the runbook.",
+        shard.map_or_else(|| "--metadata".into(), |it| format!("--shard {it}"))
+    )
+}

@@ -1,0 +1,290 @@
+//! The findings that follow from the report of one member alone.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::cluster::health::observations::Observations;
+use crate::cluster::health::words::{count, size, span};
+use crate::cluster::health::{Finding, MemberReport, NearLimit, OutdatedFolder, Problem};
+
+/// A disk is nearly full if less than this percentage is free.
+const FREE_PERCENT_MIN: u64 = 10;
+
+/// A disk is slow if one sync in a hundred takes longer than this, in microseconds.
+const SYNC_US_MAX: u64 = 250_000;
+
+/// From this share of its time on, in percent, the serial task limits a member.
+const BUSY_PERCENT_MAX: u64 = 90;
+
+/// How long before its end a certificate is reported, in seconds.
+const CERTIFICATE_WARNING_S: i64 = 14 * 86_400;
+
+/// The findings about the member at this position.
+pub(super) fn findings(
+    seen: &Observations<'_>,
+    member: u16,
+    report: &MemberReport,
+) -> impl Iterator<Item = Finding> {
+    let found = [
+        hung_disk,
+        slow_disk,
+        saturation,
+        impairment,
+        full_disk,
+        damage,
+        outdated,
+        clock,
+        certificate,
+        near_limit,
+        stop,
+        old_users,
+    ]
+    .map(|check| check(report));
+    found
+        .into_iter()
+        .chain([lag(seen, report)])
+        .flatten()
+        .map(move |finding| Finding { members: [member].into(), ..finding })
+}
+
+fn finding(
+    problem: Problem,
+    summary: String,
+    consequence: &str,
+    advice: &str,
+    evidence: impl Into<Vec<String>>,
+) -> Finding {
+    let (consequence, advice, evidence) = (consequence.into(), advice.into(), evidence.into());
+    Finding { problem, members: Vec::new(), summary, consequence, advice, evidence, cause: None }
+}
+
+fn hung_disk(MemberReport { name, disk_hangs, .. }: &MemberReport) -> Option<Finding> {
+    disk_hangs.then(|| {
+        finding(
+            Problem::DiskHangs,
+            format!("The disk of {name} hangs."),
+            "It confirms no writes, and leaves its work to the others.",
+            "Check the disk and the log of the kernel. If it does not recover, replace the member.",
+            [format!("A sync or a read on {name} has outlasted the election timeout.")],
+        )
+    })
+}
+
+fn slow_disk(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let us = vitals.as_ref()?.sync_p99_us.filter(|us| SYNC_US_MAX < *us)?;
+    Some(finding(
+        Problem::SlowDisk,
+        format!("The disk of {name} is slow."),
+        "Writes that need this member wait for it.",
+        "Check the disk, and what else uses it.",
+        [format!("Its slowest syncs of the last seconds took about {} ms.", us / 1_000)],
+    ))
+}
+
+fn saturation(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let percent = vitals.as_ref()?.serial_busy_percent.filter(|it| BUSY_PERCENT_MAX <= *it)?;
+    Some(finding(
+        Problem::Saturated,
+        format!("The serial task of {name} is at its limit."),
+        "Requests wait for it, and more threads would not help.",
+        "Check that other programs leave it a processor. Then spread the clients over all members, or add nodes; one machine can run several.",
+        [format!("It was busy for {percent} % of the last seconds.")],
+    ))
+}
+
+fn near_limit(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let limits = Some(&vitals.as_ref()?.near_limits).filter(|limits| !limits.is_empty())?;
+    let (evidence, advice): (Vec<_>, Vec<_>) = limits
+        .iter()
+        .map(|limit| match limit {
+            NearLimit::Streams => (
+                "One client keeps most of the streams or watches open that it may, or has nearly filled a stream with requests.",
+                "For more of them, restart the member with a larger --memory and ulimit -n.",
+            ),
+            NearLimit::Answer => (
+                "An answer in the last hour took most of the memory that it may.",
+                "For larger answers, restart the member with a larger --memory.",
+            ),
+            NearLimit::Key => (
+                "A key in the last hour was nearly too long, or too long.",
+                "Raise the setting key_bytes_max.",
+            ),
+            NearLimit::Transaction => (
+                "A transaction or a list of a lease's keys in the last hour was nearly too large, or too large.",
+                "Raise the setting transaction_keys_max.",
+            ),
+        })
+        .unzip();
+    Some(finding(
+        Problem::NearLimit,
+        format!("Clients of {name} are close to a limit."),
+        "Beyond it, their requests are refused.",
+        &advice.join(" "),
+        Vec::from_iter(evidence.into_iter().map(String::from)),
+    ))
+}
+
+fn impairment(MemberReport { name, impaired, lacks_files, .. }: &MemberReport) -> Option<Finding> {
+    if *lacks_files {
+        return Some(finding(
+            Problem::Impaired,
+            format!("{name} cannot open any more files."),
+            "It leaves its leaderships to the others, and will refuse writes.",
+            "Raise its limit of open files (ulimit -n), or stop what uses up those of the machine.",
+            [format!("A flush or compaction on {name} has found no file descriptor or no memory.")],
+        ));
+    }
+    impaired.then(|| {
+        finding(
+            Problem::Impaired,
+            format!("{name} works much worse than the other members."),
+            "It leaves its leaderships to them. Its own clients may wait longer.",
+            "Check its links for delays and lost packets, its disk, and the load of its machine.",
+            [format!("{name} has compared its syncs and round trips with those of the others.")],
+        )
+    })
+}
+
+fn full_disk(MemberReport { name, disk_full, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let (free, all) = vitals.as_ref().map_or((0, 0), |it| (it.disk_free_bytes, it.disk_bytes));
+    let (problem, state, consequence) = match () {
+        () if *disk_full => (Problem::DiskFull, "full", "It accepts only reads and deletes."),
+        () if all > 0 && free >> 20 == 0 => (
+            Problem::DiskFull,
+            "full",
+            "It will refuse writes once the space that it has reserved is used up.",
+        ),
+        () if free < all / 100 * FREE_PERCENT_MIN => (
+            Problem::DiskNearlyFull,
+            "nearly full",
+            "Once it is full, the member accepts only reads and deletes.",
+        ),
+        () => return None,
+    };
+    let evidence = match all {
+        0 => format!("A write on {name} has found no space."),
+        _ => format!("{} of {} are free.", size(free), size(all)),
+    };
+    let advice = "Enlarge the disk, or delete keys and run kv compact.";
+    Some(finding(
+        problem,
+        format!("The disk of {name} is {state}."),
+        consequence,
+        advice,
+        [evidence],
+    ))
+}
+
+fn damage(MemberReport { name, damaged_ranges, .. }: &MemberReport) -> Option<Finding> {
+    (*damaged_ranges > 0).then(|| {
+        finding(
+            Problem::Damaged,
+            format!("Data on {name} is damaged."),
+            "Other replicas answer for these keys, and repair them.",
+            "If this lasts, stop the member and run kv storage verify.",
+            [format!("{name} cannot read {} of keys.", count(*damaged_ranges, "range"))],
+        )
+    })
+}
+
+fn outdated(MemberReport { name, outdated, refilling, .. }: &MemberReport) -> Option<Finding> {
+    let OutdatedFolder { path, reason } = outdated.as_ref()?;
+    let next = if *refilling {
+        "Keep all members running, and keep"
+    } else {
+        "If no keys are missing, delete"
+    };
+    Some(finding(
+        Problem::OutdatedFolder,
+        format!("{name} has lost data that it had acknowledged."),
+        "It keeps the rest, and gets from the other replicas what they have. Writes that no folder holds are lost. If strong has gone on with another history, only the saved copy has the former one.",
+        &format!("Find out why, and see \"Outdated folder\" in the runbook. {next} {path}."),
+        [format!("{name} has saved a copy of its files in {path}, because {reason}.")],
+    ))
+}
+
+fn lag(
+    seen: &Observations<'_>,
+    report @ MemberReport { name, groups, causal_lag, disk_hangs, .. }: &MemberReport,
+) -> Option<Finding> {
+    let behind = |what: &str, lag: u64| match lag {
+        0 => format!("It does not keep up with {what}."),
+        _ => format!("It lacks {} of {what}.", count(lag, "write")),
+    };
+    let groups = groups.iter().filter(|group| !report.agreement(group.shard).is_wrong());
+    // Without a leader, there is nothing to catch up with.
+    let groups = groups.filter(|group| seen.leader(group.shard).is_some()).filter_map(|group| {
+        let what = group.shard.map_or_else(
+            || "the metadata group".into(),
+            |shard| format!("shard {shard} of strong"),
+        );
+        // A follower on a slow link does not know how far the leader has come.
+        let by_leader = seen.group(group.shard).and_then(|it| it.follower_lags.get(name));
+        Some(behind(&what, group.lag?.max(by_leader.copied().unwrap_or(0))))
+    });
+    let evidence: Vec<String> = groups
+        .chain(causal_lag.map(|lag| behind("causal", lag)))
+        .chain(report.refilling.then(|| "It is refilling after a loss of data.".into()))
+        .collect();
+    (!evidence.is_empty() && !disk_hangs).then(|| {
+        finding(
+            Problem::Lagging,
+            format!("{name} lags behind the other replicas."),
+            "If another replica stops, requests may have to wait for it.",
+            if report.refilling {
+                "Keep all members running, and deal with any lost quorum first."
+            } else {
+                "Let it catch up. If it does not, check its disk and its links."
+            },
+            evidence,
+        )
+    })
+}
+
+fn clock(MemberReport { name, clock_error_ms, .. }: &MemberReport) -> Option<Finding> {
+    clock_error_ms.map(|error| finding(
+        Problem::ClockWrong,
+        format!("The clock of {name} is {} {}.", span(error.unsigned_abs() / 1_000), if error > 0 { "ahead" } else { "behind" }),
+        "It uses the time of the others for the lifetimes of keys, but may misjudge tokens and certificates.",
+        "Set the clock, and check the time service of that machine.",
+        [format!("{name} has compared its clock with the times in the heartbeats of the others.")],
+    ))
+}
+
+fn certificate(MemberReport { name, vitals, .. }: &MemberReport) -> Option<Finding> {
+    let left = vitals.as_ref()?.certificate_left_s.filter(|left| *left < CERTIFICATE_WARNING_S)?;
+    let when = span(left.unsigned_abs());
+    let state = if left < 0 { format!("expired {when} ago") } else { format!("expires in {when}") };
+    Some(finding(
+        Problem::CertificateExpires,
+        format!("The certificate of {name} {state}."),
+        "Clients reject an expired certificate.",
+        "Replace the files of --tls-cert and --tls-key. No restart is needed.",
+        [format!("{name} has compared the end of its validity with its clock.")],
+    ))
+}
+
+fn old_users(MemberReport { name, refuses_keys, .. }: &MemberReport) -> Option<Finding> {
+    refuses_keys.then(|| {
+        finding(
+            Problem::RequestsFail,
+            format!("{name} refuses all keys."),
+            "Rights may have changed. It would serve by its old users only with --rights-delay unlimited.",
+            "Check its link to the leader of the metadata group.",
+            [format!("The metadata group has not confirmed the users of {name} lately.")],
+        )
+    })
+}
+
+fn stop(MemberReport { name, stopping, .. }: &MemberReport) -> Option<Finding> {
+    stopping.then(|| {
+        finding(
+            Problem::Stopping,
+            format!("{name} is stopping."),
+            "It hands its work over to the others.",
+            "Wait until it is back before you stop another member.",
+            [format!("{name} was asked to stop.")],
+        )
+    })
+}

@@ -1,0 +1,200 @@
+//! The findings about where data is: whether all replicas exist, are spread over the zones, and are shared evenly.
+//!
+//! Partitions, the shards of `strong` and the voters of the metadata group move by themselves. The shards of `causal`
+//! are an operator's choice, and a key may be unavailable while it moves, so a finding names the command instead.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use crate::cluster::health::observations::Observations;
+use crate::cluster::health::quorums::{Quorum, Service};
+use crate::cluster::health::words::{by_number, count, listed};
+use crate::cluster::health::{Finding, MemberReport, Problem};
+use crate::model::release::ClusterVersion;
+use crate::model::ring::layout::voters_among;
+use crate::model::ring::sharding::{SHARD_NODES_MIN, exchange_across_zones};
+use crate::model::ring::shares::Zones;
+use crate::model::settings::Setting;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+pub(super) fn findings(seen: &Observations<'_>, existing: &[Quorum]) -> Vec<Finding> {
+    // An outage comes first. Resharding would even leave out the members that are down.
+    let answers = |member| seen.report(member).is_some() && seen.works(member);
+    let is_whole = seen.members().all(answers) && seen.cuts().next().is_none();
+    let found = match moving(seen, is_whole) {
+        None if is_whole => {
+            let causal = causal_shards(seen);
+            let unavoidable = shared_zone(seen, existing).filter(|_| causal.is_none());
+            vec![too_few_members(seen), causal, uneven_shares(seen), unavoidable]
+        }
+        moving => vec![moving],
+    };
+    found.into_iter().flatten().collect()
+}
+
+fn moving(seen: &Observations<'_>, is_whole: bool) -> Option<Finding> {
+    let topology = seen.topology;
+    let is_ahead = |it: &MemberReport| topology.epoch < it.epoch || it.placement_changed;
+    let progress = match &topology.progress {
+        Some(progress) => progress,
+        None if !is_whole => return None,
+        None if seen.reports().any(|(_, it)| is_ahead(it)) => {
+            "A change has not reached all members"
+        }
+        None if !has_its_voters(seen) => "A Raft group does not have its final voters yet",
+        None => return None,
+    };
+    Some(Finding {
+        problem: Problem::Moving,
+        summary: "Data is moving between members.".into(),
+        consequence: format!("{progress}."),
+        advice: "Keep all members running until it has arrived.".into(),
+        evidence: [format!("The layout of epoch {} has not settled.", topology.epoch)].into(),
+        ..Finding::default()
+    })
+}
+
+/// Whether all assigned replicas vote, and the metadata group has as many voters, in as many zones, as it can.
+fn has_its_voters(seen: &Observations<'_>) -> bool {
+    let vote = |shard, members: &[u16]| members.iter().all(|it| seen.replica(shard, *it).is_some());
+    let Some(group) = seen.group(None) else { return false };
+    let voters: Vec<u16> = group.voters.iter().map(|name| seen.place(name)).collect();
+    if !vote(None, &voters) || !group.outgoing.is_empty() {
+        return false;
+    }
+    let (wanted, mut spread) = (voters_among(seen.members().len()), Vec::new());
+    let zones = Zones::new(seen.members().map(|it| seen.zone(it)), wanted as u64);
+    zones.choose(voters.iter().map(|it| usize::from(*it)), &mut spread);
+    [voters.len(), spread.len()] == [wanted; 2]
+        && (0..).map(Some).zip(&seen.topology.strong).all(|(shard, it)| vote(shard, it))
+}
+
+/// A single node is left alone: nobody expects it to have copies.
+fn too_few_members(seen: &Observations<'_>) -> Option<Finding> {
+    let (members, wanted) = (seen.members().len() as u64, seen.topology.setting(Setting::Replicas));
+    (2..wanted).contains(&members).then(|| Finding {
+        problem: Problem::TooFewReplicas,
+        summary: format!("Keys have only {members} of their {wanted} replicas."),
+        consequence: "They survive fewer failures than intended.".into(),
+        advice: format!(
+            "Add {} with kv node --join, or run kv settings replicas {members}.",
+            count(wanted - members, "member")
+        ),
+        evidence: [format!("There are {members} members, and each stores a key only once.")].into(),
+        ..Finding::default()
+    })
+}
+
+/// The worst thing that resharding would cure.
+fn causal_shards(seen: &Observations<'_>) -> Option<Finding> {
+    let (topology, shards) = (seen.topology, &seen.topology.causal);
+    let shown = || seen.members().filter(|it| !topology.members[usize::from(*it)].hidden);
+    let possible = shards.len().min(shown().count() / SHARD_NODES_MIN);
+    let idle: Vec<u16> =
+        shown().filter(|it| !shards.iter().flatten().any(|other| other == it)).collect();
+    let smallest = shards.iter().min_by_key(|shard| shard.len())?;
+    let share_zone = |one, other| {
+        !seen.zone(one).is_empty() && seen.zone(one) == seen.zone(other) && !ignores_zones()
+    };
+    let uneven = "Some members do more than their share of its work.";
+    let (problem, summary, consequence, members) = match exchange_across_zones(shards, share_zone) {
+        _ if possible == 0 => return None,
+        _ if smallest.len() < SHARD_NODES_MIN => (
+            Problem::TooFewReplicas,
+            "A shard of causal has no second replica.".into(),
+            "The loss of one disk would lose its keys.",
+            smallest.clone(),
+        ),
+        Some([(shard, _), _]) => (
+            Problem::NotSpread,
+            format!(
+                "All replicas of shard {shard} of causal are in {}.",
+                seen.zone(shards[shard][0])
+            ),
+            "If that zone fails, its keys become unavailable.",
+            shards[shard].clone(),
+        ),
+        None if !idle.is_empty() => {
+            let (names, is) = (seen.names(&idle), by_number(&idle, "is", "are"));
+            (Problem::UnevenShares, format!("{names} {is} in no shard of causal."), uneven, idle)
+        }
+        None if shards.iter().any(|shard| smallest.len() + 1 < shard.len()) => {
+            let summary = "Some shards of causal have more replicas than others.".into();
+            (Problem::UnevenShares, summary, uneven, smallest.clone())
+        }
+        None => return None,
+    };
+    let describe =
+        |(shard, it): (usize, &Vec<u16>)| format!("Shard {shard} is on {}.", seen.names(it));
+    Some(Finding {
+        problem,
+        members,
+        summary,
+        consequence: consequence.into(),
+        advice: format!("Run kv members reshard {possible}."),
+        evidence: shards.iter().enumerate().map(describe).collect(),
+        cause: None,
+    })
+}
+
+fn uneven_shares(seen: &Observations<'_>) -> Option<Finding> {
+    let topology = seen.topology;
+    let mut stored = vec![0; topology.members.len()];
+    for owner in topology.owners.iter().flatten() {
+        *stored.get_mut(usize::from(*owner))? += 1;
+    }
+    let replicas = topology.owners.first()?.len() as u64;
+    let shares = Zones::new(seen.members().map(|it| seen.zone(it)), replicas)
+        .shares(|it| topology.members[it].weight, topology.owners.len().try_into().ok()?);
+    let (mut members, mut evidence) = (Vec::new(), Vec::new());
+    for ((member, share), stored) in seen.members().zip(shares).zip(stored) {
+        if !share.is_met_by(stored, replicas) && !ignores_shares() {
+            let (name, has) = (seen.name(member), count(stored, "partition"));
+            evidence.push(format!("{name} stores {has}; its fair share is {}.", share.rounded()));
+            members.push(member);
+        }
+    }
+    (!members.is_empty()).then(|| Finding {
+        problem: Problem::UnevenShares,
+        summary: "The members store uneven shares of eventual.".into(),
+        consequence: "Some fill up, or are overloaded, before the others.".into(),
+        advice: String::from(match topology.version < ClusterVersion::FAIR_SHARES.0 {
+            true => "Upgrade all members, and run kv upgrade finalize.",
+            false => "No better ring was found. Make the members more alike in --weight, and the zones in size.",
+        }),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+/// The replicas are spread as well as the zones allow, but that is not enough.
+fn shared_zone(seen: &Observations<'_>, existing: &[Quorum]) -> Option<Finding> {
+    let mut needs: BTreeSet<(&str, Service)> = BTreeSet::new();
+    for quorum in existing {
+        needs.extend(quorum.crowded_zones(seen).into_iter().map(|zone| (zone, quorum.service)));
+    }
+    let mut zones: Vec<String> = needs.iter().map(|(zone, _)| (*zone).into()).collect();
+    zones.dedup();
+    let describe = |(zone, service): &(&str, Service)| {
+        format!("A quorum of {} has too few replicas outside {zone}.", service.name())
+    };
+    (!zones.is_empty()).then(|| Finding {
+        problem: Problem::SharedZone,
+        summary: format!("Some quorums depend on {}.", listed(&zones)),
+        consequence: "If such a zone fails, so do the requests that need them.".into(),
+        advice: "Spread the members evenly over at least three zones.".into(),
+        evidence: needs.iter().map(describe).collect(),
+        ..Finding::default()
+    })
+}
+
+fn ignores_zones() -> bool {
+    is_injected(Bug::CausalZonesUnchecked)
+}
+
+fn ignores_shares() -> bool {
+    is_injected(Bug::SharesIgnored)
+}

@@ -1,0 +1,67 @@
+//! The finding that names slow links, and their round trips.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::cluster::health::observations::Observations;
+use crate::cluster::health::{Finding, Problem};
+
+/// One end is enough, because the report of the other may be late for the same reason.
+pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
+    let (mut links, mut evidence) = (BTreeMap::new(), Vec::new());
+    for (one, report) in seen.reports() {
+        for (name, ms) in &report.slow_links {
+            let other = seen.place(name);
+            if seen.members().contains(&other) {
+                links.insert([one.min(other), one.max(other)], *ms);
+                evidence.push(format!("{} measures {ms} ms to {name} and back.", report.name));
+            }
+        }
+    }
+    let ms = links.values().max()?;
+    let members = Vec::from_iter(links.keys().flatten().copied().collect::<BTreeSet<_>>());
+    let names = seen.names(&members);
+    Some(Finding {
+        problem: Problem::SlowLink,
+        summary: match links.len() {
+            1 => format!("The link between {names} is slow: a round trip takes {ms} ms."),
+            all => format!("{all} links between {names} are slow: a round trip takes up to {ms} ms."),
+        },
+        consequence: "A request at one end is slow or fails if it needs the other end.".into(),
+        advice: "Check the network between these machines. If they are that far apart, raise request_timeout_ms.".into(),
+        evidence,
+        members,
+        cause: None,
+    })
+}
+
+/// Both ends must agree, because only the sender knows when a link is merely full.
+pub(super) fn lossy(seen: &Observations<'_>) -> Option<Finding> {
+    let named = |by: u16| {
+        seen.report(by).into_iter().flat_map(|it| &it.lossy_links).map(|it| seen.place(it))
+    };
+    let links = seen.members().flat_map(|one| named(one).map(move |other| [one, other]));
+    let links = Vec::from_iter(
+        links.filter(|&[one, other]| one < other && named(other).any(|it| it == one)),
+    );
+    let members = Vec::from_iter(links.iter().flatten().copied().collect::<BTreeSet<_>>());
+    let names = seen.names(&members);
+    Some(Finding {
+        problem: Problem::SlowLink,
+        summary: match links.len() {
+            0 => return None,
+            1 => format!("The link between {names} loses packets."),
+            all => format!("{all} links between {names} lose packets."),
+        },
+        consequence: "A request at one end is slow if it needs the other end.".into(),
+        advice: "Check the network between these machines.".into(),
+        evidence: [
+            "Both ends often get heartbeats late or not at all, but not on their other links."
+                .into(),
+        ]
+        .into(),
+        members,
+        cause: None,
+    })
+}

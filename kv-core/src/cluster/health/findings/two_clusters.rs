@@ -1,0 +1,68 @@
+//! The findings about nodes that should be in this cluster, but have another one, or another history of it.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::cluster::health::observations::Observations;
+use crate::cluster::health::report::MemberReport;
+use crate::cluster::health::words::listed;
+use crate::cluster::health::{Finding, Problem};
+
+pub(super) fn finding(seen: &Observations<'_>) -> Option<Finding> {
+    let older = seen.reports().find_map(|(_, report)| report.older_cluster.as_ref());
+    // One member alone may have no keys only because it lags.
+    let agreeing = seen.reports().filter(|(_, report)| report.older_cluster.is_some()).count();
+    let older = older.filter(|_| seen.members().len() < 2 * agreeing);
+    let (others, members) = named(seen, |it| it.in_other_clusters.iter().chain(&it.older_cluster))?;
+    let (members, consequence, advice) = match older {
+        Some(older) => (
+            seen.members().collect(),
+            format!("The cluster of {older} has the older data, so this one serves no keys."),
+            format!(
+                "Keep {older} running. Stop {}, move their data folders away, and start them one by one.",
+                seen.names(&Vec::from_iter(seen.reports().map(|(member, _)| member)))
+            ),
+        ),
+        None => (
+            members,
+            "They share no keys.".into(),
+            format!(
+                "Keep all data folders, and run kv status at {others} too. If that does not say which cluster is older, compare their keys."
+            ),
+        ),
+    };
+    Some(Finding {
+        problem: Problem::TwoClusters,
+        summary: format!("There are two clusters: this one, and that of {others}."),
+        consequence,
+        advice: format!("{advice} See \"Two clusters\" in the runbook."),
+        evidence: [format!("The links to {others} show another cluster id.")].into(),
+        members,
+        cause: None,
+    })
+}
+
+pub(super) fn strays(seen: &Observations<'_>) -> Option<Finding> {
+    let (others, members) = named(seen, |report| report.strays.iter())?;
+    Some(Finding {
+        problem: Problem::TwoClusters,
+        summary: format!("The data of {others} has another history than that of this cluster."),
+        consequence: "One side runs on copies of the data folders, has gone back in time, or was recovered on its own. They exchange no keys.".into(),
+        advice: "Keep all data folders, and start all members. See \"Stray copy\" in the runbook.".into(),
+        evidence: [format!("The folders or the layouts of {others} contradict those here.")].into(),
+        members,
+        cause: None,
+    })
+}
+
+/// The nodes that any report names, as in a sentence, and the members among them. `None` if there are none.
+fn named<'a, I: Iterator<Item = &'a String>>(
+    seen: &Observations<'a>,
+    names: impl Fn(&'a MemberReport) -> I,
+) -> Option<(String, Vec<u16>)> {
+    let all: BTreeSet<String> = seen.reports().flat_map(|(_, it)| names(it)).cloned().collect();
+    let members = seen.members().filter(|it| all.contains(seen.name(*it))).collect();
+    (!all.is_empty()).then(|| (listed(&Vec::from_iter(all)), members))
+}

@@ -1,0 +1,232 @@
+//! The quorums that requests need, and whether they exist with and without a member.
+//!
+//! Doubt counts in the cautious direction. A member that is catching up, or has not answered, counts when
+//! deciding whether a quorum is lost, but not when deciding whether another member may stop.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use super::observations::Observations;
+use super::words;
+use crate::model::settings::Setting;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// What a quorum serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Service {
+    Eventual,
+    Causal,
+    Strong,
+    Metadata,
+}
+
+impl Service {
+    pub(super) const ALL: [Self; 4] = [Self::Eventual, Self::Causal, Self::Strong, Self::Metadata];
+
+    pub(super) fn name(self) -> &'static str {
+        ["eventual", "causal", "strong", "metadata"][self as usize]
+    }
+
+    /// Such as "3 partitions of eventual".
+    pub(super) fn parts(self, count: u64) -> String {
+        match self {
+            Self::Eventual => format!("{} of eventual", words::count(count, "partition")),
+            Self::Causal | Self::Strong => {
+                format!("{} of {}", words::count(count, "shard"), self.name())
+            }
+            Self::Metadata => "the metadata group".into(),
+        }
+    }
+}
+
+/// Members of which a number must answer.
+type Need = (Vec<u16>, u64);
+
+/// What the reads or the writes of some partitions, or of a shard, need.
+pub(super) struct Quorum {
+    pub(super) service: Service,
+    pub(super) writes: bool,
+    /// The number of partitions or shards.
+    pub(super) count: u64,
+    /// The shard, in `strong`.
+    pub(super) shard: Option<u32>,
+    /// All of these must be met.
+    needs: Vec<Need>,
+}
+
+impl Quorum {
+    /// All quorums of a cluster.
+    pub(super) fn all(seen: &Observations<'_>) -> Vec<Self> {
+        let mut all = Vec::new();
+        for writes in [false, true] {
+            let quorum =
+                |service, shard, count, needs| Self { service, writes, count, shard, needs };
+            for (needs, count) in of_partitions(seen, writes) {
+                all.push(quorum(Service::Eventual, None, count, needs));
+            }
+            for replicas in &seen.topology.causal {
+                all.push(quorum(Service::Causal, None, 1, vec![(replicas.clone(), 1)]));
+            }
+            for (shard, replicas) in (0..).map(Some).zip(&seen.topology.strong) {
+                all.push(quorum(Service::Strong, shard, 1, of_group(seen, shard, replicas)));
+            }
+        }
+        let needs = of_group(seen, None, &[]);
+        all.push(Self { service: Service::Metadata, writes: false, count: 1, shard: None, needs });
+        all
+    }
+
+    pub(super) fn members(&self) -> BTreeSet<u16> {
+        self.needs.iter().flat_map(|(members, _)| members).copied().collect()
+    }
+
+    /// The members that could gather the quorum; some may repeat. Any member can read from the owners of a partition,
+    /// which matters only if they do not reach each other.
+    pub(super) fn coordinators(&self, seen: &Observations<'_>) -> impl Iterator<Item = u16> {
+        let is_open =
+            self.service == Service::Eventual && !self.writes && seen.cuts().next().is_some();
+        let others = is_open.then(|| seen.members()).into_iter().flatten();
+        self.needs.iter().flat_map(|(members, _)| members).copied().chain(others)
+    }
+
+    /// Whether the quorum exists, as far as anybody knows.
+    pub(super) fn exists(&self, seen: &Observations<'_>) -> bool {
+        let serves = |it| {
+            seen.works(it)
+                && seen.report(it).is_none_or(|it| !it.refuses_keys && it.older_cluster.is_none())
+        };
+        (self.service == Service::Metadata || seen.members().any(serves))
+            && self.is_among(seen, None, &|member| self.may_count(seen, member))
+    }
+
+    /// Whether it certainly exists without a member.
+    pub(super) fn can_spare(&self, seen: &Observations<'_>, spared: u16) -> bool {
+        self.is_among(seen, Some(spared), &|member| {
+            member != spared && self.may_count(seen, member) && self.is_current(seen, member)
+        })
+    }
+
+    /// Whether a member takes part, as far as anybody knows.
+    pub(super) fn may_count(&self, seen: &Observations<'_>, member: u16) -> bool {
+        seen.works(member)
+            && seen.report(member).is_none_or(|report| {
+                let has_replica = self.service < Service::Strong
+                    || seen.replica(self.shard, member).is_some()
+                        && !report.agreement(self.shard).is_stuck();
+                has_replica && !(self.writes && report.disk_full)
+            })
+    }
+
+    /// The voters of a Raft group whose replicas seem to be gone, if the others are no majority.
+    pub(super) fn gone_majority(&self, seen: &Observations<'_>) -> Vec<u16> {
+        let is_gone = |member: &u16| match seen.report(*member) {
+            Some(_) => seen.replica(self.shard, *member).is_none(),
+            None if !seen.members().contains(member) || gives_up_early() => true,
+            None => seen.is_unadmitted(*member) || seen.is_long_silent(*member),
+        };
+        let is_short = |(members, need): &&Need| {
+            Service::Strong <= self.service
+                && (members.iter().filter(|it| !is_gone(it)).count() as u64) < *need
+        };
+        self.needs.iter().filter(is_short).flat_map(|(it, _)| it).copied().filter(is_gone).collect()
+    }
+
+    /// The zones that have several of its members, and without which too few are left.
+    pub(super) fn crowded_zones<'a>(&self, seen: &Observations<'a>) -> Vec<&'a str> {
+        let mut crowded = Vec::new();
+        for (members, need) in &self.needs {
+            let zones = || members.iter().map(|it| seen.zone(*it)).filter(|it| !it.is_empty());
+            crowded.extend(zones().filter(|zone| {
+                let inside = zones().filter(|other| other == zone).count();
+                inside > 1 && ((members.len() - inside) as u64) < *need
+            }));
+        }
+        crowded
+    }
+
+    fn is_current(&self, seen: &Observations<'_>, member: u16) -> bool {
+        seen.report(member).is_some_and(|report| match self.service {
+            Service::Eventual => true,
+            Service::Causal => report.causal_lag.is_none(),
+            Service::Strong | Service::Metadata => {
+                seen.replica(self.shard, member).is_some_and(|it| it.lag.is_none())
+                    && !report.agreement(self.shard).is_wrong()
+            }
+        })
+    }
+
+    /// Whether one of the members that count has links or detours to enough of them.
+    fn is_among(
+        &self,
+        seen: &Observations<'_>,
+        spared: Option<u16>,
+        counts: &dyn Fn(u16) -> bool,
+    ) -> bool {
+        let reaches_enough = |coordinator: u16| {
+            let is_linked = |member| {
+                reaches(seen, coordinator, member) || seen.has_detour(coordinator, member, spared)
+            };
+            self.needs.iter().all(|(members, need)| {
+                *need <= members.iter().filter(|it| counts(**it) && is_linked(**it)).count() as u64
+            })
+        };
+        self.coordinators(seen).any(|member| counts(member) && reaches_enough(member))
+    }
+}
+
+/// The needs of the partitions of `eventual`, each with the number of partitions that have them.
+fn of_partitions(seen: &Observations<'_>, writes: bool) -> BTreeMap<Vec<Need>, u64> {
+    let topology = seen.topology;
+    let [r, w] = [Setting::ReadQuorum, Setting::WriteQuorum].map(|it| topology.setting(it));
+    // A put without a context reads first, but does not insist on an R above W.
+    let reads = if writes && w < r {
+        w
+    } else if topology.readers.is_empty() {
+        r
+    } else {
+        r.max(topology.read_need)
+    };
+    let need = |members: &Vec<u16>, need: u64| {
+        let need = need.min(members.len() as u64);
+        match topology.setting(Setting::SloppyQuorum) {
+            0 => (members.clone(), need),
+            _ => (seen.members().collect(), need),
+        }
+    };
+    let mut counts = BTreeMap::new();
+    for (partition, owners) in topology.owners.iter().enumerate() {
+        let mut needs = vec![need(topology.readers.get(partition).unwrap_or(owners), reads)];
+        let writers =
+            [owners].into_iter().chain(topology.old_owners.get(partition)).filter(|_| writes);
+        needs.extend(writers.map(|members| need(members, w)));
+        *counts.entry(needs).or_default() += 1;
+    }
+    counts
+}
+
+/// The layout says only who should vote, so it counts only if no voter has reported.
+fn of_group(seen: &Observations<'_>, shard: Option<u32>, assigned: &[u16]) -> Vec<Need> {
+    let majority = |voters: Vec<u16>| (voters.clone(), voters.len() as u64 / 2 + 1);
+    let places = |names: &Vec<String>| names.iter().map(|name| seen.place(name)).collect();
+    match seen.group(shard) {
+        Some(group) => [&group.voters, &group.outgoing]
+            .into_iter()
+            .filter(|it| !it.is_empty())
+            .map(places)
+            .map(majority)
+            .collect(),
+        None if shard.is_some() => vec![majority(assigned.to_vec())],
+        // The voters of the metadata group are among those that have not answered.
+        None => vec![(seen.members().collect(), 1)],
+    }
+}
+
+fn reaches(seen: &Observations<'_>, coordinator: u16, member: u16) -> bool {
+    seen.are_linked(coordinator, member) || is_injected(Bug::CutLinksIgnored)
+}
+
+fn gives_up_early() -> bool {
+    is_injected(Bug::RecoveryAdvisedEarly)
+}

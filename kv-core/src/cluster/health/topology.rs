@@ -1,0 +1,144 @@
+//! Who should store what: the part of a layout that may leave the process.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::id::{NodeId, PartitionId};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::{Setting, Settings, TABLE};
+#[cfg(feature = "openapi")]
+use crate::model::status::schema_prelude::*;
+use crate::util::collections;
+
+/// The members of a cluster, their data and the settings. Numbers in lists are positions in `members`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct Topology {
+    /// The id of the cluster.
+    pub cluster: String,
+    /// The version of the layout.
+    pub epoch: u64,
+    /// The cluster version.
+    #[serde(default)]
+    pub version: u16,
+    /// All members, by name.
+    pub members: Vec<ListedMember>,
+    /// The owners of each partition of `eventual`. The first one claims it on the ring.
+    pub owners: Vec<Vec<u16>>,
+    /// While partitions move: the previous owners of each, if they differ.
+    pub old_owners: Vec<Vec<u16>>,
+    /// While partitions move: the members whose answers count for a read of each.
+    pub readers: Vec<Vec<u16>>,
+    /// How many of them must answer. That exceeds R while a move lowers N.
+    #[serde(default)]
+    pub read_need: u64,
+    /// The number of partitions in which most owners are refilling, so that no key counts as absent.
+    #[serde(default)]
+    pub incomplete: u64,
+    /// The replicas of each shard of `strong`.
+    pub strong: Vec<Vec<u16>>,
+    /// The replicas of each shard of `causal`. Empty until that keyspace is used.
+    pub causal: Vec<Vec<u16>>,
+    /// The value of each setting; 0 or 1 for a switch.
+    #[cfg_attr(feature = "typescript", tsify(type = "Record<string, number>"))]
+    pub settings: BTreeMap<String, u64>,
+    /// Describes the moves and removals in progress, if there are any.
+    pub progress: Option<String>,
+}
+
+/// A member, as the layout lists it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[cfg_attr(feature = "typescript", derive(tsify::Tsify))]
+pub struct ListedMember {
+    /// Its name, which is unique in the cluster.
+    pub name: String,
+    /// Where other nodes reach it, as `HOST:PORT`.
+    pub address: String,
+    /// Its zone; empty if it has none.
+    pub zone: String,
+    /// Its share of the data, relative to the others.
+    pub weight: u8,
+    /// The release of kv that it runs.
+    pub release: String,
+    /// Whether it is being removed.
+    pub leaving: bool,
+    /// Whether it was deleted from the view, so that resharding leaves it out.
+    #[serde(default)]
+    pub hidden: bool,
+}
+
+impl Topology {
+    /// Describes a layout with these settings.
+    #[must_use]
+    pub fn of(layout: &Layout, settings: &Settings) -> Self {
+        let mut ids: Vec<NodeId> = layout.members.keys().copied().collect();
+        // This puts n2 before n10.
+        collections::sort_by_key(&mut ids, |id| {
+            let name = layout.members[id].name.as_str();
+            (name.trim_end_matches(|it: char| it.is_ascii_digit()), name.len(), name)
+        });
+        let places: BTreeMap<NodeId, u16> = ids.iter().copied().zip(0..).collect();
+        let listed = |nodes: &mut dyn Iterator<Item = &NodeId>| -> Vec<u16> {
+            nodes.filter_map(|node| places.get(node).copied()).collect()
+        };
+        let each_partition = |is_wanted: bool, nodes: &dyn Fn(PartitionId) -> Vec<NodeId>| {
+            let count = if is_wanted { layout.ring.partitions() } else { 0 };
+            (0..count).map(|number| listed(&mut nodes(PartitionId(number)).iter())).collect()
+        };
+        let member = |id: &NodeId| {
+            let member = &layout.members[id];
+            ListedMember {
+                name: member.name.clone(),
+                address: member.address.clone(),
+                zone: member.placement.zone.clone(),
+                weight: member.placement.weight,
+                release: member.release.name.clone(),
+                leaving: member.leaving,
+                hidden: layout
+                    .causal
+                    .view
+                    .iter()
+                    .any(|(it, listed)| *it == member.address && !listed),
+            }
+        };
+        let is_moving = layout.moving.is_some();
+        Self {
+            cluster: layout.cluster.to_string(),
+            epoch: layout.epoch.0,
+            version: layout.version.0,
+            members: ids.iter().map(member).collect(),
+            owners: each_partition(true, &|it| layout.owners(it)),
+            old_owners: each_partition(is_moving, &|it| layout.old_owners(it).unwrap_or_default()),
+            readers: each_partition(is_moving, &|it| layout.readers(it)),
+            read_need: layout
+                .read_need(settings.get(Setting::ReadQuorum), settings.get(Setting::WriteQuorum)),
+            incomplete: (0..layout.ring.partitions())
+                .filter(|it| layout.is_incomplete(PartitionId(*it)))
+                .count() as u64,
+            strong: layout.shards.iter().map(|shard| listed(&mut shard.replicas.iter())).collect(),
+            causal: layout.causal.shards.iter().map(|shard| listed(&mut shard.iter())).collect(),
+            settings: TABLE
+                .iter()
+                .map(|spec| (spec.name.into(), settings.get(spec.setting)))
+                .collect(),
+            progress: layout.progress().or_else(|| causal_progress(layout)),
+        }
+    }
+
+    pub(super) fn setting(&self, setting: Setting) -> u64 {
+        let spec = setting.spec();
+        self.settings.get(spec.name).copied().unwrap_or(spec.default)
+    }
+}
+
+/// A shard that names a node which has not joined does not move; it lacks a replica.
+fn causal_progress(Layout { causal, members, .. }: &Layout) -> Option<String> {
+    let have_joined = causal.shards.iter().flatten().all(|node| members.contains_key(node));
+    (have_joined && !causal.is_settled())
+        .then(|| "The replicas of causal are copying their keys".into())
+}

@@ -1,0 +1,417 @@
+//! The outbox of a node: it holds each output until everything that the output depends on is durable.
+//!
+//! A machine pushes an output together with the log position that it depends on. Held outputs leave in
+//! the order of these positions, and those of one position in the order in which they were pushed.
+//! Within one flow, an output also never overtakes an earlier one. A flow is the messages of one lane to
+//! one peer about one partition.
+//!
+//! So the shell may carry out whatever [`Outbox::poll`] returns at once.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+use core::mem::{Discriminant, discriminant};
+
+use crate::io::Output;
+use crate::model::error::{ReadFault, RequestError, Unknown};
+use crate::model::event::{Cause, DropReason, Event, EventKind};
+use crate::model::id::{
+    ClusterId, EventId, FileId, Incarnation, JobId, LogPosition, MessageId, NodeId, PartitionId,
+    PrefetchId, RequestId,
+};
+use crate::model::message::{Envelope, Lane, Message};
+use crate::model::request::Reply;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono, Now};
+use crate::storage::{Job, Prefetch};
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// How long a reply may wait for a hung disk after its request has timed out.
+const LAST_SYNC: Micros = Micros::from_millis(200);
+
+/// The outputs of one node, ready to leave or held.
+#[derive(Clone, Debug)]
+pub struct Outbox {
+    from: NodeId,
+    incarnation: Incarnation,
+    cluster: Option<ClusterId>,
+    /// The log position of the node's identity and membership. Every message names them, so none leaves
+    /// earlier.
+    floor: LogPosition,
+    now: Now,
+    cause: Cause,
+    durable: LogPosition,
+    ready: VecDeque<Output>,
+    held: BTreeMap<(LogPosition, u64), Output>,
+    /// When clients give up on held replies, and what these wait for.
+    deadlines: BTreeMap<(Mono, RequestId), LogPosition>,
+    flows: BTreeMap<Flow, LogPosition>,
+    emitted: u64,
+    messages: u64,
+    /// The batch of the log that the ids of messages name as durable.
+    announced: u64,
+    events: u64,
+    /// Each kind of event, with its name and how often it has happened.
+    counters: Vec<(Discriminant<EventKind>, &'static str, u64)>,
+    damaged_tables: BTreeSet<FileId>,
+}
+
+/// A sequence of messages that keep their order.
+type Flow = (NodeId, Lane, Option<PartitionId>);
+
+impl Outbox {
+    /// Creates an empty outbox.
+    #[must_use]
+    pub fn new(from: NodeId, incarnation: Incarnation, now: Now) -> Self {
+        Self {
+            from,
+            incarnation,
+            cluster: None,
+            floor: LogPosition::START,
+            now,
+            cause: Cause::Boot,
+            durable: LogPosition::START,
+            ready: VecDeque::new(),
+            held: BTreeMap::new(),
+            deadlines: BTreeMap::new(),
+            flows: BTreeMap::new(),
+            emitted: 0,
+            messages: 0,
+            announced: 0,
+            events: 0,
+            counters: Vec::new(),
+            damaged_tables: BTreeSet::new(),
+        }
+    }
+
+    /// Sets the time and the cause of the events that follow.
+    pub fn begin(&mut self, now: Now, cause: Cause) {
+        self.now = now;
+        self.cause = cause;
+    }
+
+    /// Holds all messages until the log is durable up to `at`, because they name their sender.
+    pub fn hold_messages_until(&mut self, at: LogPosition) {
+        self.floor = self.floor.max(at);
+    }
+
+    /// From now on, sends all messages as a member of this cluster, once the log is durable up to `at`.
+    pub fn send_as_member_of(&mut self, cluster: ClusterId, at: LogPosition) {
+        self.cluster = Some(cluster);
+        self.hold_messages_until(at);
+    }
+
+    /// Sends a message once the log is durable up to `after`. Messages of one lane to one peer keep
+    /// their order if they are about the same partition, or all about none.
+    pub fn send(
+        &mut self,
+        to: NodeId,
+        about: Option<PartitionId>,
+        after: LogPosition,
+        message: impl Into<Message>,
+    ) {
+        let message = message.into();
+        let flow = (to, message.lane(), about);
+        let after = self.flows.get(&flow).copied().unwrap_or_default().max(after).max(self.floor);
+        if self.durable < after {
+            self.flows.insert(flow, after);
+        }
+        self.hold(after, self.wrap(to, message));
+    }
+
+    /// Sends a message once the log is durable up to `after`, whatever was sent before it. For machines
+    /// that tolerate messages out of order.
+    pub fn send_unordered(&mut self, to: NodeId, after: LogPosition, message: impl Into<Message>) {
+        self.hold(after.max(self.floor), self.wrap(to, message.into()));
+    }
+
+    /// Sends a message that depends on nothing, in a lane that need not be its usual one.
+    pub fn send_in(&mut self, lane: Lane, to: NodeId, message: Message) {
+        let mut output = self.wrap(to, message);
+        if let Output::Send { lane: usual, .. } = &mut output {
+            *usual = lane;
+        }
+        self.hold(self.floor, output);
+    }
+
+    /// Answers a client, and records that as an event.
+    pub fn reply(
+        &mut self,
+        id: RequestId,
+        after: LogPosition,
+        result: Result<Reply, RequestError>,
+    ) {
+        let error = result.as_ref().err().cloned();
+        self.hold(after, Output::Reply { id, result });
+        self.event(EventKind::Answered { request: id, error });
+    }
+
+    /// Makes the time that a request has already spent count while its reply waits for `after`.
+    ///
+    /// The node gives up on a hung sync when that has lasted for the request timeout. That would be too late for a
+    /// request that is much older than the sync.
+    pub fn limit_wait(
+        &mut self,
+        id: RequestId,
+        after: LogPosition,
+        deadline: Mono,
+        settings: &Settings,
+    ) {
+        if self.durable < after {
+            let end = deadline.max(self.now.mono) + LAST_SYNC;
+            if end < self.now.mono + settings.span(Setting::RequestTimeoutMs) {
+                self.deadlines.insert((end, id), after);
+            }
+        }
+    }
+
+    /// When [`Self::on_timer`] is due, if the disk hangs.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first_key_value().map(|((at, _), _)| *at)
+    }
+
+    /// Answers the clients who have waited for the disk for too long.
+    pub fn on_timer(&mut self, now: Mono) {
+        while let Some(due) = self.deadlines.first_entry().filter(|it| it.key().0 <= now) {
+            let ((_, late), after) = due.remove_entry();
+            let is_late =
+                |_: &_, it: &mut Output| matches!(it, Output::Reply { id, .. } if *id == late);
+            if self.held.extract_if((after, 0)..=(after, u64::MAX), is_late).next().is_some() {
+                self.refuse(late, Unknown::DiskStalled);
+            }
+        }
+    }
+
+    /// Answers a client with an error, at once.
+    pub fn refuse(&mut self, id: RequestId, error: impl Into<RequestError>) {
+        self.reply(id, LogPosition::START, Err(error.into()));
+    }
+
+    /// Records an event.
+    pub fn event(&mut self, kind: EventKind) {
+        self.count(&kind);
+        self.events += 1;
+        let event = Event { id: EventId(self.events), at: self.now, cause: self.cause, kind };
+        self.ready.push_back(Output::Event(event));
+    }
+
+    /// Records that a read has failed.
+    pub fn read_fault(&mut self, fault: &ReadFault) {
+        self.event(fault.into());
+        if let ReadFault::Unreadable(place) = fault
+            && fault.is_damage()
+        {
+            self.damaged_tables.insert(place.file);
+        }
+    }
+
+    /// Takes one of the tables in which [reads](Self::read_fault) have met damage.
+    pub fn take_damaged_table(&mut self) -> Option<FileId> {
+        self.damaged_tables.pop_first()
+    }
+
+    /// Records that an input was dropped, and why.
+    pub fn dropped(&mut self, from: NodeId, reason: DropReason) {
+        self.event(EventKind::Dropped { from, reason });
+    }
+
+    /// Hands a job to the shell.
+    pub fn job(&mut self, id: JobId, job: Job) {
+        self.ready.push_back(Output::Job { id, job: Box::new(job) });
+    }
+
+    /// Hands the read of a block to the shell.
+    pub fn prefetch(&mut self, id: PrefetchId, read: Prefetch) {
+        self.ready.push_back(Output::Prefetch { id, read });
+    }
+
+    /// Requests a sync. The caller makes sure that only one is outstanding.
+    pub fn sync(&mut self, upto: LogPosition) {
+        self.ready.push_back(Output::Sync { upto });
+    }
+
+    /// Releases the outputs that waited until the log was durable up to this position.
+    pub fn release(&mut self, durable: LogPosition) {
+        self.durable = self.durable.max(durable);
+        while let Some(((position, _), _)) = self.held.first_key_value()
+            && self.may_release(*position)
+        {
+            self.ready.extend(self.held.pop_first().map(|(_, output)| output));
+        }
+        let durable = self.durable;
+        self.flows.retain(|_, position| *position > durable);
+        self.deadlines.retain(|_, position| *position > durable);
+    }
+
+    /// Sets the newest batch of the log on which the messages that may leave depend.
+    pub fn announce(&mut self, durable_seq: u64) {
+        self.announced = durable_seq;
+    }
+
+    /// Returns the next output that may leave.
+    pub fn poll(&mut self) -> Option<Output> {
+        let mut output = self.ready.pop_front();
+        if let Some(Output::Send { envelope, .. }) = &mut output {
+            self.messages += 1;
+            envelope.id = MessageId::new(self.announced, self.messages);
+        }
+        if self.ready.is_empty() {
+            // Start at the front again: the few slots that most turns need then stay in the processor's
+            // cache.
+            self.ready.clear();
+        }
+        output
+    }
+
+    /// Whether all outputs that may leave have been polled.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.ready.is_empty()
+    }
+
+    /// Answers the clients whose replies are held with an error instead, because the disk hangs.
+    pub fn fail_held_replies(&mut self, error: &RequestError) {
+        self.deadlines.clear();
+        let replies = self.held.extract_if(.., |_, output| matches!(output, Output::Reply { .. }));
+        for (_, output) in replies.collect::<Vec<_>>() {
+            if let Output::Reply { id, .. } = output {
+                self.refuse(id, error.clone());
+            }
+        }
+    }
+
+    /// Drops all held outputs, because the log will never become durable.
+    pub fn drop_held(&mut self) {
+        self.held.clear();
+        self.deadlines.clear();
+        self.flows.clear();
+    }
+
+    /// The number of outputs waiting for a sync.
+    #[must_use]
+    pub fn held(&self) -> u64 {
+        self.held.len() as u64
+    }
+
+    /// How often each kind of event has happened, by name.
+    #[must_use]
+    pub fn counters(&self) -> BTreeMap<&'static str, u64> {
+        self.counters.iter().map(|(_, name, count)| (*name, *count)).collect()
+    }
+
+    fn count(&mut self, kind: &EventKind) {
+        // The discriminant is almost always enough. Events of Raft groups share one, and differ by name.
+        let (this, name) = (discriminant(kind), kind.name());
+        let is_same = |(other, known, _): &&mut (_, &str, _)| *other == this && *known == name;
+        match self.counters.iter_mut().find(is_same) {
+            Some((.., count)) => *count += 1,
+            None => self.counters.push((this, name, 1)),
+        }
+    }
+
+    fn wrap(&self, to: NodeId, message: Message) -> Output {
+        debug_assert!(to != self.from, "a node does not send messages to itself");
+        let envelope = Box::new(Envelope {
+            // It is set when the message leaves.
+            id: MessageId::default(),
+            cluster: self.cluster,
+            from: self.from,
+            incarnation: self.incarnation,
+            to,
+            message,
+        });
+        Output::Send { lane: envelope.message.lane(), envelope }
+    }
+
+    fn may_release(&self, position: LogPosition) -> bool {
+        position <= self.durable || is_injected(Bug::OutputsReleasedEarly)
+    }
+
+    /// Holds an output until the log is durable up to `after`.
+    fn hold(&mut self, after: LogPosition, output: Output) {
+        if after <= self.durable {
+            self.ready.push_back(output);
+        } else {
+            self.emitted += 1;
+            self.held.insert((after, self.emitted), output);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::id::FileId;
+    use crate::model::message::eventual::EventualMessage;
+
+    fn at(offset: u64) -> LogPosition {
+        LogPosition { segment: FileId(1), offset }
+    }
+
+    fn poll_replies(outbox: &mut Outbox) -> Vec<u64> {
+        core::iter::from_fn(|| outbox.poll())
+            .filter_map(|output| match output {
+                Output::Reply { id, .. } => Some(id.0),
+                _ => None,
+            })
+            .collect()
+    }
+
+    #[test]
+    fn outputs_leave_in_the_order_of_their_log_positions() {
+        let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        for (id, offset) in [(1, 30), (2, 10), (3, 20), (4, 10), (5, 0)] {
+            outbox.reply(RequestId(id), at(offset), Ok(Reply::Done));
+        }
+        assert!(poll_replies(&mut outbox).is_empty());
+        outbox.release(at(20));
+        assert_eq!(poll_replies(&mut outbox), [5, 2, 4, 3]);
+        outbox.release(at(30));
+        assert_eq!(poll_replies(&mut outbox), [1]);
+        assert_eq!(outbox.held(), 0);
+    }
+
+    #[test]
+    fn a_request_that_has_used_its_time_does_not_wait_for_a_hung_sync() {
+        let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        let settings = Settings::default();
+        let fresh = Mono(0) + settings.span(Setting::RequestTimeoutMs);
+        for (id, offset, deadline) in [(1, 10, Mono(1)), (2, 20, fresh), (3, 20, Mono(2))] {
+            outbox.limit_wait(RequestId(id), at(offset), deadline, &settings);
+            outbox.reply(RequestId(id), at(offset), Ok(Reply::Done));
+        }
+        outbox.release(at(10));
+        assert_eq!(outbox.next_deadline(), Some(Mono(2) + LAST_SYNC));
+        outbox.on_timer(Mono(2) + LAST_SYNC);
+        assert_eq!((poll_replies(&mut outbox), outbox.next_deadline()), ([1, 3].into(), None));
+        outbox.release(at(20));
+        assert_eq!(poll_replies(&mut outbox), [2]);
+    }
+
+    #[test]
+    fn messages_of_a_flow_stay_in_order() {
+        let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        outbox.release(at(5));
+        for (to, correlation, after) in [(2, 1, at(10)), (2, 2, LogPosition::START), (3, 3, at(5))]
+        {
+            let message = Message::Eventual(EventualMessage::HandedOff { correlation });
+            outbox.send(NodeId(to), None, after, message);
+        }
+        assert_eq!(poll_correlations(&mut outbox), [3]);
+        outbox.release(at(10));
+        assert_eq!(poll_correlations(&mut outbox), [1, 2]);
+    }
+
+    fn poll_correlations(outbox: &mut Outbox) -> Vec<u64> {
+        let sent = core::iter::from_fn(|| outbox.poll()).filter_map(|output| match output {
+            Output::Send { envelope, .. } => Some(envelope.message),
+            _ => None,
+        });
+        let correlation = |message| match message {
+            Message::Eventual(EventualMessage::HandedOff { correlation }) => Some(correlation),
+            _ => None,
+        };
+        sent.filter_map(correlation).collect()
+    }
+}

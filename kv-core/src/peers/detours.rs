@@ -1,0 +1,282 @@
+//! Detours: how two members without a link reach each other through others.
+//!
+//! To the protocols, a detour is a link like any other: it comes up, has its folders checked, keeps the order of each
+//! lane, can be congested, and goes down if a message may be lost. So none of them has to know about partial
+//! partitions (Alfatafta et al., "Toward a Generic Fault Tolerance Technique for Partial Network Partitioning", 2020).
+//!
+//! Each member on the path remembers the detour, and closes it when one of its two links goes down. When the link
+//! between the ends returns, they use it at once. The protocols are not told, and the detour stays open, so what is
+//! still under way arrives. [`search`] finds the paths.
+//!
+//! Left out: finding the shortest path, and sharing the load among several.
+
+mod search;
+mod trails;
+
+use alloc::boxed::Box;
+use alloc::collections::btree_map::Entry;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use self::trails::Trails;
+use crate::io::Output;
+use crate::io::outbox::Outbox;
+use crate::model::event::DropReason;
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::correlation_base;
+use crate::model::message::detour::{Cargo, DetourId, DetourMessage, Load};
+use crate::model::message::{CorrelationId, Envelope, Hello, Lane, Message};
+use crate::model::ring::layout::Layout;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// What the machine needs from its node.
+pub(crate) struct Env<'a> {
+    pub(crate) me: &'a Hello,
+    /// `None` unless this node is a member.
+    pub(crate) layout: Option<&'a Layout>,
+    pub(crate) out: &'a mut Outbox,
+}
+
+/// What the rest of the node learns about its links and detours.
+#[derive(Clone, Debug)]
+pub(crate) enum Change {
+    /// A node can be reached, or no longer.
+    Link { peer: Hello, up: bool },
+    /// The link to a member has taken the place of its detour.
+    Direct(NodeId),
+    /// A link on the way to a node has this load, or none has it any more.
+    Load(NodeId, Load, bool),
+    /// A member says that it cannot reach this node. If their link is dormant, only a message on it shows the same here.
+    Doubt(NodeId),
+    /// A message has come by a detour.
+    Arrived(Box<Envelope>),
+}
+
+/// The machine that keeps the detours of one node.
+#[derive(Clone, Debug)]
+pub(crate) struct Detours {
+    /// The links of the shell, each with its loads.
+    links: BTreeMap<NodeId, BTreeSet<Load>>,
+    /// The detours that end at this node, or lead through it.
+    open: BTreeMap<DetourId, Detour>,
+    /// The members that this node reaches by a detour, and not by a link.
+    ends: BTreeMap<NodeId, End>,
+    trails: Trails,
+    last_number: CorrelationId,
+    changes: VecDeque<Change>,
+}
+
+/// The path of a detour, as a member on it sees it.
+#[derive(Clone, Debug)]
+struct Detour {
+    /// The members up to the seeker, and those up to the target. The nearest comes first.
+    sides: [Vec<NodeId>; 2],
+}
+
+#[derive(Clone, Debug)]
+struct End {
+    peer: Hello,
+    /// The detour on which this node sends.
+    id: DetourId,
+    /// The members on it whose next link has a load.
+    loads: BTreeSet<(NodeId, Load)>,
+}
+
+impl Detour {
+    /// It has no neighbours unless this node is on the path exactly once.
+    fn along(path: &[NodeId], me: NodeId) -> Self {
+        let sides = match path.split(|node| *node == me).collect::<Vec<_>>()[..] {
+            [before, after] => [before.iter().rev().copied().collect(), after.to_vec()],
+            _ => Default::default(),
+        };
+        Self { sides }
+    }
+
+    fn neighbours(&self) -> [Option<NodeId>; 2] {
+        self.sides.each_ref().map(|side| side.first().copied())
+    }
+
+    fn has_neighbour(&self, node: NodeId) -> bool {
+        self.neighbours().contains(&Some(node))
+    }
+
+    /// The rest of the path if this node is an end, and otherwise nothing.
+    fn ahead(&self) -> &[NodeId] {
+        match self.sides.each_ref().map(Vec::as_slice) {
+            [[], side] | [side, []] => side,
+            _ => &[],
+        }
+    }
+
+    fn far_end(&self) -> Option<NodeId> {
+        self.ahead().last().copied()
+    }
+}
+
+impl Detours {
+    pub(crate) fn new(me: &Hello) -> Self {
+        Self {
+            links: BTreeMap::new(),
+            open: BTreeMap::new(),
+            ends: BTreeMap::new(),
+            trails: Trails::default(),
+            last_number: correlation_base(me.incarnation, me.boot),
+            changes: VecDeque::new(),
+        }
+    }
+
+    pub(crate) fn next_change(&mut self) -> Option<Change> {
+        self.changes.pop_front()
+    }
+
+    /// The members through which this node reaches another one. There are none unless it takes a detour.
+    pub(crate) fn between(&self, peer: NodeId) -> &[NodeId] {
+        let detour = self.ends.get(&peer).and_then(|end| self.open.get(&end.id));
+        detour.and_then(|it| it.ahead().split_last()).map_or(&[], |(_, between)| between)
+    }
+
+    /// Puts a message on its detour, if it needs one.
+    pub(crate) fn divert(&self, mut output: Output) -> Output {
+        if let Output::Send { lane, envelope } = &mut output
+            && let Some(end) = self.ends.get(&envelope.to)
+            && let Some(&next) = self.between(envelope.to).first()
+        {
+            let message = DetourMessage::Pass(end.id, Cargo::of(*lane, envelope));
+            (envelope.to, envelope.message) = (next, Message::Detour(Box::new(message)));
+        }
+        output
+    }
+
+    /// Handles the change of a link of the shell.
+    pub(crate) fn on_link(&mut self, env: &mut Env<'_>, peer: Hello, up: bool) {
+        let node = peer.node;
+        if up && self.ends.get(&node).is_some_and(|end| is_same_process(&end.peer, &peer)) {
+            self.ends.remove(&node);
+            self.changes.push_back(Change::Direct(node));
+            self.changes
+                .extend([Load::Crowded, Load::Congested].map(|it| Change::Load(node, it, false)));
+        } else {
+            self.close_all(env, node);
+            self.changes.push_back(Change::Link { peer, up });
+        }
+        if up {
+            self.links.insert(node, BTreeSet::new());
+        } else {
+            self.links.remove(&node);
+            if !keeps_broken_detours() {
+                self.pass_on_all(env, node, &Cargo::Close);
+            }
+            self.seek(env, node);
+        }
+    }
+
+    /// Tells all that send over a link that it has a load, or no longer.
+    pub(crate) fn on_load(&mut self, env: &mut Env<'_>, peer: NodeId, load: Load, has: bool) {
+        self.links.entry(peer).and_modify(|loads| mark(loads, load, has));
+        self.changes.push_back(Change::Load(peer, load, has));
+        self.pass_on_all(env, peer, &Cargo::Load(env.me.node, load, has));
+    }
+
+    pub(crate) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: DetourMessage) {
+        match message {
+            DetourMessage::Seek(search) => self.on_seek(env, search),
+            // A detour consists of links, and not of other detours.
+            _ if !self.links.contains_key(&from) => env.out.dropped(from, DropReason::Misdirected),
+            DetourMessage::Open { id, search, target } => {
+                self.on_open(env, Some(from), id, search, target);
+            }
+            DetourMessage::Pass(id, cargo) => self.pass(env, from, id, cargo),
+        }
+    }
+
+    /// Adds a detour. If it ends here, `peer` is at its other end.
+    fn insert(&mut self, env: &mut Env<'_>, id: DetourId, detour: Detour, peer: Option<Hello>) {
+        let neighbours = detour.neighbours();
+        self.open.insert(id, detour);
+        if let Some(peer) = peer
+            && let Entry::Vacant(place) = self.ends.entry(peer.node)
+        {
+            place.insert(End { peer: peer.clone(), id, loads: BTreeSet::new() });
+            self.changes.push_back(Change::Link { peer, up: true });
+        }
+        for node in neighbours.into_iter().flatten() {
+            for load in self.links.get(&node).cloned().unwrap_or_default() {
+                self.pass(env, node, id, Cargo::Load(env.me.node, load, true));
+            }
+        }
+    }
+
+    /// Acts as if a neighbour had sent this on each detour that leads through it.
+    fn pass_on_all(&mut self, env: &mut Env<'_>, from: NodeId, cargo: &Cargo) {
+        let through = self.open.iter().filter(|(_, detour)| detour.has_neighbour(from));
+        for id in through.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.pass(env, from, id, cargo.clone());
+        }
+    }
+
+    /// Passes on what has come along a detour, or takes it if the detour ends here.
+    fn pass(&mut self, env: &mut Env<'_>, from: NodeId, id: DetourId, cargo: Cargo) {
+        let Some(detour) = self.open.get(&id).filter(|it| it.has_neighbour(from)) else {
+            // The other lane may have overtaken the message that opens the detour.
+            if let Cargo::Message { lane: Lane::Urgent, .. } = cargo {
+                send(env, from, DetourMessage::Pass(id, Cargo::Close));
+            }
+            return;
+        };
+        let (neighbours, peer) = (detour.neighbours(), detour.far_end());
+        if cargo == Cargo::Close {
+            self.open.remove(&id);
+        }
+        if let Some(peer) = peer {
+            self.take(env, peer, id, &cargo);
+        } else if let Some(next) = neighbours.into_iter().flatten().find(|node| *node != from) {
+            send(env, next, DetourMessage::Pass(id, cargo));
+        }
+    }
+
+    fn take(&mut self, env: &mut Env<'_>, peer: NodeId, id: DetourId, cargo: &Cargo) {
+        match (cargo, self.ends.get_mut(&peer)) {
+            (Cargo::Message { .. }, _) => match cargo.unpack().filter(|it| it.from == peer) {
+                Some(envelope) => self.changes.push_back(Change::Arrived(Box::new(envelope))),
+                None => env.out.dropped(peer, DropReason::ProtocolViolation),
+            },
+            (&Cargo::Load(at, load, has), Some(end)) if end.id == id => {
+                mark(&mut end.loads, (at, load), has);
+                let any_has = end.loads.iter().any(|(_, it)| *it == load);
+                self.changes.push_back(Change::Load(peer, load, any_has));
+            }
+            // Even if this node sends on another detour, the peer may have used this one.
+            (Cargo::Close, Some(_)) => self.close_all(env, peer),
+            _ => {}
+        }
+    }
+
+    /// Closes all detours between this node and another one.
+    fn close_all(&mut self, env: &mut Env<'_>, peer: NodeId) {
+        for (id, detour) in self.open.extract_if(.., |_, detour| detour.far_end() == Some(peer)) {
+            for next in detour.neighbours().into_iter().flatten() {
+                send(env, next, DetourMessage::Pass(id, Cargo::Close));
+            }
+        }
+        if let Some(End { peer, .. }) = self.ends.remove(&peer) {
+            self.changes.push_back(Change::Link { peer, up: false });
+        }
+    }
+}
+
+fn send(env: &mut Env<'_>, to: NodeId, message: DetourMessage) {
+    env.out.send_unordered(to, LogPosition::START, Message::Detour(Box::new(message)));
+}
+
+fn mark<T: Ord>(set: &mut BTreeSet<T>, value: T, is_in: bool) {
+    set.remove(&value);
+    set.extend(is_in.then_some(value));
+}
+
+fn is_same_process(one: &Hello, other: &Hello) -> bool {
+    (one.replica(), one.boot) == (other.replica(), other.boot)
+}
+
+fn keeps_broken_detours() -> bool {
+    is_injected(Bug::BrokenDetourKept)
+}

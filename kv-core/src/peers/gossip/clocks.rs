@@ -1,0 +1,138 @@
+//! The wall clocks of other members, so that one wrong clock decides nothing.
+//!
+//! Every heartbeat message carries its sender's time. A node keeps that time relative to its own monotonic clock,
+//! so it notices at once if its own wall clock jumps. It trusts its own clock while that is close to the median
+//! of all, and uses the median otherwise.
+//!
+//! A delayed message makes its sender's clock look slow. So of the recent readings of each clock, the latest time
+//! counts.
+
+use alloc::vec::Vec;
+
+use crate::model::id::NodeId;
+use crate::model::time::{AgreedTime, Micros, Mono, Now, Wall};
+use crate::util::collections;
+use crate::util::collections::pairs::Pairs;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// How far a clock may be from the median and still count as right. This must exceed the latency of links.
+const TOLERANCE: Micros = Micros::from_millis(1_000);
+
+/// Readings are grouped in periods of this length. Those of the last two periods with any reading count.
+const PERIOD: Micros = Micros::from_millis(5_000);
+
+/// After this long without a reading, a clock is forgotten.
+const MEMORY: Micros = Micros::from_millis(60_000);
+
+/// What a node knows about the clocks of others.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Clocks {
+    readings: Pairs<NodeId, Readings>,
+    /// The best offset of each clock, ascending.
+    offsets: Vec<i128>,
+}
+
+/// How far another member's wall clock was ahead of this node's monotonic clock, in microseconds.
+#[derive(Clone, Copy, Debug)]
+struct Readings {
+    /// When the current period began.
+    since: Mono,
+    current: i128,
+    previous: i128,
+}
+
+impl Clocks {
+    /// Notes the time in a message that has just arrived.
+    pub(super) fn note(&mut self, now: Mono, node: NodeId, wall: Wall) {
+        let offset = i128::from(wall.0) - i128::from(now.0);
+        let first = Readings { since: now, current: offset, previous: offset };
+        let readings = self.readings.get_or_insert(node, first);
+        if PERIOD <= now - readings.since {
+            *readings = Readings { previous: readings.current, ..first };
+        }
+        readings.current = readings.current.max(offset);
+        self.readings.retain(|_, readings| now - readings.since < MEMORY);
+        self.offsets.clear();
+        self.offsets.extend(self.readings.values().map(|it| it.current.max(it.previous)));
+        collections::sort(&mut self.offsets);
+    }
+
+    /// Forgets the clocks of nodes that are no longer members.
+    pub(super) fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
+        self.readings.retain(|node, _| is_member(node));
+        if self.readings.is_empty() {
+            self.offsets.clear();
+        }
+    }
+
+    /// The lower and the upper median of all clocks, including this node's.
+    pub(super) fn agreed(&self, now: Now) -> AgreedTime {
+        let theirs = |rank: usize| {
+            let wall = self.offsets.get(rank)? + i128::from(now.mono.0);
+            Some(Wall(wall.clamp(0, u64::MAX.into()) as u64))
+        };
+        // Among all clocks, the one of this rank is the own, or a neighbour that the own lies beyond.
+        let ranked = |rank: usize| {
+            let below = rank.checked_sub(1).and_then(theirs).unwrap_or(Wall(0));
+            let median = now.wall.clamp(below, theirs(rank).unwrap_or(Wall(u64::MAX)));
+            if is_trusted(now.wall, median) { now.wall } else { median }
+        };
+        let others = self.offsets.len();
+        AgreedTime { earliest: ranked(others / 2), latest: ranked(others.div_ceil(2)) }
+    }
+
+    /// By how many milliseconds this node's clock is ahead of most others, if it is wrong. With only one other
+    /// clock, either may be the wrong one.
+    pub(super) fn error_ms(&self, now: Now) -> Option<i64> {
+        let AgreedTime { earliest, latest } = self.agreed(now);
+        let is_outvoted = now.wall < earliest || latest < now.wall;
+        let other = if earliest == now.wall { latest } else { earliest };
+        let is_wrong = is_outvoted || self.offsets.len() == 1 && other != now.wall;
+        is_wrong.then(|| ((i128::from(now.wall.0) - i128::from(other.0)) / 1_000) as i64)
+    }
+}
+
+fn is_trusted(own: Wall, median: Wall) -> bool {
+    median.0.abs_diff(own.0) <= TOLERANCE.0 || is_injected(Bug::OwnClockTrusted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000;
+
+    /// The earliest and the latest time, and the error, if the clocks show these seconds.
+    fn check(own: u64, others: &[u64]) -> (u64, u64, Option<i64>) {
+        let mut clocks = Clocks::default();
+        for (node, wall) in (0..).zip(others) {
+            clocks.note(Mono(5), NodeId(node), Wall(wall * SECOND));
+        }
+        let now = Now { mono: Mono(5), wall: Wall(own * SECOND) };
+        let AgreedTime { earliest, latest } = clocks.agreed(now);
+        (earliest.0 / SECOND, latest.0 / SECOND, clocks.error_ms(now))
+    }
+
+    #[test]
+    fn the_majority_decides_and_a_tie_keeps_both_times() {
+        assert_eq!(check(100, &[]), (100, 100, None));
+        assert_eq!(check(101, &[100, 100]), (101, 101, None));
+        assert_eq!(check(900, &[100, 100]), (100, 100, Some(800_000)));
+        assert_eq!(check(40, &[100, 100, 100]), (100, 100, Some(-60_000)));
+        assert_eq!(check(100, &[100, 900]), (100, 100, None));
+        assert_eq!(check(100, &[1, 100, 100]), (100, 100, None));
+        assert_eq!(check(100, &[900]), (100, 900, Some(-800_000)));
+    }
+
+    #[test]
+    fn messages_that_waited_for_a_paused_node_do_not_make_its_clock_look_wrong() {
+        let mut clocks = Clocks::default();
+        for (arrival, sent) in [(0, 100), (30, 101), (30, 102)] {
+            for node in [NodeId(1), NodeId(2)] {
+                clocks.note(Mono(arrival * SECOND), node, Wall(sent * SECOND));
+            }
+        }
+        let now = Now { mono: Mono(30 * SECOND), wall: Wall(130 * SECOND) };
+        assert_eq!(clocks.error_ms(now), None);
+    }
+}

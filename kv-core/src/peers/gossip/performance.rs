@@ -1,0 +1,323 @@
+//! How well members have worked lately: whether this one is *impaired*, and whether writes may *outrun* another.
+//!
+//! No time is too long by itself. A member is impaired if most others do much better: their disks sync sooner than
+//! its own, or their other links are faster than the one to it. It compares what it suffers again and again with nearly
+//! the worst that they have seen for a longer time, so noise that hits all of them impairs nobody. An idle member
+//! syncs too seldom to see such noise, so it tries its disk more often while that of another seems much slower.
+//!
+//! Left out: the round trips of large clusters, in which heartbeats travel in only one direction.
+
+use alloc::vec::Vec;
+
+use super::delays::{Delays, LAPSE, REPEATS, Seconds};
+use super::round_trips::{RETRANSMISSION, RoundTrips, millis};
+use crate::model::id::NodeId;
+use crate::model::message::gossip::{Millis, Timing};
+use crate::model::time::{Micros, Mono};
+use crate::util::collections;
+use crate::util::collections::pairs::Pairs;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// A smaller difference is not worth a change of leaders, in milliseconds.
+const MARGIN: u32 = 25;
+
+/// For how long the times of another member count.
+const FRESH: Micros = Micros::from_millis(10_000);
+
+/// How long the others get to report that they have the same trouble.
+const DOUBT: Micros = Micros::from_millis(1_500);
+
+/// For how long a member tries its disk more often. The slower one may never count as impaired.
+const SAMPLING: Micros = Micros::from_millis(15_000);
+
+/// For how long an impaired member must work well. That doubles with each relapse, because leading may be the cause.
+const PROBATION: Micros = Micros::from_millis(30_000);
+const PROBATION_MAX: Micros = Micros::from_millis(960_000);
+
+/// In how many seconds one member may hold back writes, while all others keep up.
+const HOLDS_MAX: u32 = 3;
+
+/// What one node knows about its own work and that of the others.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Performance {
+    /// How long its syncs have taken, and how late its timers were.
+    own: Delays,
+    peers: Pairs<NodeId, Peer>,
+    /// The ceilings of the measured links, ascending.
+    ceilings: Vec<(Millis, NodeId)>,
+    /// The members whose disks seem much faster, unless this one is known to be impaired.
+    faster_disks: Vec<NodeId>,
+    /// Since when the reverse has been true for some member.
+    slower_disk_since: Option<Mono>,
+    second: u64,
+    /// When this member last did worse than its distance from the others explains.
+    troubled_at: Mono,
+    standing: Standing,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Peer {
+    link: RoundTrips,
+    /// When it was congested or behind.
+    holds: Seconds,
+    /// What it has last sent, and when that arrived.
+    timing: Option<(Timing, Mono)>,
+}
+
+impl Peer {
+    fn fresh(&self, now: Mono) -> Option<Timing> {
+        self.timing.filter(|(_, at)| now - *at <= FRESH).map(|(timing, _)| timing)
+    }
+
+    /// Whether a write, which needs a sync and a round trip, would take less than half as long with this leader.
+    ///
+    /// A link carries few probes. So one loss on it is enough if the links of this node are lossy on average.
+    fn does_better(&self, theirs: Timing, own: Millis, are_links_lossy: bool) -> bool {
+        let is_lossy = are_links_lossy && self.link.lapses() > 1;
+        let link = if is_lossy { LAPSE } else { self.link.repeated() };
+        exceeds(own, theirs.disk, self.link.current())
+            || exceeds(link, theirs.other_links, theirs.disk)
+    }
+}
+
+impl Performance {
+    pub(super) fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
+        self.peers.retain(|node, _| is_member(node));
+    }
+
+    pub(super) fn note_own_delay(&mut self, delay: Micros) {
+        self.own.note(millis(delay));
+    }
+
+    /// Notes that this member's own work does not go on at all.
+    pub(super) fn note_own_lapse(&mut self) {
+        self.own.note(LAPSE);
+    }
+
+    pub(super) fn note_break(&mut self, node: NodeId) {
+        if let Some(peer) = self.peers.get_mut(node) {
+            peer.link.note_break();
+        }
+    }
+
+    /// Notes that a member cannot take more copies, because of its link or its disk.
+    pub(super) fn note_hold(&mut self, node: NodeId, is_congested: bool) {
+        let peer = self.peers.get_or_insert(node, Peer::default());
+        peer.holds.note();
+        if is_congested {
+            peer.link.note_congestion();
+        }
+    }
+
+    /// What to send to a member with the next heartbeats.
+    pub(super) fn timing(&mut self, now: Mono, to: NodeId) -> Timing {
+        let others = || self.ceilings.iter().filter(|(_, node)| *node != to);
+        let other_links = others().nth(others().count() / 2).map_or(0, |(ceiling, _)| *ceiling);
+        let probe = self.peers.get_or_insert(to, Peer::default()).link.probe(now);
+        Timing { probe, disk: self.own.ceiling(), other_links }
+    }
+
+    pub(super) fn on_timing(&mut self, now: Mono, from: NodeId, timing: Timing) {
+        let peer = self.peers.get_or_insert(from, Peer::default());
+        peer.link.on_probe(now, timing.probe);
+        peer.timing = Some((timing, now));
+    }
+
+    /// Lets time pass, and compares this member with those that are not impaired. Call this once per round.
+    pub(super) fn review(&mut self, now: Mono, is_impaired: impl Fn(NodeId) -> bool) {
+        let second = now.0 / 1_000_000;
+        if core::mem::replace(&mut self.second, second) != second {
+            self.own.next_second();
+            for (_, peer) in self.peers.iter_mut() {
+                peer.link.next_second();
+                peer.holds.next_second();
+            }
+        }
+        self.ceilings.clear();
+        self.faster_disks.clear();
+        let mut knows_slower_disk = false;
+        let lapses: usize = self.peers.values().map(|peer| peer.link.lapses()).sum();
+        let are_links_lossy = lapses >= REPEATS * self.peers.len();
+        let (own, ceiling) = (self.own.repeated(), self.own.ceiling());
+        let (mut heard, mut compared, mut better, mut better_anyway) = (0, 0, 0, 0);
+        for (node, peer) in self.peers.iter() {
+            let Some(theirs) = peer.fresh(now) else { continue };
+            self.ceilings.extend(Some((peer.link.ceiling(), node)).filter(|(it, _)| *it > 0));
+            heard += 1;
+            if !is_impaired(node) {
+                compared += 1;
+                better += u32::from(peer.does_better(theirs, own, are_links_lossy));
+                let as_far =
+                    Timing { other_links: theirs.other_links.max(peer.link.shortest()), ..theirs };
+                better_anyway += u32::from(peer.does_better(as_far, own, are_links_lossy));
+                knows_slower_disk |= exceeds(theirs.disk, ceiling, peer.link.current());
+                if !self.is_impaired() && exceeds(ceiling, theirs.disk, peer.link.current()) {
+                    self.faster_disks.push(node);
+                }
+            }
+        }
+        self.slower_disk_since = self.slower_disk_since.or(Some(now)).filter(|_| knows_slower_disk);
+        collections::sort(&mut self.ceilings);
+        if 2 * better_anyway > compared {
+            self.troubled_at = now;
+        }
+        // Two members need each other for every write, whichever of them leads.
+        self.standing.update(now, (heard > 1).then_some(2 * better > compared));
+    }
+
+    pub(super) fn is_impaired(&self) -> bool {
+        self.standing.is_impaired && !is_injected(Bug::SlowLeaderStays)
+    }
+
+    /// The members that must hear of this one, so that they try their disks.
+    pub(super) fn faster_disks(&self) -> &[NodeId] {
+        &self.faster_disks
+    }
+
+    /// Whether the verdict on another member depends on the times of this one's disk.
+    pub(crate) fn needs_samples(&self, now: Mono) -> bool {
+        self.slower_disk_since.is_some_and(|since| now < since + SAMPLING)
+    }
+
+    /// The result of the last comparison.
+    pub(crate) fn does_worse(&self) -> bool {
+        self.standing.does_worse
+    }
+
+    /// Whether it is impaired, or will be unless the others report the same trouble soon.
+    pub(crate) fn seems_impaired(&self) -> bool {
+        self.is_impaired() || self.standing.does_worse
+    }
+
+    /// Whether it is impaired, and not merely far away, or waiting for the end of its probation.
+    pub(crate) fn still_does_worse(&self, now: Mono) -> bool {
+        self.is_impaired() && now - self.troubled_at <= DOUBT
+    }
+
+    /// The members that have been lost more than once lately. They may have restarted, and not know that yet.
+    pub(super) fn unsteady(&self) -> impl Iterator<Item = NodeId> {
+        self.peers.iter().filter(|(_, peer)| peer.link.keeps_breaking()).map(|(node, _)| node)
+    }
+
+    /// The member that has held back writes for too long, if it is the only one. If others do that too, the load is
+    /// too high, and must wait.
+    pub(super) fn straggler(&self) -> Option<NodeId> {
+        let (node, worst) = self.peers.iter().max_by_key(|(_, peer)| peer.holds.count())?;
+        let holds = worst.holds.count();
+        let alike = self.peers.values().filter(|peer| holds <= HOLDS_MAX * peer.holds.count());
+        (HOLDS_MAX < holds && alike.count() == 1 && outruns_stragglers()).then_some(node)
+    }
+
+    /// The members whose link to this one loses or delays many messages, while the other links of both do not.
+    pub(crate) fn lossy_links(&self, now: Mono) -> impl Iterator<Item = NodeId> {
+        let is_lossy = move |(node, peer): &(NodeId, &Peer)| {
+            let own = self.ceilings.iter().find(|(_, other)| other != node);
+            let usual =
+                own.zip(peer.fresh(now)).map(|((own, _), theirs)| theirs.other_links.max(*own));
+            // A link that is full, or has just become slow, has a finding of its own.
+            peer.holds.count() == 0
+                && !peer.link.keeps_breaking()
+                && usual.is_some_and(|usual| {
+                    exceeds(peer.link.repeated(), usual.max(peer.link.shortest()), RETRANSMISSION)
+                })
+                && peer.link.is_erratic()
+        };
+        self.peers.iter().filter(is_lossy).map(|(node, _)| node)
+    }
+
+    pub(super) fn round_trips(&self, now: Mono) -> impl Iterator<Item = (NodeId, Micros)> {
+        let is_measured =
+            move |peer: &Peer| peer.fresh(now).is_some_and(|it| it.probe.echo.is_some());
+        let measured = self.peers.iter().filter(move |(_, peer)| is_measured(peer));
+        measured.map(|(node, peer)| (node, Micros::from_millis(peer.link.current().into())))
+    }
+}
+
+/// Whether one part of a write takes so much longer than it does for another member that the whole takes twice as long.
+fn exceeds(own: Millis, theirs: Millis, rest: Millis) -> bool {
+    let is_known = theirs > 0;
+    let theirs = if is_injected(Bug::SlownessNotCompared) { 0 } else { u32::from(theirs) };
+    is_known && u32::from(own) > 2 * theirs + u32::from(rest) + MARGIN
+}
+
+pub(super) fn outruns_stragglers() -> bool {
+    !is_injected(Bug::StragglerHoldsWrites)
+}
+
+/// Turns the comparisons of single rounds into a verdict that seldom changes.
+#[derive(Clone, Debug, Default)]
+struct Standing {
+    is_impaired: bool,
+    /// The result of the last comparison.
+    does_worse: bool,
+    /// When the member last did as well as the others, if it has since it started.
+    good_at: Option<Mono>,
+    /// When it last did worse, while it was impaired.
+    bad_at: Mono,
+    probation: Micros,
+}
+
+impl Standing {
+    /// `does_worse` is `None` if there is nobody to compare with.
+    fn update(&mut self, now: Mono, does_worse: Option<bool>) {
+        self.does_worse = does_worse == Some(true);
+        if !self.does_worse {
+            self.good_at = (does_worse.is_some() || self.good_at.is_some()).then_some(now);
+            self.is_impaired &= now - self.bad_at < self.probation;
+        } else if self.is_impaired {
+            self.bad_at = now;
+        } else if self.good_at.is_none_or(|at| DOUBT < now - at) {
+            let is_relapse = (now - self.bad_at).0 < 2 * PROBATION_MAX.0;
+            let doubled = Micros(if is_relapse { 2 * self.probation.0 } else { 0 });
+            self.probation = doubled.clamp(PROBATION, PROBATION_MAX);
+            (self.is_impaired, self.bad_at) = (true, now);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_is_slow_whenever_it_may_lead_returns_ever_more_rarely() {
+        let (mut standing, mut returns) = (Standing::default(), Vec::new());
+        for second in 0..3_000 {
+            let was_impaired = standing.is_impaired;
+            standing.update(Mono(second * 1_000_000), Some(!was_impaired));
+            returns.extend((was_impaired && !standing.is_impaired).then_some(second));
+        }
+        assert_eq!(returns, [30, 92, 214, 456, 938, 1_900, 2_862]);
+    }
+
+    #[test]
+    fn a_disk_that_is_always_slower_asks_for_samples_only_at_first() {
+        let (mut fast, mut slow) = <(Performance, Performance)>::default();
+        let sampled = (0..100).filter(|second| {
+            let now = Mono(second * 1_000_000);
+            for (member, millis) in [(&mut fast, 1), (&mut slow, 90)] {
+                member.review(now, |_| false);
+                member.note_own_delay(Micros::from_millis(millis));
+            }
+            fast.on_timing(now, NodeId(2), slow.timing(now, NodeId(1)));
+            fast.needs_samples(now)
+        });
+        assert_eq!(Vec::from_iter(sampled), Vec::from_iter(2..17));
+    }
+
+    #[test]
+    fn only_a_member_that_holds_back_writes_alone_and_for_long_is_a_straggler() {
+        let straggler = |seconds: u64, holders: u64| {
+            let mut performance = Performance::default();
+            for second in 0..seconds {
+                performance.review(Mono(second * 1_000_000), |_| false);
+                (0..holders).for_each(|node| performance.note_hold(NodeId(node), true));
+            }
+            performance.straggler()
+        };
+        assert_eq!(
+            [straggler(3, 1), straggler(4, 1), straggler(9, 2)],
+            [None, Some(NodeId(0)), None]
+        );
+    }
+}

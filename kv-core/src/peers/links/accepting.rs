@@ -1,0 +1,163 @@
+//! Which connection becomes a link: crossing dials, restarts, copied folders and namesakes.
+//!
+//! A link connects two node ids. Both nodes may dial at once, and one may dial again before the other
+//! notices that the old connection is dead. Then both must keep the same connection. [`replaces`] decides
+//! from what both know: who dialled.
+//!
+//! A data folder belongs to one process. If another process claims the folder of a linked one, either the
+//! old process has ended, or the folder was copied. If the old process answers a ping that was
+//! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]).
+//!
+//! The core finds [outdated folders](crate::peers::outdated_folders). A node of an earlier release takes no part in that, so it is
+//! refused here if its boot count is lower than before.
+//!
+//! The same challenge decides between two data folders with one name, except that a member never has to wait.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+
+use super::{CloseReason, Connection, Links, Open, Parcel, Process, Wire};
+use crate::io::Input;
+use crate::model::id::NodeId;
+use crate::model::message::Hello;
+use crate::model::time::{Micros, Mono};
+use crate::peers::outdated_folders::checks_folders;
+
+/// How long a peer may take to send its hello.
+pub const HELLO_WAIT: Micros = Micros::from_millis(5_000);
+
+/// After this long without an answer to a ping, the process behind a link is considered dead.
+const PONG_WAIT: Micros = Micros::from_millis(3_000);
+
+/// The most nodes whose boot counts are remembered.
+const SEEN_MAX: usize = 10_000;
+
+/// The decision about a new connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The connection is now the link.
+    Kept,
+    /// Another connection remains the link, at least until the next dial; this one closes.
+    Duplicate,
+    /// The peer must not use this name or data folder. The connection closes with this reason.
+    Refused(CloseReason),
+}
+
+/// Who a peer is that has this node's own name. It gets no link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameClash {
+    /// This very process.
+    Myself,
+    /// An older process on the same folder or a copy. This one must stop.
+    Original,
+    /// A newer such process.
+    Copy,
+    /// Another machine that is in a cluster, while this one is not. It keeps the name.
+    Holder,
+    /// Any other machine.
+    Namesake,
+}
+
+impl NameClash {
+    /// Compares the two ends of a connection.
+    #[must_use]
+    pub fn between(
+        (own, ours): (&Hello, Process),
+        (peer, theirs): (&Hello, Process),
+    ) -> Option<Self> {
+        (peer.node == own.node).then(|| {
+            match (peer.incarnation == own.incarnation, theirs.cmp(&ours)) {
+                (true, Ordering::Equal) => Self::Myself,
+                (true, Ordering::Less) => Self::Original,
+                (true, Ordering::Greater) => Self::Copy,
+                (false, _) if own.cluster.is_none() && peer.cluster.is_some() => Self::Holder,
+                (false, _) => Self::Namesake,
+            }
+        })
+    }
+}
+
+/// A new process that claims the name of a linked one. Open until it is known whether the linked
+/// process still answers.
+#[derive(Clone, Debug)]
+pub(super) struct Challenge {
+    by: Process,
+    since: Mono,
+    /// The last ping sent before the claim.
+    after: u64,
+}
+
+impl<W: Wire> Links<W> {
+    /// Admits or refuses a connection. If it wakes a dormant link, also returns what the shell must send first.
+    pub fn admit(&mut self, now: Mono, new: Connection<W>) -> (Verdict, Vec<Parcel>) {
+        let Hello { node, incarnation, boot, .. } = *new.peer;
+        let is_old = self.seen.get(&node).is_some_and(|it| it.0 == incarnation && boot < it.1);
+        if is_old && !checks_folders(&new.peer) {
+            return (Verdict::Refused(CloseReason::Outdated), Vec::new());
+        }
+        if self.dormant.get(&node).is_some_and(|link| !link.is_replaced_by(&new)) {
+            return self.wake(now, new);
+        }
+        let old = self.open.get_mut(&node);
+        let verdict = old.map_or(Verdict::Kept, |old| old.verdict_on(now, &new, self.own));
+        if verdict == Verdict::Kept {
+            self.take_down(node);
+            self.inputs.push_back(Input::Link { peer: Hello::clone(&new.peer), up: true });
+            if self.seen.len() >= SEEN_MAX {
+                self.seen.pop_first();
+            }
+            self.seen.insert(node, (incarnation, boot));
+            self.insert(now, new);
+        }
+        (verdict, Vec::new())
+    }
+}
+
+impl<W: Wire> Open<W> {
+    /// Decides about a second connection to a node with the same name.
+    fn verdict_on(&mut self, now: Mono, new: &Connection<W>, own: NodeId) -> Verdict {
+        let old = &self.connection;
+        match (new.peer.incarnation == old.peer.incarnation, new.process == old.process) {
+            (true, true) if !replaces(new, old, own) => Verdict::Duplicate,
+            (true, false) => self.challenge(now, new.process, CloseReason::Copied),
+            (false, false) if !new.is_member => {
+                self.challenge(now, new.process, CloseReason::NameTaken)
+            }
+            _ => Verdict::Kept,
+        }
+    }
+
+    /// Refuses another process if the linked one still answers. Until that is known, it has to dial again.
+    fn challenge(&mut self, now: Mono, by: Process, refusal: CloseReason) -> Verdict {
+        let after = self.connection.wire.ping();
+        self.challenge.take_if(|it| it.by != by);
+        let challenge =
+            self.challenge.get_or_insert_with(|| Box::new(Challenge { by, since: now, after }));
+        if challenge.after < self.connection.wire.answered() {
+            Verdict::Refused(refusal)
+        } else if now < challenge.since + PONG_WAIT {
+            Verdict::Duplicate
+        } else {
+            Verdict::Kept
+        }
+    }
+}
+
+/// Whether this node makes only one handshake with a peer at a time, and gives up its own dial once there is a link.
+///
+/// The node with the smaller id does. So of two dials that cross, only one ever becomes the link, and no request is
+/// lost on a connection that [`replaces`] would close.
+#[must_use]
+pub fn orders_handshakes(own: NodeId, peer: NodeId) -> bool {
+    own < peer
+}
+
+/// Whether a new connection replaces the old one to the same process.
+///
+/// If the same side dialled both, it has given up the old one. Otherwise both sides dialled at once, and
+/// both keep the connection that the node with the smaller id dialled.
+fn replaces<W>(new: &Connection<W>, old: &Connection<W>, own: NodeId) -> bool {
+    let peer_is_smaller = new.peer.node < own;
+    new.dialled_by_peer == old.dialled_by_peer || new.dialled_by_peer == peer_is_smaller
+}

@@ -1,0 +1,203 @@
+//! Whom to dial, and when: members without a link and, at first, the seed addresses.
+//!
+//! An address that does not answer is dialled again after a pause that doubles up to [`PAUSE_MAX`]. The
+//! pauses have jitter, so that nodes that started together do not keep dialling at the same moments.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use crate::model::id::NodeId;
+use crate::model::message::Hello;
+use crate::model::time::{Micros, Mono};
+use crate::util::rng::Rng;
+
+/// How long a dial may take until its connection is open.
+pub const DIAL_WAIT: Micros = Micros::from_millis(3_000);
+/// How long running members need to link to a node that starts: a pause with its jitter, and a handshake.
+pub const LINKED_WITHIN: Micros = Micros::from_millis(800);
+
+/// The pause before the first dial of an address.
+const FIRST_PAUSE: Micros = Micros::from_millis(20);
+/// The same pause if the other node is about to dial, too, so that the dials rarely cross.
+const YIELDING_PAUSE: Micros = Micros::from_millis(250);
+/// The pause after the first failed dial.
+const PAUSE_MIN: Micros = Micros::from_millis(100);
+/// The longest pause between two dials.
+const PAUSE_MAX: Micros = Micros::from_millis(2_000);
+/// The same for an address that does not answer, so that a node which starts there is found within [`LINKED_WITHIN`].
+const SILENT_PAUSE_MAX: Micros = Micros::from_millis(400);
+/// In a large cluster, that pause is this long for each member instead. One of them still dials in time.
+const SILENT_PAUSE_EACH: Micros = Micros::from_millis(40);
+/// How long a link must last before the pauses start small again.
+const STABLE_AFTER: Micros = Micros::from_millis(5_000);
+
+/// Which links a node needs, and which it has.
+#[derive(Clone, Copy, Debug)]
+pub struct Peers<'a> {
+    /// Whether the node has found a cluster.
+    pub has_layout: bool,
+    /// The other members and their addresses.
+    pub members: &'a [(NodeId, String)],
+    /// The linked nodes.
+    pub linked: &'a BTreeMap<NodeId, Hello>,
+    /// Those of them whose dormant links need a connection.
+    pub waking: &'a [NodeId],
+}
+
+/// How a dial has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DialOutcome {
+    /// This node has sent its hello.
+    Answered(NodeId),
+    /// There was no answer.
+    Unreachable,
+    /// There was one, but not from a node that this one can link to.
+    Refused,
+    /// The address is that of the dialling node.
+    Myself,
+}
+
+/// The dials of one node.
+#[derive(Clone, Debug)]
+pub struct Dialler {
+    own: NodeId,
+    seeds: Vec<String>,
+    targets: BTreeMap<String, Redial>,
+    /// The number of other members, from the first round of dials on.
+    members: Option<u64>,
+    rng: Rng,
+}
+
+impl Dialler {
+    /// The dials of a node that has just started.
+    #[must_use]
+    pub fn new(own: NodeId, seeds: Vec<String>, entropy: u64) -> Self {
+        Self { own, seeds, targets: BTreeMap::new(), members: None, rng: Rng::new(entropy) }
+    }
+
+    /// The addresses to dial now, each with the node expected there, if that is known. Call it whenever the peers have
+    /// changed, a dial has ended, or the deadline has come.
+    pub fn take_due(&mut self, now: Mono, peers: Peers<'_>) -> BTreeMap<String, Option<NodeId>> {
+        let is_starting = self.members.replace(peers.members.len() as u64).is_none();
+        let mut wanted = self.wanted(peers);
+        self.targets.retain(|address, target| {
+            wanted.contains_key(address) || self.seeds.contains(address) || target.is_recent(now)
+        });
+        wanted.retain(|address, expected| {
+            let pause = match *expected {
+                // Messages wait for this dial.
+                Some(node) if peers.waking.contains(&node) => Micros(0),
+                // Two running nodes learn of each other, or of a lost link, at the same moment.
+                Some(node) if !is_starting && node < self.own => YIELDING_PAUSE,
+                _ => FIRST_PAUSE,
+            };
+            let first = || Redial::at(now + with_jitter(pause, &mut self.rng));
+            self.targets.entry(address.clone()).or_insert_with(first).begin(now)
+        });
+        wanted
+    }
+
+    /// Handles the end of a dial. Returns whether it was the first of a series, whose failure is worth a log line.
+    pub fn on_ended(&mut self, now: Mono, address: &str, outcome: DialOutcome) -> bool {
+        let Some(target) = self.targets.get_mut(address) else { return false };
+        let is_first = target.pause == PAUSE_MIN;
+        target.end(now, outcome, self.members.unwrap_or(0), &mut self.rng);
+        is_first
+    }
+
+    /// When to call [`Self::take_due`] again, after a call at `now`.
+    #[must_use]
+    pub fn next_deadline(&self, now: Mono) -> Mono {
+        let later = self.targets.values().filter_map(Redial::due).filter(|at| now < *at);
+        later.min().unwrap_or(now + PAUSE_MAX)
+    }
+
+    fn wanted(&self, peers: Peers<'_>) -> BTreeMap<String, Option<NodeId>> {
+        let mut wanted = BTreeMap::new();
+        // A member without any link may find the others at the seed addresses.
+        for seed in self.seeds.iter().filter(|_| !peers.has_layout || peers.linked.is_empty()) {
+            let found = self.targets.get(seed).and_then(|it| it.answered).map(|(node, _)| node);
+            if !peers.linked.values().any(|it| it.address == *seed || Some(it.node) == found) {
+                wanted.insert(seed.clone(), None);
+            }
+        }
+        for (node, address) in peers.members {
+            if !peers.linked.contains_key(node) || peers.waking.contains(node) {
+                wanted.insert(address.clone(), Some(*node));
+            }
+        }
+        wanted
+    }
+}
+
+/// The dials of one address.
+#[derive(Clone, Debug)]
+pub struct Redial {
+    state: State,
+    /// The pause after the next failure.
+    pause: Micros,
+    /// The last node that answered, and when.
+    answered: Option<(NodeId, Mono)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Due(Mono),
+    Dialling,
+    /// The address is that of this node, so dialling it is useless.
+    Own,
+}
+
+impl Redial {
+    /// An address whose first dial is due at this time.
+    #[must_use]
+    pub fn at(first: Mono) -> Self {
+        Self { state: State::Due(first), pause: PAUSE_MIN, answered: None }
+    }
+
+    /// When the next dial begins, if that is known.
+    #[must_use]
+    pub fn due(&self) -> Option<Mono> {
+        if let State::Due(at) = self.state { Some(at) } else { None }
+    }
+
+    /// Handles the end of a dial, on a node with this many other members.
+    pub fn end(&mut self, now: Mono, outcome: DialOutcome, members: u64, rng: &mut Rng) {
+        if outcome == DialOutcome::Unreachable {
+            self.pause =
+                self.pause.min(SILENT_PAUSE_MAX.max(Micros(SILENT_PAUSE_EACH.0 * members)));
+        }
+        self.state = match outcome {
+            DialOutcome::Myself => State::Own,
+            _ => State::Due(now + with_jitter(self.pause, rng)),
+        };
+        self.pause = Micros(2 * self.pause.0).min(PAUSE_MAX);
+        if let DialOutcome::Answered(node) = outcome {
+            // A link that breaks again at once does not count as a success.
+            if !self.is_recent(now) {
+                self.pause = PAUSE_MIN;
+            }
+            self.answered = Some((node, now));
+        }
+    }
+
+    fn begin(&mut self, now: Mono) -> bool {
+        let is_due = self.due().is_some_and(|at| at <= now);
+        if is_due {
+            self.state = State::Dialling;
+        }
+        is_due
+    }
+
+    /// Whether a dial is in progress, or has only just been answered.
+    fn is_recent(&self, now: Mono) -> bool {
+        self.state == State::Dialling
+            || self.answered.is_some_and(|(_, at)| now <= at + STABLE_AFTER)
+    }
+}
+
+/// A random duration between 75 % and 125 % of a pause.
+fn with_jitter(pause: Micros, rng: &mut Rng) -> Micros {
+    Micros(rng.between(pause.0 * 3 / 4, pause.0 * 5 / 4))
+}

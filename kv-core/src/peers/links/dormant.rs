@@ -1,0 +1,192 @@
+//! Dormant links: links of a large cluster that have no connection while nothing is sent on them.
+//!
+//! The node with the smaller id closes a connection that has been unused for a while, with a reason that says
+//! so. Both sides remember the process at the other end, and their nodes are not told. The next message waits
+//! for a new connection. If that fails, or leads to another process, the link goes down like any other, and the
+//! node gets the waiting messages back.
+//!
+//! Only a connection that the smaller node has dialled wakes a link. The other node dials, too, but only to
+//! ask for that. Otherwise both might send on connections of their own, one of which would then be closed.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::{Connection, ConnectionId, DIAL_WAIT, Links, Process, Verdict, Wire};
+use crate::io::Input;
+use crate::model::id::NodeId;
+use crate::model::message::{Envelope, Hello, Lane};
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::{Micros, Mono};
+use crate::util::codec;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// How long a connection stays open without messages.
+const UNUSED_MAX: Micros = Micros::from_millis(10_000);
+
+/// How long messages wait for a connection before the link goes down.
+const WAKE_WAIT: Micros = Micros::from_millis(5_000);
+
+/// How often all links are reviewed, at most.
+const REVIEW: Micros = Micros::from_millis(2_000);
+
+/// How long a dial that wakes a link waits for the first answer of the other machine.
+///
+/// The link may have been cut long ago. Both ends must find that out, one after the other, and leave the request time
+/// for a detour. The wait covers one round trip and no work of the peer, so neither load nor TLS makes it run out.
+#[must_use]
+pub fn connect_wait(settings: &Settings) -> Micros {
+    match is_injected(Bug::WakeOutlastsRequests) {
+        true => DIAL_WAIT,
+        false => Micros(settings.span(Setting::RequestTimeoutMs).0 / 4).min(DIAL_WAIT),
+    }
+}
+
+/// Something to send on a link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Parcel {
+    /// A message of the node.
+    Message(Lane, Box<Envelope>),
+    /// A frame that one shell sends to another.
+    Frame(Bytes),
+}
+
+/// A link without a connection.
+#[derive(Clone, Debug)]
+pub(super) struct Dormant {
+    peer: Arc<Hello>,
+    process: Process,
+    /// Since when a connection is needed, if one is.
+    needed: Option<Mono>,
+    held: Vec<Parcel>,
+    held_bytes: u64,
+}
+
+impl Dormant {
+    pub(super) fn peer(&self) -> &Hello {
+        &self.peer
+    }
+
+    /// A new process may run on a copy of the data folder. Only a dial shows that the old one has ended.
+    pub(super) fn is_replaced_by<W>(&self, new: &Connection<W>) -> bool {
+        new.process != self.process && !new.dialled_by_peer
+    }
+
+    /// Gives the waiting messages back to the node. Returns the peer.
+    pub(super) fn give_up(self, inputs: &mut VecDeque<Input>) -> Arc<Hello> {
+        inputs.extend(self.held.into_iter().filter_map(|held| match held {
+            Parcel::Message(_, envelope) => Some(Input::Unsent(envelope)),
+            Parcel::Frame(_) => None,
+        }));
+        self.peer
+    }
+}
+
+impl<W: Wire> Links<W> {
+    /// Closes unused connections if this node is a member of a large cluster. Gives up dormant links that have not
+    /// woken in time, or lead to no member. It needs no deadline, because gossip wakes the shell regularly.
+    pub fn review(&mut self, now: Mono, is_large: bool, is_member: impl Fn(&Hello) -> bool) {
+        if now < self.review_at {
+            return;
+        }
+        self.review_at = now + REVIEW;
+        let mut unused = Vec::new();
+        for (&node, link) in self.open.iter_mut().filter(|_| is_large) {
+            let Connection { wire, peer, .. } = &mut link.connection;
+            if wire.take_received() || wire.backlog(now).bytes > 0 {
+                link.used = now;
+            } else if link.used + UNUSED_MAX <= now && self.own < node && is_member(peer) {
+                unused.push(node);
+            }
+        }
+        unused.into_iter().filter_map(|peer| self.make_dormant(peer)).for_each(W::close_as_unused);
+        let is_late = |link: &Dormant| link.needed.is_some_and(|since| since + WAKE_WAIT <= now);
+        let overdue = self.dormant.values().filter(|link| is_late(link) || !is_member(&link.peer));
+        for peer in overdue.map(|link| link.peer.node).collect::<Vec<_>>() {
+            self.take_down(peer);
+        }
+    }
+
+    /// Handles a connection that the peer has closed as unused. If this node has just used it, messages may be
+    /// lost, so the link goes down.
+    pub fn on_closed_as_unused(&mut self, now: Mono, connection: ConnectionId) {
+        let Some(peer) = self.peer_on(connection) else { return };
+        if self.open.get(&peer).is_some_and(|link| now < link.used + Micros(UNUSED_MAX.0 / 2)) {
+            self.take_down(peer);
+        } else {
+            self.make_dormant(peer);
+        }
+    }
+
+    /// Takes the connection away from a link, without telling the node.
+    pub fn make_dormant(&mut self, node: NodeId) -> Option<W> {
+        let Connection { peer, process, wire, .. } = self.open.remove(&node)?.connection;
+        let link = Dormant { peer, process, needed: None, held: Vec::new(), held_bytes: 0 };
+        self.dormant.insert(node, link);
+        Some(wire)
+    }
+
+    /// Tells the node that a member could not be dialled. A dormant link to it goes down.
+    pub fn on_dial_failed(&mut self, peer: NodeId) {
+        if self.is_dormant(peer) {
+            self.take_down(peer);
+        }
+        self.inputs.push_back(Input::Unreachable { peer });
+    }
+
+    /// The peers of the dormant links that need a connection.
+    pub fn waking(&self) -> impl Iterator<Item = NodeId> {
+        self.dormant.values().filter(|link| link.needed.is_some()).map(|link| link.peer.node)
+    }
+
+    /// The number of links without a connection.
+    #[must_use]
+    pub fn dormant_count(&self) -> usize {
+        self.dormant.len()
+    }
+
+    /// Whether the link to a node is up, but has no connection.
+    #[must_use]
+    pub fn is_dormant(&self, peer: NodeId) -> bool {
+        self.dormant.contains_key(&peer)
+    }
+
+    /// Whether it is dormant, and nothing has asked for a connection yet.
+    #[must_use]
+    pub fn is_unneeded(&self, peer: NodeId) -> bool {
+        self.dormant.get(&peer).is_some_and(|link| link.needed.is_none())
+    }
+
+    /// Keeps something until its dormant link has a connection. If too much waits, the link goes down. Without a link,
+    /// it is lost, as in any network.
+    pub fn hold(&mut self, now: Mono, peer: NodeId, held: Parcel) {
+        let Some(link) = self.dormant.get_mut(&peer) else { return };
+        let was_full = link.held_bytes > self.limits.shared;
+        link.needed.get_or_insert(now);
+        link.held_bytes += match &held {
+            Parcel::Message(_, envelope) => codec::encode(envelope).len() as u64,
+            Parcel::Frame(frame) => frame.len() as u64,
+        };
+        link.held.push(held);
+        if was_full {
+            self.take_down(peer);
+        }
+    }
+
+    /// Wakes a dormant link with a connection, or else asks for the right one.
+    pub(super) fn wake(&mut self, now: Mono, new: Connection<W>) -> (Verdict, Vec<Parcel>) {
+        let node = new.peer.node;
+        if let Some(mut link) = self.dormant.remove(&node) {
+            if new.process == link.process && new.dialled_by_peer == (node < self.own) {
+                self.insert(now, new);
+                return (Verdict::Kept, link.held);
+            }
+            link.needed.get_or_insert(now);
+            self.dormant.insert(node, link);
+        }
+        (Verdict::Duplicate, Vec::new())
+    }
+}

@@ -1,0 +1,479 @@
+//! Finds outdated data folders: those that lack something which their node has acknowledged or announced.
+//!
+//! A snapshot of a machine, or a disk that lies about a sync, takes a folder back in time. The folder alone cannot show
+//! that, but the other nodes can. The id of every message says how far its sender's log was durable, and the receiver
+//! remembers that as a *mark* ([`Record`]). On a new link, each node sends its own past and its mark of the other. Both
+//! then know whether either folder is outdated, and the protocols get the link only if neither is.
+//!
+//! A member that starts first waits for the checks of all other members, but only briefly: they may be down. The only
+//! member waits too if its shell asks for that, because its folder may be from before the others joined.
+//!
+//! If each of two nodes lacks what the other has seen, their histories have forked: one runs on a *stray* copy. Neither
+//! believes the other then, and the one that most members contradict stops.
+//!
+//! As in Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (2018), a node does not decide alone
+//! that what it lacks was never promised. Left out: restoring only the lost part. The node keeps its data under a
+//! new incarnation instead.
+
+mod record;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+pub use self::record::Record;
+pub(crate) use self::record::is_log_outdated;
+use alloc::collections::BTreeMap;
+
+use crate::io::outbox::Outbox;
+use crate::model::event::{DropReason, EventKind};
+use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId, Replica};
+use crate::model::message::folder::{FolderCheck, Mark};
+use crate::model::message::{Envelope, Hello, Lane, Message};
+use crate::model::release::ClusterVersion;
+use crate::model::request::Request;
+use crate::model::request::admin::AdminRequest;
+use crate::model::ring::layout::Layout;
+use crate::model::time::{Micros, Mono};
+use crate::model::timers::{self, Timer};
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// How long a member that starts waits for the checks of the others, unless its shell needs longer.
+const START_WAIT: Micros = Micros::from_millis(300);
+
+/// How long a node waits for a check before it asks for one.
+const ASK_AGAIN: Micros = Micros::from_millis(400);
+
+/// How long a changed mark may stay unsaved while its link is up.
+const SAVE_DELAY: Micros = Micros::from_millis(5_000);
+
+/// What the machine needs from its node.
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
+pub struct Env<'a> {
+    pub now: Mono,
+    /// How this node introduces itself.
+    pub me: &'a Hello,
+    pub layout: Option<&'a Layout>,
+    pub store: &'a mut Store,
+    pub out: &'a mut Outbox,
+}
+
+/// The machine that checks folders on one node.
+#[derive(Clone, Debug)]
+pub struct FolderChecks {
+    record: Record,
+    phase: Phase,
+    start_wait: Micros,
+    links: BTreeMap<NodeId, (Hello, LinkState)>,
+    /// The members that have shown another history, until they return with this one. Such a node usually stops at once.
+    forked: BTreeMap<NodeId, Hello>,
+    /// The links that the protocols may use, but do not know yet.
+    admitted: Vec<NodeId>,
+    /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
+    unheard: BTreeMap<NodeId, Incarnation>,
+    start_timer: Timer,
+    ask_timer: Timer,
+    save_timer: Timer,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The folder is being opened. That may take long, and does not count as waiting.
+    Opening,
+    /// The node waits for the checks of the other members.
+    Waiting,
+    Running,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LinkState {
+    /// The peer's check has not arrived.
+    Unchecked,
+    /// The peer's folder is outdated.
+    Outdated,
+    /// The peer has this mark, which this node's folder does not include.
+    Accuses(Mark),
+    /// Each folder lacks what the other has seen.
+    Forked,
+    /// The peer has accused this node from outside of its established cluster.
+    Dismissed,
+    /// The peer is still starting. Both folders have passed, or the peer's own is in doubt.
+    Starting,
+    /// Both folders have passed, but this node is still starting.
+    Passed,
+    /// The protocols use the link.
+    Open,
+}
+
+/// What the checks have proved about this node's own folder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It has gone back in time.
+    Outdated {
+        /// The node with the proof.
+        by: NodeId,
+        /// Whether the node was started on it before.
+        has_run: bool,
+    },
+    /// It is a copy that has run apart from the cluster.
+    Stray,
+}
+
+impl FolderChecks {
+    /// Creates the machine of a node that has just been opened.
+    #[must_use]
+    pub fn new(record: Record, now: Mono, me: &Hello, layout: Option<&Layout>) -> Self {
+        let has_others =
+            layout.is_some_and(|layout| layout.members.keys().any(|it| *it != me.node));
+        let (mut phase, mut start_timer) = (Phase::Running, Timer::default());
+        if has_others && checks_folders(me) {
+            phase = Phase::Opening;
+            start_timer.set(now);
+        }
+        let members = layout.into_iter().flat_map(|layout| &layout.members);
+        let others = members.filter(|(node, _)| **node != me.node);
+        let unheard = others.map(|(node, member)| (*node, member.incarnation)).collect();
+        Self {
+            record,
+            phase,
+            start_wait: START_WAIT,
+            links: BTreeMap::new(),
+            forked: BTreeMap::new(),
+            admitted: Vec::new(),
+            unheard,
+            start_timer,
+            ask_timer: Timer::default(),
+            save_timer: Timer::default(),
+        }
+    }
+
+    /// Makes a node that has just restarted wait this long for checks, even if it knows no other member.
+    pub fn wait_at_start(&mut self, env: &Env<'_>, wait: Micros) {
+        if env.layout.is_some() && BootCount(1) < env.me.boot && checks_folders(env.me) {
+            (self.phase, self.start_wait) = (Phase::Opening, wait);
+            self.start_timer.set(env.now);
+        }
+    }
+
+    /// How a linked node has introduced itself.
+    #[must_use]
+    pub fn peer(&self, node: NodeId) -> Option<&Hello> {
+        self.links.get(&node).map(|(peer, _)| peer)
+    }
+
+    /// The starts and marks that this node knows.
+    #[must_use]
+    pub fn record(&self) -> &Record {
+        &self.record
+    }
+
+    /// The random id of this start, as long as a member may still prove that the folder is outdated.
+    pub fn unchecked_start(&mut self, layout: &Layout) -> Option<u64> {
+        if self.unheard.is_empty() || trusts_unchecked_folder() {
+            return None;
+        }
+        self.unheard.retain(|node, incarnation| layout.is_member(*node, *incarnation));
+        self.record.start_id().filter(|_| !self.unheard.is_empty())
+    }
+
+    /// Whether a request must wait for checks: any request while the node starts, and one that needs a new link.
+    #[must_use]
+    pub fn holds_up(&self, request: &Request) -> bool {
+        let is_being_checked = |peer| {
+            let state = self.links.get(peer).map(|(_, state)| state);
+            state.is_some_and(|state| {
+                matches!(state, LinkState::Unchecked | LinkState::Starting | LinkState::Passed)
+            })
+        };
+        self.is_starting()
+            || matches!(request, Request::Admin(AdminRequest::AddPeer { peer }) if is_being_checked(peer))
+    }
+
+    /// When [`Self::on_timer`] is due.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        timers::next(&[&self.start_timer, &self.ask_timer, &self.save_timer])
+    }
+
+    /// Begins the check of a new link. Two new folders need none, because they have no past.
+    pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: Hello) {
+        let (node, can_check) = (peer.node, checks_folders(env.me) && checks_folders(&peer));
+        let is_unknown = is_new(&peer) && self.record.mark(peer.replica()).is_none();
+        if can_check && is_unknown {
+            let mark = Mark { boot: peer.boot, start: peer.incarnation.0, seq: 0 };
+            self.record.set_mark(peer.replica(), mark);
+        }
+        self.links.insert(node, (peer, LinkState::Unchecked));
+        if can_check && !(is_unknown && is_new(env.me)) {
+            self.send_check(env, node, false);
+        }
+        if can_check && !is_unknown {
+            self.ask_timer.set_by(env.now + ASK_AGAIN);
+        } else {
+            self.open(node);
+            self.end_start_if_checked(env);
+        }
+    }
+
+    /// Saves the marks at once: the peer may have lost power, and this node may be next.
+    pub fn on_link_down(&mut self, env: &mut Env<'_>, node: NodeId, disk: &mut dyn Disk) {
+        if let Some((peer, LinkState::Forked)) = self.links.remove(&node)
+            && env.layout.is_some_and(|it| it.members.contains_key(&node))
+        {
+            self.forked.insert(node, peer);
+        }
+        self.save(env, disk);
+    }
+
+    /// Whether the protocols may handle a message. If so, this remembers how far its sender has got.
+    pub fn accepts(&mut self, now: Mono, envelope: &Envelope) -> bool {
+        match self.links.get(&envelope.from) {
+            Some((peer, LinkState::Open)) if checks_folders(peer) => {
+                let sender = Replica { node: envelope.from, incarnation: envelope.incarnation };
+                self.record.raise_mark(sender, envelope.id.durable_seq());
+                self.save_later(now);
+                true
+            }
+            Some((_, LinkState::Open)) | None => true,
+            Some(_) => false,
+        }
+    }
+
+    /// Handles a check. Ask for the [verdict](Self::verdict) afterwards.
+    pub fn on_check(&mut self, env: &mut Env<'_>, from: Replica, check: &FolderCheck) {
+        let link = self.links.get(&from.node).filter(|(peer, _)| peer.replica() == from);
+        let (Some(&(_, state)), Some(start)) = (link, check.past.starts.last()) else {
+            env.out.dropped(from.node, DropReason::ProtocolViolation);
+            return;
+        };
+        // After a recovery without its majority, a node owes nothing to the members that were removed.
+        let is_relevant = env.layout.is_none_or(|layout| {
+            layout.is_member(from.node, from.incarnation) || layout.epoch < check.epoch
+        });
+        let lacks = |mark| believes_marks() && !self.record.past(env.store).includes(mark);
+        let proof = check.mark.filter(|mark| is_relevant && lacks(*mark));
+        if check.answer && check.lane == Lane::Urgent {
+            self.send_check(env, from.node, false);
+        }
+        if matches!(state, LinkState::Passed | LinkState::Open | LinkState::Dismissed) {
+            return;
+        }
+        let mark = self.record.mark(from);
+        let is_outdated = believes_marks() && mark.is_some_and(|mark| !check.past.includes(mark));
+        if proof.is_some() && is_outdated && !is_injected(Bug::StrayBelieved) {
+            self.set_state(from.node, LinkState::Forked);
+        } else if let Some(proof) = proof.filter(|_| self.is_starting() || !check.is_starting) {
+            self.set_state(from.node, LinkState::Accuses(proof));
+        } else if is_outdated {
+            if state != LinkState::Outdated {
+                env.out.event(EventKind::PeerOutdated(from.node));
+            }
+            self.set_state(from.node, LinkState::Outdated);
+        } else if check.is_starting {
+            self.set_state(from.node, LinkState::Starting);
+        } else {
+            let seq = mark.map_or(0, |mark| mark.seq);
+            self.record.set_mark(from, Mark { boot: start.boot, start: start.id, seq });
+            self.save_later(env.now);
+            match self.phase {
+                Phase::Running => self.open(from.node),
+                Phase::Opening | Phase::Waiting => self.set_state(from.node, LinkState::Passed),
+            }
+        }
+        self.end_start_if_checked(env);
+    }
+
+    /// Weighs the checks, once the start is over. Ask after each check and timer, before the protocols get a link.
+    pub fn verdict(&mut self, env: &mut Env<'_>) -> Option<Verdict> {
+        if self.is_starting() || self.links.values().all(|(_, state)| *state == LinkState::Open) {
+            return None;
+        }
+        let member = |node: &NodeId| env.layout.and_then(|layout| layout.members.get(node));
+        let members = env.layout.map_or(0, |layout| layout.members.len());
+        let is_member =
+            |peer: &Hello| member(&peer.node).is_some_and(|it| it.incarnation == peer.incarnation);
+        let count = |wanted| {
+            self.links.values().filter(|(peer, it)| *it == wanted && is_member(peer)).count()
+        };
+        let (agreeing, forked) =
+            (count(LinkState::Open) + count(LinkState::Passed), count(LinkState::Forked));
+        let is_established = agreeing > 0 && members < 2 * (agreeing + 1);
+        for (&by, (peer, state)) in &mut self.links {
+            let LinkState::Accuses(mark) = *state else { continue };
+            // A stray node knows only the starts of copies.
+            let may_be_stray = !self.record.has_start_of(mark)
+                && member(&by).is_none_or(|member| member.address != peer.address);
+            if is_established && may_be_stray {
+                *state = LinkState::Dismissed;
+            } else if forked > 0 {
+                return Some(Verdict::Stray);
+            } else {
+                return Some(Verdict::Outdated {
+                    by,
+                    has_run: self.record.starts_without(mark) > 1,
+                });
+            }
+        }
+        (members < 2 * forked).then_some(Verdict::Stray)
+    }
+
+    /// Notes whether a linked node has another history although its folder has passed, as after two recoveries.
+    pub fn set_forked(&mut self, node: NodeId, is_forked: bool) {
+        match self.peer(node).filter(|_| is_forked).cloned() {
+            Some(peer) => self.forked.insert(node, peer),
+            None => self.forked.remove(&node),
+        };
+    }
+
+    /// The nodes whose folders have another history than this node's.
+    pub fn strays<'a>(&'a self, layout: &'a Layout) -> impl Iterator<Item = &'a Hello> {
+        let gone = self.forked.values().filter(|it| layout.members.contains_key(&it.node));
+        let links = self.links.values();
+        links
+            .filter(|(_, state)| matches!(state, LinkState::Forked | LinkState::Dismissed))
+            .map(|(peer, _)| peer)
+            .chain(gone)
+    }
+
+    /// Takes the next link that the protocols may use from now on.
+    pub fn next_link(&mut self) -> Option<Hello> {
+        core::iter::from_fn(|| self.admitted.pop())
+            .find_map(|node| self.links.get(&node).map(|(peer, _)| peer.clone()))
+    }
+
+    /// Ends the wait of a start, asks for missing checks, and saves marks, as far as these are due.
+    pub fn on_timer(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
+        if self.start_timer.take_due(env.now) {
+            if self.phase == Phase::Opening {
+                self.phase = Phase::Waiting;
+                self.start_timer.set(env.now + self.start_wait);
+            } else {
+                self.end_start(env);
+            }
+        }
+        if self.ask_timer.take_due(env.now) {
+            for node in self.nodes(|state| !matches!(state, LinkState::Passed | LinkState::Open)) {
+                self.send_check(env, node, true);
+                self.ask_timer.set(env.now + ASK_AGAIN);
+            }
+        }
+        if self.save_timer.take_due(env.now) {
+            self.save(env, disk);
+        }
+    }
+
+    /// Writes changed marks to the log, if the cluster version allows that.
+    pub fn save(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
+        let (layout, links) = (env.layout, &self.links);
+        self.record.retain_marks(|of| {
+            links.get(&of.node).is_some_and(|(peer, _)| peer.replica() == of)
+                || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
+        });
+        self.save_timer.stop();
+        if may_store(layout) {
+            self.record.save(env.store, disk);
+            self.save_later(env.now);
+        }
+    }
+
+    fn is_starting(&self) -> bool {
+        self.phase != Phase::Running
+    }
+
+    fn save_later(&mut self, now: Mono) {
+        if !self.record.is_saved() {
+            self.save_timer.set_by(now + SAVE_DELAY);
+        }
+    }
+
+    fn end_start_if_checked(&mut self, env: &mut Env<'_>) {
+        let has_checked = |node: &NodeId| {
+            *node == env.me.node
+                || self.links.get(node).is_some_and(|(_, state)| *state != LinkState::Unchecked)
+        };
+        let is_checked = |layout: &Layout| {
+            layout.members.keys().any(|it| *it != env.me.node)
+                && layout.members.keys().all(has_checked)
+        };
+        if self.is_starting() && env.layout.is_none_or(is_checked) {
+            self.end_start(env);
+        }
+    }
+
+    fn end_start(&mut self, env: &mut Env<'_>) {
+        self.phase = Phase::Running;
+        self.start_timer.stop();
+        if self.verdict(env).is_some() {
+            return; // The others must not take this node's word.
+        }
+        for node in self.nodes(|_| true) {
+            if self.links.get(&node).is_some_and(|(peer, _)| checks_folders(peer)) {
+                self.send_check(env, node, false);
+            }
+        }
+        self.nodes(|state| state == LinkState::Passed).into_iter().for_each(|node| self.open(node));
+    }
+
+    /// Sends this node's check to a linked one. If `answer` is set, that replies with its own.
+    pub fn send_check(&self, env: &mut Env<'_>, to: NodeId, answer: bool) {
+        let Some((peer, _)) = self.links.get(&to) else { return };
+        for lane in [Lane::Urgent, Lane::Bulk] {
+            let check = FolderCheck {
+                lane,
+                epoch: env.layout.map_or(Epoch(0), |layout| layout.epoch),
+                past: self.record.past(env.store),
+                mark: self.record.mark(peer.replica()),
+                is_starting: self.is_starting(),
+                answer,
+            };
+            env.out.send_unordered(to, LogPosition::START, Message::Folder(Box::new(check)));
+        }
+    }
+
+    fn open(&mut self, node: NodeId) {
+        self.set_state(node, LinkState::Open);
+        self.admitted.push(node);
+        self.forked.remove(&node);
+        self.unheard.remove(&node);
+    }
+
+    fn set_state(&mut self, node: NodeId, new: LinkState) {
+        if let Some((_, state)) = self.links.get_mut(&node) {
+            *state = new;
+        }
+    }
+
+    fn nodes(&self, is_wanted: impl Fn(LinkState) -> bool) -> Vec<NodeId> {
+        self.links
+            .iter()
+            .filter(|(_, (_, state))| is_wanted(*state))
+            .map(|(node, _)| *node)
+            .collect()
+    }
+}
+
+/// Whether the cluster version allows a [`Record`] in the store. Until then, a restart forgets the marks.
+#[must_use]
+pub fn may_store(layout: Option<&Layout>) -> bool {
+    layout.is_some_and(|layout| ClusterVersion::CROSS_CHECKS <= layout.version)
+}
+
+/// Whether a node's release takes part. Checks go only to those that do, so they work during an upgrade.
+#[must_use]
+pub fn checks_folders(node: &Hello) -> bool {
+    ClusterVersion::CROSS_CHECKS <= node.release.newest
+}
+
+/// Whether a node runs on its folder for the first time, and is in no cluster yet.
+fn is_new(node: &Hello) -> bool {
+    node.boot == BootCount(1) && node.cluster.is_none()
+}
+
+fn believes_marks() -> bool {
+    !is_injected(Bug::MarksIgnored)
+}
+
+fn trusts_unchecked_folder() -> bool {
+    is_injected(Bug::LostDotsReused)
+}

@@ -1,0 +1,434 @@
+//! Checks: the replicas of each Raft group compare their logs and their states while they run.
+//!
+//! Raft assumes that equal entries give equal states. A bug, bad memory or a disk that loses data breaks that, and no
+//! checksum notices. So from time to time, the leader names an entry and a part of the state ([`rounds`]). When a
+//! replica has applied exactly that entry, it hashes the part and its latest entries ([`digest`]). The leader compares
+//! the digests ([`compare_digests`]), and tells each replica whether it must stop ([`stopped_replicas`]):
+//!
+//! | a replica | stops until |
+//! | --- | --- |
+//! | has another state than the majority | a snapshot has replaced that state |
+//! | has other committed entries | an operator removes it, because it may have the only copy of acknowledged writes |
+//! | is in a group in which no majority agrees | a majority agrees, or an operator chooses one replica |
+//!
+//! A stopped replica serves no request and sends no snapshot. Unless its entries differ, it still votes and stores
+//! entries. Checks add nothing to a log, so they do not wake a group that sleeps.
+//!
+//! The owners of the state machines call [`Checks::digest_range`] or [`Checks::digest_value`] when their state is at the
+//! entry that is [wanted](Checks::wanted_at), and rebuild what [differs](Checks::differing).
+
+mod compare_digests;
+mod digest;
+mod rounds;
+mod stopped_replicas;
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use self::digest::{Hashing, PartDigest};
+use self::rounds::{Messages, PART_BYTES, Rounds, TIMEOUT};
+use self::stopped_replicas::Stops;
+use crate::format::check::{StopReason, StoppedReplica};
+use crate::io::outbox::Outbox;
+use crate::model::event::EventKind;
+use crate::model::event::check::CheckEvent;
+use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica};
+use crate::model::message::Message;
+use crate::model::message::check::{Check, CheckBody, CheckMessage, Digests, Verdict};
+use crate::model::settings::Settings;
+use crate::model::status::Agreement;
+use crate::model::time::{Micros, Mono};
+use crate::raft::groups::Groups;
+use crate::raft::{Group, OpenError};
+use crate::storage::disk::Disk;
+use crate::storage::{Batch, RETRY_WHILE_READING, Store};
+
+/// The time between two steps of hashing, for all groups together.
+const STEP_PAUSE: Micros = Micros::from_millis(10);
+
+/// The parts of the node that the checks use during a call.
+#[allow(missing_docs, reason = "the other fields are described by their types")]
+pub struct Env<'a> {
+    pub now: Mono,
+    /// This node with its data folder.
+    pub me: Replica,
+    pub settings: &'a Settings,
+    /// The members that are not suspected, including this node.
+    pub reachable: &'a BTreeSet<NodeId>,
+    pub groups: &'a mut Groups,
+    pub store: &'a mut Store,
+    pub disk: &'a mut dyn Disk,
+    pub out: &'a mut Outbox,
+}
+
+/// The checks of all Raft groups of a node.
+#[derive(Clone, Debug)]
+pub struct Checks {
+    rounds: Rounds,
+    stops: Stops,
+    /// The latest check of each group, from the leader's request to its verdict.
+    tasks: BTreeMap<GroupId, Task>,
+    /// The replicas that were read from the disk, and have not asked for a check yet.
+    unchecked: BTreeSet<GroupId>,
+    step_at: Mono,
+}
+
+/// What a leader has asked of this node.
+#[derive(Clone, Debug)]
+struct Task {
+    leader: NodeId,
+    era: Era,
+    check: Check,
+    asked_at: Mono,
+    /// The digest of the log, once the entry is applied.
+    log: Option<u64>,
+    stage: DigestState,
+}
+
+#[derive(Clone, Debug)]
+enum DigestState {
+    /// The entry is not applied yet.
+    Waiting,
+    Hashing(Hashing),
+    /// The answer is due. It has no digests if this replica cannot take part.
+    Hashed(Option<PartDigest>),
+    /// The verdict is due.
+    Answered {
+        as_trusted: bool,
+    },
+}
+
+impl Checks {
+    /// Creates the checks of a node. Their ids follow `last_id`, which must differ for each start.
+    #[must_use]
+    pub fn new(last_id: u64) -> Self {
+        let (rounds, stops) = (Rounds::new(last_id), Stops::default());
+        Self { rounds, stops, tasks: BTreeMap::new(), unchecked: BTreeSet::new(), step_at: Mono(0) }
+    }
+
+    /// Stops the replicas that were stopped before the node was opened.
+    pub fn open(
+        &mut self,
+        now: Mono,
+        groups: &mut Groups,
+        store: &Store,
+        disk: &dyn Disk,
+    ) -> Result<(), OpenError> {
+        self.unchecked = groups.iter().map(Group::id).collect();
+        self.stops = Stops::read(store, disk)?;
+        self.stops.forget_old(now, groups);
+        for (group, reason) in self.stops.iter() {
+            if let (StopReason::Conflicts { at }, Some(group)) = (reason, groups.touch(group)) {
+                group.stop_for_conflict(now, *at);
+            }
+        }
+        Ok(())
+    }
+
+    /// What is known of a replica on this node.
+    #[must_use]
+    pub fn agreement(&self, group: GroupId) -> Agreement {
+        self.stops.agreement(group)
+    }
+
+    /// Whether a replica on this node must not serve requests or send snapshots.
+    #[must_use]
+    pub fn is_stopped(&self, group: GroupId) -> bool {
+        self.stops.reason(group).is_some()
+    }
+
+    /// Returns the groups whose replicas have stopped since the last call.
+    pub fn take_stopped(&mut self) -> BTreeSet<GroupId> {
+        self.stops.take_new()
+    }
+
+    /// The groups whose state must be replaced by a snapshot. Report that with [`Self::on_replaced`].
+    pub fn differing(&self) -> impl Iterator<Item = GroupId> {
+        let differs = |(_, reason): &(_, &StopReason)| matches!(reason, StopReason::Differs { .. });
+        self.stops.iter().filter(differs).map(|(group, _)| group)
+    }
+
+    /// Who should lead instead of a replica that needs a snapshot: if possible, one that is known to be right.
+    #[must_use]
+    pub fn successor(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> Option<Replica> {
+        let right = match self.stops.reason(group.id()) {
+            Some(StopReason::Differs { source }) if reachable.contains(source) => {
+                group.successor(|node| node == *source)
+            }
+            _ => None,
+        };
+        right.or_else(|| {
+            // The others may be damaged too. Going round in order reaches an intact one, instead of going back and forth.
+            let most = group.matched(group.successor(|node| reachable.contains(&node))?);
+            let is_best = |it: &&Replica| {
+                **it != group.me() && reachable.contains(&it.node) && group.matched(**it) == most
+            };
+            let best = group.membership().voters.iter().filter(is_best);
+            best.min_by_key(|it| (**it < group.me(), **it)).copied()
+        })
+    }
+
+    /// Reports that a snapshot has replaced the whole state of a replica.
+    pub fn on_replaced(&mut self, now: Mono, group: GroupId, out: &mut Outbox) {
+        if self.agreement(group) == Agreement::Differs {
+            self.stops.resume_rebuilt(now, group);
+            self.unchecked.insert(group);
+            out.event(EventKind::Check { group, event: CheckEvent::Rebuilt });
+        }
+    }
+
+    /// Reports that a replica has left its Raft group because of its committed entries up to `at`.
+    pub fn on_conflict(&mut self, group: &Group, at: Index) {
+        self.stops.stop(group, StopReason::Conflicts { at });
+    }
+
+    /// Lets a group in which no majority agrees go on with this node's state. Returns false if it is no such group,
+    /// or if this replica has no vote: it could then never lead, and so never send its state to the others.
+    pub fn trust(&mut self, group: GroupId, groups: &Groups, out: &mut Outbox) -> bool {
+        let votes = groups.get(group).is_some_and(|it| it.membership().is_voter(it.me()));
+        let is_possible = votes && self.agreement(group) == Agreement::Disputed;
+        if is_possible {
+            self.stops.set_trusted(group, true);
+            out.event(EventKind::Check { group, event: CheckEvent::Trusted });
+        }
+        is_possible
+    }
+
+    /// The groups with a check that waits for an entry to be applied.
+    pub fn waiting(&self) -> impl Iterator<Item = GroupId> {
+        self.tasks.keys().copied().filter(|group| self.wanted_at(*group).is_some())
+    }
+
+    /// The entry after which a check wants the digest of a group's state.
+    #[must_use]
+    pub fn wanted_at(&self, group: GroupId) -> Option<Index> {
+        let task = self.tasks.get(&group)?;
+        matches!(task.stage, DigestState::Waiting).then_some(task.check.at)
+    }
+
+    /// Begins the digest of a state that is a range of the store, whose end is exclusive.
+    pub fn digest_range(&mut self, group: &Group, range: (&[u8], &[u8]), store: &mut Store) {
+        self.leave_waiting(group, |check| {
+            DigestState::Hashing(Hashing::begin(check, range, store))
+        });
+    }
+
+    /// Sets the digest of a state that is hashed at once. `None` if this replica does not have that state.
+    pub fn digest_value(&mut self, group: &Group, digest: Option<u64>) {
+        let part = digest.map(|digest| PartDigest { digest, next: Bytes::new() });
+        self.leave_waiting(group, |_| DigestState::Hashed(part));
+    }
+
+    fn leave_waiting(&mut self, group: &Group, next: impl FnOnce(&Check) -> DigestState) {
+        let task = self.tasks.get_mut(&group.id());
+        if let Some(task) = task.filter(|task| matches!(task.stage, DigestState::Waiting)) {
+            task.log = digest::of_log(group.log(), &task.check);
+            let is_same_era = task.era == group.era();
+            task.stage = if is_same_era { next(&task.check) } else { DigestState::Hashed(None) };
+        }
+    }
+
+    /// When [`Self::on_timer`] must be called next, if at all.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Mono> {
+        self.tasks.values().any(Task::has_work).then_some(self.step_at)
+    }
+
+    /// Hashes one step of the oldest check that has work, and answers if that was the last one.
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
+        let tasks = self.tasks.iter_mut().filter(|(_, task)| task.has_work());
+        let oldest = tasks.min_by_key(|(_, task)| task.asked_at);
+        let Some((&group, task)) = oldest.filter(|_| self.step_at <= env.now) else { return };
+        self.step_at = env.now + STEP_PAUSE;
+        let part = match &mut task.stage {
+            DigestState::Hashing(hashing) => {
+                match hashing.step(env.settings, env.store, &*env.disk) {
+                    Ok(None) if hashing.awaits_disk() => {
+                        self.step_at = env.now + RETRY_WHILE_READING;
+                        return;
+                    }
+                    Ok(None) => return,
+                    // Damage that checksums reveal is repaired when it is read or scrubbed.
+                    result => result.ok().flatten(),
+                }
+            }
+            DigestState::Hashed(part) => part.take(),
+            DigestState::Waiting | DigestState::Answered { .. } => return,
+        };
+        let (id, log, is_trusted) = (task.check.id, task.log, self.stops.is_trusted(group));
+        core::mem::replace(&mut task.stage, DigestState::Answered { as_trusted: is_trusted })
+            .release(env.store);
+        let digests = part.as_ref().map(|part| Digests { state: part.digest, log, is_trusted });
+        let (leader, era) = (task.leader, task.era);
+        if let Some(part) = part.filter(|_| leader == env.me.node) {
+            self.rounds.set_next(id, part.next);
+        }
+        let body = CheckBody::Answer { id, digests };
+        self.send(env, [(leader, CheckMessage { group, era, body })].into());
+    }
+
+    /// Begins and ends checks, and asks for those that this node needs. Call this a few times a second, but only in a
+    /// cluster whose version has checks.
+    pub fn review(&mut self, env: &mut Env<'_>) {
+        self.stops.write(env.store, env.disk);
+        let now = env.now;
+        for (_, task) in
+            self.tasks.extract_if(.., |_, task| task.asked_at + TIMEOUT + TIMEOUT <= now)
+        {
+            task.stage.release(env.store);
+        }
+        let verdicts = self.rounds.end(now, env.settings);
+        self.send(env, verdicts);
+        let requests = self.requests(env.groups);
+        self.send(env, requests);
+        let asks = self.rounds.begin(now, env.groups, env.reachable, env.settings);
+        self.send(env, asks);
+    }
+
+    /// Forgets that a replica was stopped, in the batch that removes the replica.
+    pub fn forget(&mut self, group: GroupId, batch: &mut Batch) {
+        if self.is_stopped(group) {
+            self.stops.resume(group);
+            batch.remove(StoppedReplica::key(group));
+        }
+    }
+
+    /// Lets the replicas of a new era serve. Call this a few times a second.
+    pub fn forget_old(&mut self, now: Mono, groups: &Groups) {
+        self.stops.forget_old(now, groups);
+        self.unchecked.retain(|group| groups.get(*group).is_some());
+    }
+
+    /// A disputed replica asks again and again, because its leader may be new, or a verdict may have been lost.
+    fn requests(&mut self, groups: &Groups) -> Messages {
+        let request = |group: GroupId, from| {
+            let replica = groups.get(group)?;
+            let message =
+                CheckMessage { group, era: replica.era(), body: CheckBody::Request { from } };
+            Some((replica.leader()?.node, message))
+        };
+        let disputed = self.stops.iter().filter_map(|(group, reason)| match reason {
+            StopReason::Disputed { from } => request(group, Some(from.clone())),
+            StopReason::Differs { .. } | StopReason::Conflicts { .. } => None,
+        });
+        let mut requests: Vec<_> = disputed.collect();
+        self.unchecked.retain(|group| {
+            let is_current = groups.get(*group).is_some_and(Group::is_caught_up);
+            let request = request(*group, None).filter(|_| is_current);
+            request.map(|request| requests.push(request)).is_none()
+        });
+        requests
+    }
+
+    /// Handles a message from a member, which may be this node.
+    pub fn on_message(
+        &mut self,
+        env: &mut Env<'_>,
+        from: Replica,
+        CheckMessage { group, era, body }: CheckMessage,
+    ) {
+        let is_here = env.groups.get(group).is_some_and(|replica| replica.era() == era);
+        match body {
+            CheckBody::Ask(check) => {
+                let is_wrong = self.agreement(group).is_wrong();
+                if !is_here || is_wrong || PART_BYTES.usual < check.bytes {
+                    let body = CheckBody::Answer { id: check.id, digests: None };
+                    return self.send(env, [(from.node, CheckMessage { group, era, body })].into());
+                }
+                if from != env.me {
+                    self.rounds.follow(env.now, group, &check, env.settings);
+                }
+                let (leader, asked_at) = (from.node, env.now);
+                let task =
+                    Task { leader, era, check, asked_at, log: None, stage: DigestState::Waiting };
+                if let Some(earlier) = self.tasks.insert(group, task) {
+                    earlier.stage.release(env.store);
+                }
+            }
+            _ if !is_here => {}
+            CheckBody::Request { from } => self.rounds.on_request(env.now, group, from),
+            CheckBody::Answer { id, digests } => {
+                self.rounds.on_answer(from, id, digests);
+                let verdicts = self.rounds.end(env.now, env.settings);
+                self.send(env, verdicts);
+            }
+            CheckBody::Verdict { id, verdict } => {
+                if let Some(task) = self.tasks.get(&group)
+                    && let DigestState::Answered { as_trusted } = task.stage
+                    && (task.leader, task.check.id) == (from.node, id)
+                    && let Some(task) = self.tasks.remove(&group)
+                {
+                    self.on_verdict(env, group, task.check, verdict, as_trusted);
+                    self.stops.write(env.store, env.disk);
+                }
+            }
+        }
+    }
+
+    fn on_verdict(
+        &mut self,
+        env: &mut Env<'_>,
+        group: GroupId,
+        Check { at, from, .. }: Check,
+        verdict: Verdict,
+        as_trusted: bool,
+    ) {
+        let is_wrong = self.agreement(group).is_wrong();
+        let Some(replica) = env.groups.get(group).filter(|_| !is_wrong) else { return };
+        let disputed = StopReason::Disputed { from };
+        let event = match verdict {
+            Verdict::Agrees if self.stops.reason(group) == Some(&disputed) => {
+                self.stops.resume(group);
+                Some(CheckEvent::Resumed)
+            }
+            Verdict::Agrees => Some(CheckEvent::Passed),
+            Verdict::StateDiffers { source } => {
+                self.stops.stop(replica, StopReason::Differs { source });
+                Some(CheckEvent::Differs { at })
+            }
+            Verdict::NoMajority => {
+                if as_trusted {
+                    // Another replica was chosen too, so the operator must choose again.
+                    self.stops.set_trusted(group, false);
+                }
+                self.stops.stop(replica, disputed).then_some(CheckEvent::Disputed { at })
+            }
+            Verdict::LogDiffers => {
+                if let Some(replica) = env.groups.touch(group) {
+                    replica.stop_for_conflict(env.now, at);
+                }
+                None
+            }
+        };
+        if let Some(event) = event {
+            env.out.event(EventKind::Check { group, event });
+        }
+    }
+
+    fn send(&mut self, env: &mut Env<'_>, messages: Messages) {
+        for (to, message) in messages {
+            if to == env.me.node {
+                self.on_message(env, env.me, message);
+            } else {
+                env.out.send_unordered(to, LogPosition::START, Message::Check(Box::new(message)));
+            }
+        }
+    }
+}
+
+impl Task {
+    fn has_work(&self) -> bool {
+        matches!(self.stage, DigestState::Hashing(_) | DigestState::Hashed(_))
+    }
+}
+
+impl DigestState {
+    fn release(self, store: &mut Store) {
+        if let Self::Hashing(hashing) = self {
+            hashing.release(store);
+        }
+    }
+}

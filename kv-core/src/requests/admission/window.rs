@@ -1,0 +1,157 @@
+//! How much work of one kind a node takes on at once.
+//!
+//! A window holds a thousand small requests of a client, or its [`Allowance`] of values. It grows by what it has lately
+//! finished in an eighth of the request timeout. By Little's law, that adds about as much to the time of a request,
+//! whether a processor, a disk or a link sets the pace.
+
+use alloc::vec::Vec;
+
+use super::allowance::{self, Allowance, Measurement};
+use super::{Client, Demand, Gate, Kind, Pool, REPLY_LIMIT_MIN, Ticket, Turn};
+use crate::model::rate::Rate;
+use crate::model::time::{Micros, Mono};
+
+/// The room that an idle window has for one client. With the greatest allowance, a byte takes one unit of it.
+const ROOM: u64 = allowance::MOST;
+
+/// The most room for one request. So there is always room for a value of any size, and for small requests beside it.
+const ROOM_MAX: u64 = ROOM / 4 * 3;
+
+/// The room for a request without its values.
+const REQUEST_ROOM: u64 = 2 << 10;
+
+/// The least room for the values of a scan. It may read much more than it returns.
+const SCAN_ROOM: u64 = 250 << 10;
+
+/// About what a request sends besides its values, in bytes.
+const REQUEST_BYTES: u64 = 64;
+
+#[derive(Clone, Debug)]
+pub(super) struct Window<W> {
+    pool: Pool<(Size, Ticket, W)>,
+    allowance: Allowance,
+    finished: Rate,
+    /// The size of the last reply, in bytes.
+    last_reply: u64,
+}
+
+/// The right of a request to be inside the node. It must be [given up](super::Admission::leave) exactly once.
+#[derive(Clone, Debug)]
+pub struct Place {
+    demand: Demand,
+    gate: Gate,
+    usual: Micros,
+    work: u64,
+    measurement: Measurement,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    /// The room for a request if links are no concern.
+    work: u64,
+    /// What it probably sends or receives.
+    bytes: u64,
+}
+
+impl<W> Window<W> {
+    pub(super) fn new(timeout: Micros, now: Mono) -> Self {
+        let (pool, allowance) = (Pool::new(capacity(0)), Allowance::new(timeout));
+        Self { pool, allowance, finished: Rate::new(now), last_reply: 0 }
+    }
+
+    pub(super) fn last_reply(&self) -> u64 {
+        self.last_reply
+    }
+
+    /// On a long link, the allowance needs more than the usual wait to grow from its first guess.
+    pub(super) fn wait(&self, ticket: &Ticket) -> Micros {
+        let more = if self.allowance.is_guess(ticket.usual) { ticket.wait.0 / 2 } else { 0 };
+        Micros(ticket.wait.0 + more)
+    }
+
+    pub(super) fn enter(
+        &mut self,
+        client: &Client,
+        ticket: Ticket,
+        now: Mono,
+        waiter: impl FnOnce() -> W,
+    ) -> Turn<Place> {
+        let size = Size::of(&ticket, self.last_reply);
+        let demand = Demand { client: client.clone(), amount: size.room(&self.allowance), own: 0 };
+        let turn = self.pool.take(&demand, ticket.wait, now, || (size, ticket, waiter()));
+        turn.map(|()| self.place(demand, size, &ticket, now))
+    }
+
+    pub(super) fn withdraw(
+        &mut self,
+        client: &Client,
+        now: Mono,
+        is_it: impl Fn(&W) -> bool,
+    ) -> Vec<(W, Place)> {
+        self.pool.withdraw(client, |(.., waiter)| is_it(waiter));
+        self.admit(now)
+    }
+
+    pub(super) fn leave(
+        &mut self,
+        place: &Place,
+        reply_bytes: Option<u64>,
+        now: Mono,
+    ) -> Vec<(W, Place)> {
+        // The reply to a causal write repeats its value, which says nothing about the next write.
+        if place.gate.kind.returns_values() {
+            self.last_reply = reply_bytes.unwrap_or(self.last_reply);
+        }
+        self.allowance.end(place.measurement, reply_bytes.is_some(), place.usual, now);
+        let done = reply_bytes.map_or(0, |_| place.work);
+        self.pool.set_capacity(capacity(self.finished.add(done, now, Micros(place.usual.0 / 8))));
+        self.pool.give_back(&place.demand.client, place.demand.amount);
+        self.admit(now)
+    }
+
+    /// A busy node serves whoever asks first once it has room. So those who ask for little may ask more often: all
+    /// clients offer it the same amount in the same time, and together one small request per millisecond.
+    pub(super) fn longest_pause(&self, place: &Place) -> Micros {
+        let held = self.pool.held_by(&place.demand.client);
+        Micros::from_millis(held * self.pool.clients() / REQUEST_ROOM)
+    }
+
+    fn admit(&mut self, now: Mono) -> Vec<(W, Place)> {
+        let served = self.pool.serve_weighed(|(size, ..), _| size.room(&self.allowance));
+        let place =
+            |(demand, (size, ticket, waiter))| (waiter, self.place(demand, size, &ticket, now));
+        served.into_iter().map(place).collect()
+    }
+
+    fn place(&mut self, demand: Demand, size: Size, ticket: &Ticket, now: Mono) -> Place {
+        let measurement = self.allowance.begin(size.bytes, now);
+        Place { demand, gate: ticket.gate, usual: ticket.usual, work: size.work, measurement }
+    }
+}
+
+impl Place {
+    /// The window that it is in.
+    #[must_use]
+    pub fn gate(&self) -> Gate {
+        self.gate
+    }
+}
+
+impl Size {
+    fn of(ticket: &Ticket, last_reply: u64) -> Self {
+        let least = if ticket.gate.kind == Kind::Scan { SCAN_ROOM } else { 0 };
+        Self {
+            work: (REQUEST_ROOM + ticket.bytes.max(least)).min(ROOM_MAX),
+            bytes: REQUEST_BYTES + ticket.bytes + last_reply.min(REPLY_LIMIT_MIN.0.into()),
+        }
+    }
+
+    fn room(self, allowance: &Allowance) -> u64 {
+        (self.bytes.saturating_mul(ROOM) / allowance.bytes()).clamp(self.work, ROOM_MAX)
+    }
+}
+
+/// One client gets half of a pool.
+fn capacity(finished_lately: u64) -> u64 {
+    2 * (ROOM + finished_lately)
+}

@@ -1,0 +1,130 @@
+//! Following a watch: what to ask a node, what to tell the client, and when to end.
+//!
+//! A node answers one request for changes at a time. A [`Watcher`] makes a stream of them. It is a state machine beside
+//! the node: a shell carries out its [`Step`]s, and gives it the answers.
+//!
+//! | watcher | for |
+//! | --- | --- |
+//! | [`EventualWatch`] | the feeds of all members |
+//! | [`StrongWatch`] | all shards, each through a [`ShardWatch`] |
+//! | [`WatchStream`] | many watches of one shard, as etcd's clients create them |
+//!
+//! Silence must mean that nothing has changed. So a watch ends if it cannot confirm that for
+//! [some seconds](Settings::watch_patience), and it confirms it anew for each sign of life.
+
+mod eventual;
+mod feeds;
+mod shard;
+mod signs_of_life;
+mod stream;
+mod strong;
+
+use alloc::boxed::Box;
+
+pub use self::eventual::{EventualWatch, REMEMBERED_BYTES};
+pub use self::shard::{News, ShardWatch, Subject};
+pub use self::stream::{Creation, Refusal, StreamEvent, WatchStream};
+pub use self::strong::{Changes, StrongWatch};
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::request::{Reply, Request};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+
+/// The pause before a request that has failed is repeated.
+const RETRY: Micros = Micros::from_millis(100);
+
+/// How a request has ended.
+pub type Answer = Result<Reply, RequestError>;
+
+/// The rules of one kind of watch. It asks for more changes only after it has reported the last ones, so a slow client
+/// takes a limited amount of memory.
+pub trait Watcher {
+    /// What the client is told.
+    type Event;
+
+    /// Whether it must also be polled when the layout changes.
+    const FOLLOWS_LAYOUT: bool = false;
+
+    /// What to do next. An error before the first event refuses the watch, and a later one ends it.
+    fn poll(&mut self, env: &Env<'_>) -> Result<Step<Self::Event>, End>;
+
+    /// Takes one answer. Call this only after [`Step::Wait`].
+    fn on_answer(&mut self, env: &Env<'_>, slot: Slot, answer: Answer) -> Result<(), End>;
+}
+
+/// What a watcher knows of its node.
+#[derive(Clone, Copy, Debug)]
+#[allow(missing_docs, reason = "the other fields are described by their types")]
+pub struct Env<'a> {
+    /// The time on a clock that stands still while the client does not read, because nothing is asked then.
+    pub now: Mono,
+    pub layout: &'a Layout,
+    pub settings: &'a Settings,
+    /// Whether the client would be better off at another node.
+    pub is_slower_than_others: bool,
+}
+
+/// What a watcher wants from its shell.
+#[derive(Clone, Debug)]
+pub enum Step<E> {
+    /// Send a request to the node after a pause, and cancel the one that is open in this slot.
+    Ask(Slot, Box<Request>, Micros),
+    /// Cancel the open request in this slot, if there is one.
+    Cancel(Slot),
+    /// Tell the client, and poll again once it has read that.
+    Report(E),
+    /// Wait for an answer, but not beyond this time.
+    Wait(Option<Mono>),
+}
+
+/// The place of an open request. The numbers mean nothing to the shell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Slot {
+    /// Asks for changes.
+    Changes(u64),
+    /// Finds out whether changes are missing.
+    Check(u64),
+    /// An ordinary read. Its reply is kept until all reads that were asked with it are reported.
+    Read(u64),
+}
+
+/// What the watch of a whole keyspace reports.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event<C> {
+    /// Keys have changed.
+    Changed(C),
+    /// The first event, which says that the watch has begun, or a sign of life. The position may have advanced.
+    Progress,
+}
+
+/// Why a watch ends, or does not begin.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum End {
+    /// A request has failed.
+    Failed(RequestError),
+    /// No owner of some keys still knows the changes after the position.
+    Missed,
+    /// The position is not from this cluster.
+    InvalidPosition,
+    /// The node has had no memory or no turn for the next change for too long.
+    Busy,
+    /// The node has no room for another watch.
+    TooMany,
+    /// A reply does not fit its request, which is a bug.
+    UnexpectedReply,
+}
+
+impl End {
+    const OUT_OF_TOUCH: Self = Self::Failed(RequestError::Unavailable(Unavailable::OutOfTouch));
+}
+
+impl From<RequestError> for End {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }) => Self::Busy,
+            RequestError::Busy => Self::TooMany,
+            error => Self::Failed(error),
+        }
+    }
+}

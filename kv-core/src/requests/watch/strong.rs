@@ -1,0 +1,141 @@
+//! Watches of the `strong` keyspace, across all shards.
+//!
+//! An event contains everything that one revision has changed, so a client never sees part of a batch. A position has
+//! one revision per shard. A client that continues from its last position misses nothing and sees nothing twice.
+
+use alloc::collections::{BTreeSet, VecDeque};
+use alloc::vec::Vec;
+
+use super::signs_of_life::SignsOfLife;
+use super::{Answer, End, Env, Event, News, ShardWatch, Slot, Step, Subject, Watcher};
+use crate::model::auth::KeyRange;
+use crate::model::id::{Revision, ShardId};
+use crate::model::request::strong::KeyChange;
+use crate::model::time::Micros;
+
+/// How long a shard waits for a change before it is asked again.
+const WAIT: Micros = Micros::from_millis(10_000);
+
+/// The least wait per shard. With many shards, each is asked less often.
+const WAIT_PER_SHARD: Micros = Micros::from_millis(250);
+
+/// What one revision has changed.
+#[derive(Clone, Debug)]
+pub struct Changes {
+    /// The shard that counts the revision.
+    pub shard: ShardId,
+    /// The revision of all these changes.
+    pub revision: Revision,
+    /// One for each watched key that it has changed.
+    pub changes: Vec<KeyChange>,
+    /// Whether the revision is so large that further events of this shard continue it.
+    pub more: bool,
+}
+
+/// The state of one client's watch.
+#[derive(Clone, Debug)]
+pub struct StrongWatch {
+    shards: Vec<ShardWatch>,
+    /// The shards that have not begun, or have not finished the current round.
+    awaited: BTreeSet<u64>,
+    /// `None` until all shards have begun.
+    signs: Option<SignsOfLife>,
+    steps: VecDeque<Step<Event<Changes>>>,
+}
+
+impl StrongWatch {
+    /// Watches the keys with a prefix, from now on or after a [`Self::position`]. `timeout` limits how long each shard
+    /// may take to confirm the start.
+    pub fn open(
+        shards: u32,
+        prefix: &[u8],
+        after: Option<&[Revision]>,
+        timeout: Option<Micros>,
+    ) -> Result<Self, End> {
+        if after.is_some_and(|after| after.len() != shards as usize) {
+            return Err(End::InvalidPosition);
+        }
+        let (keys, count) = (KeyRange::of_prefix(prefix), u64::from(shards));
+        let open = |shard: u32| {
+            // The first waits differ in length, so that later the shards are not all asked at once.
+            let first = Micros(wait(count).0 / count * (u64::from(shard) + 1));
+            let after = after.and_then(|after| after.get(shard as usize)).copied();
+            ShardWatch::open(Subject::new(ShardId(shard), keys.clone(), first), after, timeout)
+        };
+        let (shards, awaited) = ((0..shards).map(open).collect(), (0..count).collect());
+        let mut watch = Self { shards, awaited, signs: None, steps: VecDeque::new() };
+        watch.ask_all();
+        Ok(watch)
+    }
+
+    /// For each shard, the revision up to which everything was reported.
+    pub fn position(&self) -> impl Iterator<Item = Revision> {
+        (0..).zip(&self.shards).map(|(number, shard)| match self.steps.front() {
+            Some(Step::Report(Event::Changed(next))) if next.shard == ShardId(number) => {
+                next.revision.previous()
+            }
+            _ => shard.position(),
+        })
+    }
+
+    fn ask_all(&mut self) {
+        for (number, shard) in (0..).zip(&mut self.shards) {
+            shard.steps(number, &mut self.steps);
+        }
+    }
+}
+
+impl Watcher for StrongWatch {
+    type Event = Event<Changes>;
+
+    fn poll(&mut self, env: &Env<'_>) -> Result<Step<Self::Event>, End> {
+        if self.signs.as_mut().is_some_and(|signs| signs.begin_round(env.now)) {
+            self.awaited = (0..self.shards.len() as u64).collect();
+            self.shards.iter_mut().for_each(ShardWatch::confirm);
+            self.ask_all();
+        }
+        let deadline = self.signs.as_ref().and_then(SignsOfLife::next_deadline);
+        Ok(self.steps.pop_front().unwrap_or(Step::Wait(deadline)))
+    }
+
+    fn on_answer(&mut self, env: &Env<'_>, slot: Slot, answer: Answer) -> Result<(), End> {
+        let (Slot::Changes(number) | Slot::Check(number) | Slot::Read(number)) = slot;
+        let wait = wait(self.shards.len() as u64);
+        let watch = self.shards.get_mut(number as usize).ok_or(End::UnexpectedReply)?;
+        match watch.on_answer(env.now, env.settings, slot, answer)? {
+            // The watch would be deaf until the shard reaches the position.
+            News::Begun if watch.is_early() => return Err(End::InvalidPosition),
+            // It asks for changes once all have begun.
+            News::Begun => {}
+            News::Nothing | News::Preview { .. } => watch.steps(number, &mut self.steps),
+            News::Part { revision, changes, is_last } => {
+                let part =
+                    Changes { shard: ShardId(number as u32), revision, changes, more: !is_last };
+                self.steps.push_back(Step::Report(Event::Changed(part)));
+                watch.steps(number, &mut self.steps);
+            }
+            News::Changes(all) => {
+                for changes in all.chunk_by(|one, next| one.revision == next.revision) {
+                    let (shard, revision) = (ShardId(number as u32), changes[0].revision);
+                    let changes =
+                        Changes { shard, revision, changes: changes.to_vec(), more: false };
+                    self.steps.push_back(Step::Report(Event::Changed(changes)));
+                }
+                watch.set_wait(wait);
+                watch.steps(number, &mut self.steps);
+            }
+        }
+        if watch.is_confirmed() && self.awaited.remove(&number) && self.awaited.is_empty() {
+            if self.signs.as_mut().is_none_or(|signs| signs.end_round(env)) {
+                self.steps.push_back(Step::Report(Event::Progress));
+            }
+            self.signs.get_or_insert_with(|| SignsOfLife::every(env.now, wait));
+            self.ask_all();
+        }
+        Ok(())
+    }
+}
+
+fn wait(shards: u64) -> Micros {
+    WAIT.max(Micros(WAIT_PER_SHARD.0 * shards))
+}

@@ -1,0 +1,172 @@
+//! The states that a node keeps readable for backups.
+//!
+//! A pin is a snapshot of the store with the ranges of keys to read. It keeps the store from freeing what is replaced
+//! meanwhile, so it ends with its last page, or when nobody reads it.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::task::{Poll, ready};
+
+use bytes::Bytes;
+
+use crate::format::backup::Page;
+use crate::format::{self, Entry};
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
+use crate::model::request::ReplyLimit;
+use crate::model::request::export::{ExportCursor, ExportPage};
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+use crate::storage::disk::Disk;
+use crate::storage::{Direction, Scan, Snapshot, Step, Store, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// How long a pin lasts without a read, and how long a page may take to arrive.
+pub const TIMEOUT: Micros = Micros::from_millis(60_000);
+
+/// The most pins on a node. Another one replaces the one that has been idle for the longest time.
+const PINS_MAX: usize = 32;
+
+/// The size after which a page ends, in bytes.
+const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 512 };
+
+/// How many deleted keys are passed for one page at most, so that other work does not wait for long.
+const PASSED_MAX: Limit = Limit { usual: 20_000, lowest: 8 };
+
+/// The pins of one node.
+#[derive(Clone, Debug)]
+pub struct Pins {
+    me: NodeId,
+    last: u64,
+    pins: BTreeMap<u64, Pin>,
+}
+
+#[derive(Clone, Debug)]
+struct Pin {
+    snapshot: Snapshot,
+    /// Ascending ranges of keys, each with an exclusive end.
+    ranges: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The log must be durable up to here before a page leaves.
+    at: LogPosition,
+    read_at: Mono,
+}
+
+impl Pins {
+    /// Creates the pins of a node that was just opened. Their ids follow `last`, which must differ for each start.
+    #[must_use]
+    pub fn new(me: NodeId, last: u64) -> Self {
+        Self { me, last, pins: BTreeMap::new() }
+    }
+
+    /// Pins ascending ranges of keys as they are now, and returns the cursor of the first page. No page leaves before
+    /// the log is durable up to `at`.
+    pub fn pin(
+        &mut self,
+        now: Mono,
+        ranges: Vec<(Vec<u8>, Vec<u8>)>,
+        at: LogPosition,
+        store: &mut Store,
+    ) -> ExportCursor {
+        if PINS_MAX <= self.pins.len()
+            && let Some(idlest) =
+                self.pins.iter().min_by_key(|(_, pin)| pin.read_at).map(|(id, _)| *id)
+        {
+            self.release(idlest, store);
+        }
+        self.last += 1;
+        self.pins.insert(self.last, Pin { snapshot: store.snapshot(), ranges, at, read_at: now });
+        ExportCursor { node: self.me, pin: self.last, from: Bytes::new() }
+    }
+
+    /// Reads a page. Also returns the log position that it depends on.
+    pub fn read(
+        &mut self,
+        now: Mono,
+        (cursor, reply_limit): (&ExportCursor, ReplyLimit),
+        (settings, waits): (&Settings, &mut Waits),
+        store: &mut Store,
+        disk: &dyn Disk,
+    ) -> Poll<Result<(ExportPage, LogPosition), RequestError>> {
+        let pin = self.pins.get_mut(&cursor.pin).ok_or(Unavailable::PinLost)?;
+        pin.read_at = now;
+        let limits = [PAGE_BYTES, PASSED_MAX].map(|limit| waits.step_size(settings.limit(limit)));
+        let page =
+            store.attempt(waits, disk, |store, disk| pin.page(&cursor.from, limits, store, disk));
+        let (page, next) = ready!(page)?;
+        reply_limit.check(page.len() as u64)?;
+        let at = pin.at;
+        if next.is_none() {
+            self.release(cursor.pin, store);
+        }
+        let next = next.map(|from| ExportCursor { from, ..cursor.clone() });
+        Poll::Ready(Ok((ExportPage { page, next }, at)))
+    }
+
+    /// Ends the pins that nobody reads any more.
+    pub fn expire(&mut self, now: Mono, store: &mut Store) {
+        for (_, pin) in self.pins.extract_if(.., |_, pin| pin.read_at + TIMEOUT <= now) {
+            store.release(pin.snapshot);
+        }
+    }
+
+    /// The number of pins.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.pins.len()
+    }
+
+    fn release(&mut self, id: u64, store: &mut Store) {
+        if let Some(pin) = self.pins.remove(&id) {
+            store.release(pin.snapshot);
+        }
+    }
+}
+
+impl Pin {
+    /// The encoded page that begins at a key, and the first key of the next one.
+    fn page(
+        &self,
+        from: &[u8],
+        [bytes_max, mut scan_budget]: [usize; 2],
+        store: &Store,
+        disk: &dyn Disk,
+    ) -> Result<(Bytes, Option<Bytes>), RequestError> {
+        let (mut bytes, mut lengths, mut next) = (Vec::new(), Vec::new(), None);
+        for (start, end) in self.ranges.iter().filter(|(_, end)| from < end.as_slice()) {
+            let mut scan = self.scan(store, from.max(start), end);
+            while next.is_none()
+                && let Some(step) = scan.step(disk, &mut scan_budget)?
+            {
+                let last = match step {
+                    Step::Found(item) => {
+                        bytes.extend_from_slice(item.key);
+                        bytes.extend_from_slice(item.value);
+                        lengths.push((item.key.len(), item.value.len()));
+                        Some(item.key).filter(|_| bytes_max <= bytes.len())
+                    }
+                    Step::Passed(key) => Some(key),
+                };
+                next = last.map(|key| Bytes::from([key, &[0]].concat()));
+            }
+        }
+        let mut rest = bytes.as_slice();
+        let entry = |(key, value)| {
+            let (key, after_key) = rest.split_at(key);
+            let (value, after_value) = after_key.split_at(value);
+            rest = after_value;
+            Entry { key, value }
+        };
+        let page = Page::Entries(lengths.into_iter().map(entry).collect());
+        let mut encoded = Vec::with_capacity(bytes.len() + bytes.len() / 8);
+        format::encode_onto(&page, &mut encoded);
+        Ok((encoded.into(), next))
+    }
+
+    fn scan<'a>(&self, store: &'a Store, start: &[u8], end: &[u8]) -> Scan<'a> {
+        match is_injected(Bug::PinIgnored) {
+            true => store.scan(start, Some(end), Direction::Forward),
+            false => store.scan_at(&self.snapshot, start, Some(end), Direction::Forward),
+        }
+    }
+}
