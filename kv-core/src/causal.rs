@@ -35,7 +35,7 @@ mod tombstones;
 mod wait_or_forward;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::io::outbox::Outbox;
@@ -52,6 +52,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
+use crate::peers;
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
@@ -76,20 +77,9 @@ pub struct Env<'a> {
     /// The current layout. This node is a member of it.
     pub layout: &'a Layout,
     pub settings: &'a Settings,
-    /// The members that are linked and not suspected, including this node.
-    pub reachable: &'a BTreeSet<NodeId>,
-    /// The reachable members that are behind with the writes that they get.
-    pub slow: &'a BTreeSet<NodeId>,
-    /// The one slow or crowded member for which writes no longer wait, if they can do without it.
-    pub straggler: Option<NodeId>,
-    /// The other members that have worked badly lately.
-    pub impaired: &'a BTreeSet<NodeId>,
-    /// The nodes whose links have no room for large writes.
-    pub crowded: &'a BTreeSet<NodeId>,
+    pub peers: &'a peers::View,
     /// How the linked nodes have introduced themselves.
     pub linked: &'a BTreeMap<NodeId, Hello>,
-    /// The members that take no new requests, but still answer the earlier ones.
-    pub stopping: &'a BTreeSet<NodeId>,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
     pub store: &'a mut Store,

@@ -57,6 +57,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
+use crate::peers;
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
@@ -87,16 +88,7 @@ pub struct Env<'a> {
     pub settings: &'a Settings,
     /// The stamp of the latest change to them.
     pub settings_stamp: Stamp,
-    /// The members that are linked and not suspected, including this node.
-    pub reachable: &'a BTreeSet<NodeId>,
-    /// The reachable members that are behind with the writes that they get.
-    pub slow: &'a BTreeSet<NodeId>,
-    /// The one slow or crowded member for which writes no longer wait, if they can do without it.
-    pub straggler: Option<NodeId>,
-    /// The other members that have worked badly lately.
-    pub impaired: &'a BTreeSet<NodeId>,
-    /// The nodes whose links have no room for large writes.
-    pub crowded: &'a BTreeSet<NodeId>,
+    pub peers: &'a peers::View,
     /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
     pub unchecked_start: Option<u64>,
     pub store: &'a mut Store,

@@ -66,8 +66,8 @@ use crate::model::settings::Setting;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::model::timers::earliest;
 use crate::peers::detours::Detours;
-use crate::peers::gossip::Gossip;
 use crate::peers::outdated_folders::{self, FolderChecks};
+use crate::peers::{self, Peers};
 use crate::raft::RaftEvent;
 use crate::raft::consistency_checks::{self, Checks};
 use crate::raft::groups::Groups;
@@ -106,7 +106,7 @@ pub struct Node {
     folder_checks: FolderChecks,
     early_requests: EarlyRequests,
     cold_inputs: ColdInputs,
-    gossip: Gossip,
+    peers: Peers,
     cluster: Cluster,
     eventual: Eventual,
     strong: Strong,
@@ -195,7 +195,7 @@ impl Node {
         }
         let deadlines = [
             self.folder_checks.next_deadline(),
-            self.gossip.next_deadline(),
+            self.peers.gossip().next_round(),
             self.cluster.next_deadline(),
             self.eventual.next_deadline(),
             self.cluster.layout().and_then(|_| self.strong.next_deadline()),
@@ -235,13 +235,9 @@ impl Node {
             now,
             layout,
             settings: &self.settings,
-            settings_stamp: self.gossip.document().latest(),
-            time: self.gossip.agreed_time(now),
-            reachable: self.gossip.reachable(),
-            impaired: self.gossip.impaired(),
-            slow: self.gossip.slow(),
-            straggler: self.gossip.straggler(),
-            crowded: self.gossip.crowded(),
+            settings_stamp: self.peers.settings().document().latest(),
+            time: self.peers.agreed_time(now),
+            peers: self.peers.view(),
             unchecked_start: self.folder_checks.unchecked_start(layout),
             store: &mut self.store,
             disk,
@@ -261,15 +257,10 @@ impl Node {
         let Some(layout) = self.cluster.membership() else { return };
         let mut env = causal::Env {
             now,
-            stopping: self.gossip.stopping(),
             linked: self.cluster.linked(),
             layout,
             settings: &self.settings,
-            reachable: self.gossip.reachable(),
-            impaired: self.gossip.impaired(),
-            slow: self.gossip.slow(),
-            straggler: self.gossip.straggler(),
-            crowded: self.gossip.crowded(),
+            peers: self.peers.view(),
             unchecked_start: self.folder_checks.unchecked_start(layout),
             store: &mut self.store,
             disk,
@@ -305,10 +296,7 @@ impl Node {
             me,
             layout: layout.or_else(|| self.cluster.layout())?,
             settings: &self.settings,
-            reachable: self.gossip.reachable(),
-            full: self.gossip.full(),
-            impaired: self.gossip.impaired(),
-            slow: self.gossip.slow(),
+            peers: self.peers.view(),
             stalled: self.condition.is_stalled(),
             groups: &mut self.groups,
             checks: &mut self.checks,
@@ -331,7 +319,7 @@ impl Node {
         if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
             return;
         }
-        let (now, me, reachable) = (now.mono, self.replica(), self.gossip.reachable());
+        let (now, me, reachable) = (now.mono, self.replica(), self.peers.reachable());
         let Self { checks, settings, groups, store, out, .. } = self;
         run(
             checks,
@@ -350,13 +338,18 @@ impl Node {
         run(folder_checks, &mut outdated_folders::Env { now: now.mono, me, layout, store, out })
     }
 
+    fn with_peers(&mut self, now: Now, run: impl FnOnce(&mut Peers, &mut peers::Env<'_>)) {
+        let Self { peers, cluster, settings, out, .. } = self;
+        run(peers, &mut peers::Env { now, epoch: cluster.epoch(), settings, out });
+    }
+
     fn with_settings<R>(
         &mut self,
         now: Now,
         run: impl FnOnce(&mut SettingsInForce, &mut settings::Env<'_>) -> R,
     ) -> R {
-        let Self { settings, cluster, gossip, groups, store, out, .. } = self;
-        run(settings, &mut settings::Env { now, cluster, gossip, groups, store, out })
+        let Self { settings, cluster, peers, groups, store, out, .. } = self;
+        run(settings, &mut settings::Env { now, cluster, peers, groups, store, out })
     }
 
     fn with_metadata<R>(
@@ -364,7 +357,7 @@ impl Node {
         now: Now,
         run: impl FnOnce(&mut Metadata, &mut metadata::Env<'_>) -> R,
     ) -> R {
-        let (now, reachable) = (now.mono, self.gossip.reachable());
+        let (now, reachable) = (now.mono, self.peers.reachable());
         let Self { metadata, settings, cluster, groups, checks, store, out, .. } = self;
         run(
             metadata,
@@ -382,7 +375,7 @@ impl Node {
             now,
             settings: &mut self.settings,
             cluster: &mut self.cluster,
-            gossip: &mut self.gossip,
+            peers: &mut self.peers,
             groups: &mut self.groups,
             checks: &mut self.checks,
             upkeep: &mut self.upkeep,
@@ -400,7 +393,7 @@ impl Node {
             self.halt_with(Halt::Disk, &error);
             return;
         }
-        self.gossip.note_sync(self.condition.on_synced(now.mono, &mut self.out));
+        self.peers.note_sync(self.condition.on_synced(now.mono, &mut self.out));
         self.store.synced(upto);
         self.out.announce(self.folder_checks.record().announced(&self.store));
         self.out.release(upto);
@@ -427,7 +420,7 @@ impl Node {
     fn on_timer(&mut self, now: Now, disk: &mut dyn Disk) {
         if self.condition.on_timer(now.mono, &mut self.out) {
             for node in self.dependents().collect::<BTreeSet<_>>() {
-                self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
+                self.with_peers(now, |it, env| it.send_heartbeats(env, node));
             }
         }
         self.with_folder_checks(now, |folder_checks, env| folder_checks.on_timer(env, disk));
@@ -435,10 +428,10 @@ impl Node {
             return;
         }
         if self.store.lacks_files() {
-            self.gossip.note_blocked_store();
+            self.peers.note_blocked_store();
         }
         if self.cluster.membership().is_some() {
-            self.gossip.on_timer(now, self.epoch(), &self.settings, &mut self.out);
+            self.with_peers(now, Peers::on_timer);
         }
         let entropy = self.rng.any();
         let replicas = self.settings.get(Setting::Replicas);
@@ -453,8 +446,8 @@ impl Node {
             self.metadata.request_review();
             self.with_strong(now, disk, Strong::review);
             metadata::transfer_to_first_listed(now.mono, &mut self.groups, &self.cluster);
-            if self.gossip.is_impaired() {
-                self.groups.retreat(now.mono, |node| self.gossip.works_well(node));
+            if self.peers.performance().is_impaired() {
+                self.groups.retreat(now.mono, |node| self.peers.works_well(node));
             }
             self.with_admin(now, disk, Admin::review);
             self.cluster.remind_unadmitted(&mut self.out);
@@ -511,7 +504,7 @@ impl Node {
             &self.settings,
             &mut self.out,
         );
-        if self.gossip.performance().needs_samples(now.mono) {
+        if self.peers.performance().needs_samples(now.mono) {
             self.condition.hurry_probe();
         }
         if let Some(failure) = self.store.failure().cloned() {
@@ -524,16 +517,17 @@ impl Node {
     /// Tells the other members and the Raft groups if the condition has changed.
     fn announce_condition(&mut self, now: Now) {
         self.condition.set_behind(now.mono, self.store.is_behind());
-        let (is_isolated, is_impaired) = (self.gossip.is_isolated(), self.gossip.is_impaired());
+        let (is_isolated, is_impaired) =
+            (self.peers.is_isolated(), self.peers.performance().is_impaired());
         let condition = self.condition.announced(now.mono, is_isolated, is_impaired);
         // An isolated node cannot win an election anyway, and must be free to try as soon as it hears others.
         self.groups.abstain(matches!(condition, Announced::Stopping | Announced::Stalled));
-        self.gossip.set_condition(now, condition, self.epoch(), &self.settings, &mut self.out);
+        self.with_peers(now, |it, env| it.set_condition(env, condition));
     }
 
     /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
     fn settle_groups(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        self.groups.hand_over(now.mono, self.gossip.reachable());
+        self.groups.hand_over(now.mono, self.peers.reachable());
         self.with_metadata(now, Metadata::submit);
         let settled = self.with_strong(now, disk, Strong::submit);
         for (shard, since) in settled.into_iter().flatten() {

@@ -1,6 +1,286 @@
-//! How a node reaches the others, and what it knows of them.
+//! What a node knows of the other members, and how it reaches them.
+//!
+//! ```text
+//! links, detours     up, down, congested     ─┐           can I reach it?
+//! gossip             alive, and its condition ├─▶ View ─▶ whom should I ask first?
+//! performance        round trips and syncs   ─┘           must this write wait?
+//! ```
+//!
+//! Each source sees faults that the others miss. [`Peers`] combines them into one [`View`], and the keyspaces see only
+//! that. The messages that carry the heartbeats also carry the measurements, the time of the sender's [`clocks`], and a
+//! digest of its [`shared_settings`]. A link counts only after both ends have ruled out [`outdated_folders`].
 
+mod clocks;
+mod delays;
 pub(crate) mod detours;
 pub mod gossip;
 pub mod links;
 pub mod outdated_folders;
+mod performance;
+mod round_trips;
+mod shared_settings;
+mod view;
+
+use alloc::collections::BTreeSet;
+
+use self::clocks::Clocks;
+use self::gossip::Gossip;
+use self::performance::Performance;
+pub use self::shared_settings::SharedSettings;
+pub(crate) use self::view::Size;
+pub use self::view::View;
+use crate::io::outbox::Outbox;
+use crate::model::event::EventKind;
+use crate::model::id::{BootCount, Epoch, NodeId, Replica};
+use crate::model::message::detour::Load;
+use crate::model::message::gossip::{Condition, GossipMessage};
+use crate::model::release::ClusterVersion;
+use crate::model::ring::layout::Layout;
+use crate::model::settings::{Setting, Settings, SettingsDocument};
+use crate::model::time::{AgreedTime, Micros, Now};
+use crate::util::rng::Rng;
+
+/// What a node needs to send heartbeats.
+#[allow(missing_docs, reason = "the names of plain fields say what they are")]
+pub struct Env<'a> {
+    pub now: Now,
+    pub epoch: Epoch,
+    pub settings: &'a Settings,
+    pub out: &'a mut Outbox,
+}
+
+/// All that one node knows of the other members.
+#[derive(Clone, Debug)]
+pub struct Peers {
+    gossip: Gossip,
+    performance: Performance,
+    view: View,
+    /// Whether the version of the cluster lets heartbeats carry measurements.
+    is_timed: bool,
+    clocks: Clocks,
+    clock_error_ms: Option<i64>,
+    settings: SharedSettings,
+}
+
+impl Peers {
+    /// For a node that has just been opened. It is silent until [`Self::adopt`] names members.
+    #[must_use]
+    pub fn new(me: Replica, boot: BootCount, document: SettingsDocument, rng: Rng) -> Self {
+        Self {
+            gossip: Gossip::new(me, boot, rng),
+            performance: Performance::default(),
+            view: View::default(),
+            is_timed: false,
+            clocks: Clocks::default(),
+            clock_error_ms: None,
+            settings: SharedSettings::new(document),
+        }
+    }
+
+    /// What follows from all sources together.
+    #[must_use]
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Short for [`View::reachable`].
+    #[must_use]
+    pub fn reachable(&self) -> &BTreeSet<NodeId> {
+        self.view.reachable()
+    }
+
+    /// The heartbeats alone, whatever the links do.
+    #[must_use]
+    pub fn gossip(&self) -> &Gossip {
+        &self.gossip
+    }
+
+    pub(crate) fn performance(&self) -> &Performance {
+        &self.performance
+    }
+
+    /// The settings that were chosen in the cluster, as far as this node knows.
+    #[must_use]
+    pub fn settings(&self) -> &SharedSettings {
+        &self.settings
+    }
+
+    /// After a change, call [`Self::settings_changed`].
+    pub fn settings_mut(&mut self) -> &mut SharedSettings {
+        &mut self.settings
+    }
+
+    /// The round trips to the members with which this node exchanges heartbeats.
+    pub(crate) fn round_trips(&self) -> impl Iterator<Item = (NodeId, Micros)> {
+        self.performance.round_trips(self.gossip.last_round())
+    }
+
+    /// Whether a member would be a better leader than an impaired one.
+    pub(crate) fn works_well(&self, node: NodeId) -> bool {
+        self.view.can_reach(node) && self.gossip.condition(node) == Condition::Working
+    }
+
+    /// Whether this node has links, but suspects all other members.
+    pub(crate) fn is_isolated(&self) -> bool {
+        !self.view.linked_members().is_empty() && !self.gossip.members().any(|(_, it)| it.alive)
+    }
+
+    /// The time by which lifetimes begin and end.
+    pub(crate) fn agreed_time(&self, now: Now) -> AgreedTime {
+        self.clocks.agreed(now)
+    }
+
+    /// By how many milliseconds this node's wall clock was ahead of the others at the last heartbeat, if it was
+    /// wrong. Negative if it was behind.
+    pub(crate) fn clock_error_ms(&self) -> Option<i64> {
+        self.clock_error_ms
+    }
+
+    /// Takes over the members of a new layout. New members are trusted, and removed ones forgotten.
+    pub fn adopt(&mut self, now: Now, layout: &Layout, settings: &Settings) {
+        self.gossip.adopt(now.mono, layout, settings);
+        self.clocks.retain(|node| layout.members.contains_key(&node));
+        self.performance.retain(|node| layout.members.contains_key(&node));
+        self.is_timed = ClusterVersion::CROSS_CHECKS <= layout.version;
+        self.view.refresh(&self.gossip, &mut self.performance);
+    }
+
+    /// Stops the heartbeats of a node that is no longer a member, until [`Self::adopt`] starts them again.
+    pub(crate) fn stop(&mut self) {
+        self.gossip.stop();
+    }
+
+    /// Applies a shorter interval at once, not only after the next heartbeat.
+    pub fn settings_changed(&mut self, now: Now, settings: &Settings) {
+        self.gossip.settings_changed(now.mono, settings);
+    }
+
+    /// Sends the settings to all linked members, because they were changed here.
+    pub(crate) fn spread_settings(&self, out: &mut Outbox) {
+        self.view.linked_members().iter().for_each(|node| self.settings.send(*node, false, out));
+    }
+
+    /// Records that a link came up or went down.
+    pub fn link(&mut self, node: NodeId, up: bool) {
+        if !up {
+            self.performance.note_break(node);
+        }
+        self.view.set_link(node, up);
+        self.view.refresh(&self.gossip, &mut self.performance);
+    }
+
+    /// Records that a link has come under a load, or no longer is.
+    pub(crate) fn set_load(&mut self, node: NodeId, load: Load, has: bool) {
+        self.view.set_load(node, load, has);
+        self.view.refresh(&self.gossip, &mut self.performance);
+    }
+
+    /// Records how long a sync has taken.
+    pub(crate) fn note_sync(&mut self, took: Micros) {
+        self.performance.note_own_delay(took);
+    }
+
+    /// Records that the store cannot write its tables, however fast its syncs are.
+    pub(crate) fn note_blocked_store(&mut self) {
+        self.performance.note_own_lapse();
+    }
+
+    /// Sets the condition of this node, and tells the others at once if it has changed.
+    pub(crate) fn set_condition(&mut self, env: &mut Env<'_>, condition: Condition) {
+        if self.gossip.set_condition(condition) {
+            let members = self.view.linked_members().to_vec();
+            members.into_iter().for_each(|node| self.send_heartbeats(env, node));
+        }
+    }
+
+    /// Runs a round of gossip, if one is due.
+    pub fn on_timer(&mut self, env: &mut Env<'_>) {
+        let now = env.now.mono;
+        let Some(due) = self.gossip.next_round().filter(|due| *due <= now) else { return };
+        self.performance.note_own_delay(now - due);
+        let suspected = self.gossip.begin_round(now, env.settings, env.out);
+        if !suspected.is_empty() {
+            suspected.into_iter().for_each(|node| self.performance.note_break(node));
+            self.view.refresh(&self.gossip, &mut self.performance);
+        }
+        self.check_clock(env);
+        self.review_performance(env);
+        let (linked, reachable) = (self.view.linked_members(), self.view.reachable());
+        for node in self.gossip.choose_receivers(env.settings, linked, reachable) {
+            self.send_heartbeats(env, node);
+        }
+    }
+
+    /// Sends the latest heartbeats to one node now.
+    pub(crate) fn send_heartbeats(&mut self, env: &mut Env<'_>, to: NodeId) {
+        let (beats, epoch, wall) = (self.gossip.heartbeats(), env.epoch, env.now.wall);
+        let interval = env.settings.span(Setting::GossipIntervalMs);
+        let allowed = env.settings.span(Setting::GossipAllowedMs);
+        let settings = self.settings.document().digest();
+        let message = if self.is_timed && self.gossip.knows(to) {
+            let timing = self.performance.timing(env.now.mono, to).into();
+            GossipMessage::TimedHeartbeats {
+                beats,
+                epoch,
+                interval,
+                allowed,
+                settings,
+                wall,
+                timing,
+            }
+        } else {
+            GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings, wall }
+        };
+        env.out.send(to, None, self.settings.written_at(), message);
+    }
+
+    /// Takes in a member's message, if it has heartbeats.
+    pub fn on_heartbeats(
+        &mut self,
+        now: Now,
+        from: NodeId,
+        message: &GossipMessage,
+        out: &mut Outbox,
+    ) {
+        let (GossipMessage::Heartbeats { beats, interval, allowed, settings, wall, .. }
+        | GossipMessage::TimedHeartbeats { beats, interval, allowed, settings, wall, .. }) =
+            message
+        else {
+            return;
+        };
+        if let GossipMessage::TimedHeartbeats { timing, .. } = message {
+            self.performance.on_timing(now.mono, from, **timing);
+        }
+        if self.gossip.knows(from) {
+            self.clocks.note(now.mono, from, *wall);
+        }
+        let allowed = Micros(allowed.0.max(interval.0.saturating_mul(2)));
+        if self.gossip.merge(now.mono, (from, allowed), beats, out) {
+            self.view.refresh(&self.gossip, &mut self.performance);
+        }
+        if *settings != self.settings.document().digest() {
+            self.settings.send(from, true, out);
+        }
+    }
+
+    fn review_performance(&mut self, env: &mut Env<'_>) {
+        let Self { gossip, performance, view, .. } = self;
+        let was_impaired = performance.is_impaired();
+        performance.review(env.now.mono, |node| gossip.condition(node) == Condition::Impaired);
+        if was_impaired != performance.is_impaired() {
+            env.out.event(if was_impaired { EventKind::Unimpaired } else { EventKind::Impaired });
+        }
+        view.refresh_preferences(gossip, performance);
+        performance.faster_disks().iter().for_each(|node| gossip.include(*node));
+    }
+
+    /// Reports when this node's clock becomes wrong, or right again.
+    fn check_clock(&mut self, env: &mut Env<'_>) {
+        let error = self.clocks.error_ms(env.now);
+        match (core::mem::replace(&mut self.clock_error_ms, error), error) {
+            (None, Some(ahead_ms)) => env.out.event(EventKind::ClockWrong { ahead_ms }),
+            (Some(_), None) => env.out.event(EventKind::ClockRight),
+            _ => {}
+        }
+    }
+}

@@ -6,6 +6,7 @@
 
 pub mod admission;
 mod replay_window;
+pub(crate) mod rules;
 pub mod watch;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -48,9 +49,6 @@ pub(crate) enum Origin {
     /// Nobody, or nobody any more.
     Nobody,
 }
-
-/// A write of more than this many bytes waits for a [crowded](crate::io::Input::Crowded) link.
-pub(crate) const LARGE_WRITE: u64 = 1 << 10;
 
 /// What [`Requests`] must know of a request. Nobody else may change these values while it is open.
 pub(crate) trait OpenRequest {

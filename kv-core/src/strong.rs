@@ -69,6 +69,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::earliest;
+use crate::peers;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError, Opened, RaftEvent};
@@ -87,14 +88,7 @@ pub struct Env<'a> {
     /// The current layout. It may no longer contain this node, which then still hands over its shards.
     pub layout: &'a Layout,
     pub settings: &'a Settings,
-    /// The members that are not suspected, including this node.
-    pub reachable: &'a BTreeSet<NodeId>,
-    /// The other members whose disks are full.
-    pub full: &'a BTreeSet<NodeId>,
-    /// The other reachable members whose disks or links are behind.
-    pub slow: &'a BTreeSet<NodeId>,
-    /// The other members that have worked badly lately.
-    pub impaired: &'a BTreeSet<NodeId>,
+    pub peers: &'a peers::View,
     /// Whether this node's disk hangs, so that its replicas apply nothing.
     pub stalled: bool,
     /// The Raft groups of this node: one for each shard, and that of the cluster's metadata.

@@ -4,7 +4,7 @@ use kv_core::cluster::change;
 use kv_core::io::Output;
 use kv_core::io::outbox::Outbox;
 use kv_core::model::event::{Cause, EventKind};
-use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId};
+use kv_core::model::id::{BootCount, ClusterId, Epoch, Incarnation, NodeId, Replica};
 use kv_core::model::message::Message;
 use kv_core::model::message::cluster::ClusterCommand;
 use kv_core::model::message::gossip::GossipMessage;
@@ -13,13 +13,13 @@ use kv_core::model::ring::Placement;
 use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
 use kv_core::model::time::{Micros, Mono, Now, Stamp, Wall};
-use kv_core::peers::gossip::Gossip;
+use kv_core::peers::{Env, Peers};
 use kv_core::util::rng::Rng;
 
 /// A member and its gossip output.
 struct TestNode {
     id: NodeId,
-    gossip: Gossip,
+    peers: Peers,
     out: Outbox,
     settings: Settings,
 }
@@ -57,43 +57,32 @@ fn node(name: &str, incarnation: u64) -> TestNode {
     let incarnation = Incarnation(incarnation);
     let rng = Rng::new(incarnation.0);
     let document = SettingsDocument::default();
-    let mut gossip = Gossip::new(id, incarnation, BootCount(1), document, rng);
+    let mut peers = Peers::new(Replica { node: id, incarnation }, BootCount(1), document, rng);
     let settings = Settings::default();
-    gossip.adopt(at(0), &layout(), &settings);
+    peers.adopt(at(0), &layout(), &settings);
     for other in ["n1", "n2"].map(NodeId::of_name).into_iter().filter(|other| *other != id) {
-        gossip.link(other, true);
+        peers.link(other, true);
     }
-    TestNode { id, gossip, out: Outbox::new(id, incarnation, at(0)), settings }
+    TestNode { id, peers, out: Outbox::new(id, incarnation, at(0)), settings }
 }
 
 impl TestNode {
     /// Handles the timer if it has expired. Returns the resulting messages and events.
     fn tick(&mut self, now: Now) -> (Vec<Message>, Vec<EventKind>) {
         self.out.begin(now, Cause::Timer);
-        self.gossip.on_timer(now, Epoch(2), &self.settings, &mut self.out);
+        self.peers.on_timer(&mut Env {
+            now,
+            epoch: Epoch(2),
+            settings: &self.settings,
+            out: &mut self.out,
+        });
         self.drain()
     }
 
     fn hear(&mut self, now: Now, from: NodeId, message: &Message) -> Vec<EventKind> {
-        let Message::Gossip(GossipMessage::TimedHeartbeats {
-            beats,
-            interval,
-            allowed,
-            settings,
-            wall,
-            ..
-        }) = message
-        else {
-            return Vec::new();
-        };
-        let digest = kv_core::peers::gossip::Digest {
-            interval: *interval,
-            allowed: *allowed,
-            settings: *settings,
-            wall: *wall,
-        };
+        let Message::Gossip(message) = message else { return Vec::new() };
         self.out.begin(now, Cause::Timer);
-        self.gossip.on_heartbeats(now, from, beats, digest, &mut self.out);
+        self.peers.on_heartbeats(now, from, message, &mut self.out);
         self.drain().1
     }
 
@@ -103,14 +92,14 @@ impl TestNode {
             match output {
                 Output::Send { envelope, .. } => messages.push(envelope.message),
                 Output::Event(event) => events.push(event.kind),
-                other => panic!("unexpected output of gossip: {other:?}"),
+                other => panic!("unexpected output of peers: {other:?}"),
             }
         }
         (messages, events)
     }
 
     fn trusts(&self, other: &Self) -> bool {
-        self.gossip.reachable().contains(&other.id)
+        self.peers.reachable().contains(&other.id)
     }
 }
 
@@ -169,9 +158,9 @@ fn a_stalled_node_does_not_suspect_the_others() {
 fn a_node_without_a_link_is_alive_but_not_reachable() {
     let (mut n1, mut n2) = (node("n1", 1), node("n2", 2));
     run(&mut n1, &mut n2, 0..1_000, true);
-    n1.gossip.link(n2.id, false);
+    n1.peers.link(n2.id, false);
     assert!(!n1.trusts(&n2));
-    let (_, _, alive, _) = n1.gossip.peers(at(1_000).mono).next().expect("n2 is a peer");
+    let alive = n1.peers.gossip().is_trusted(n2.id);
     assert!(alive);
 }
 
@@ -180,34 +169,18 @@ fn a_heartbeat_with_different_settings_is_answered_with_the_settings() {
     let (mut n1, mut n2) = (node("n1", 1), node("n2", 2));
     let mut document = SettingsDocument::default();
     document.choose(&[(Setting::ReadQuorum, 1)], Stamp(9), n2.id);
-    n2.gossip.replace_document(document.clone());
+    n2.peers.settings_mut().replace(document.clone());
     let (messages, _) = (0..100)
         .map(|step| n2.tick(at(step * 10)))
         .find(|(m, _)| !m.is_empty())
         .expect("n2 sends heartbeats");
-    let Message::Gossip(GossipMessage::TimedHeartbeats {
-        beats,
-        interval,
-        allowed,
-        settings,
-        wall,
-        ..
-    }) = &messages[0]
-    else {
-        panic!("expected a heartbeat first");
-    };
-    let digest = kv_core::peers::gossip::Digest {
-        interval: *interval,
-        allowed: *allowed,
-        settings: *settings,
-        wall: *wall,
-    };
-    n1.gossip.on_heartbeats(at(1_000), n2.id, beats, digest, &mut n1.out);
+    let Message::Gossip(message) = &messages[0] else { panic!("expected a heartbeat first") };
+    n1.peers.on_heartbeats(at(1_000), n2.id, message, &mut n1.out);
     let (answers, _) = n1.drain();
     assert!(matches!(
         answers[..],
         [Message::Gossip(GossipMessage::SettingsAre { answer: true, .. })]
     ));
-    assert!(n1.gossip.on_settings(Now::default(), n2.id, &document, false, &mut n1.out));
-    assert_eq!(n1.gossip.document(), &document);
+    assert!(n1.peers.settings_mut().merge(Wall(0), &document, None, &mut n1.out));
+    assert_eq!(n1.peers.settings().document(), &document);
 }

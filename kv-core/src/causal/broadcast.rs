@@ -22,6 +22,7 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::peers::Size;
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A repair is large if its size times this exceeds that of a full message.
@@ -82,10 +83,10 @@ impl Backlog {
         if !is_stuck {
             repair.since = now;
         }
-        let is_due = match env.crowded.contains(&peer) {
+        let is_due = match env.peers.link_has_room(peer, Size::Large) {
             // What a node admits may take a good part of that time on the link.
-            true => env.settings.span(Setting::RequestTimeoutMs) < now - repair.since,
-            false => is_stuck || repair.sent_until == counters.start,
+            false => env.settings.span(Setting::RequestTimeoutMs) < now - repair.since,
+            true => is_stuck || repair.sent_until == counters.start,
         };
         if is_due {
             repair.sent_until = counters.end;
@@ -202,7 +203,7 @@ impl Broadcast {
                 let counters = first..first.saturating_add(updates.len() as u64);
                 let is_small =
                     bytes * LARGE_PER_MESSAGE <= env.settings.limit(MESSAGE_BYTES) as u64;
-                if is_small && !env.slow.contains(&from) && !env.crowded.contains(&from)
+                if is_small && env.peers.keeps_up(from, Size::Large)
                     || backlog.is_repair_due(env, from, counters)
                 {
                     send(env.out, from, claims.state_at(), CausalMessage::Updates(updates));

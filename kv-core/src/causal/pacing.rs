@@ -6,10 +6,10 @@
 use crate::model::id::LogPosition;
 use crate::model::time::{Micros, Mono};
 
-/// A link is narrow if it stays crowded for this long.
+/// A link is narrow if it stays full for this long.
 const NARROW_AFTER: Micros = Micros::from_millis(100);
 
-/// It no longer is once it has not been crowded for this long.
+/// It no longer is once it has not been full for this long.
 const NARROW_FOR: Micros = Micros::from_millis(1_000);
 
 /// Meanwhile, large writes wait if this many bytes of the log are not yet durable.
@@ -17,7 +17,7 @@ const UNSYNCED_BYTES: u64 = 64 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pacing {
-    crowded_since: Option<Mono>,
+    full_since: Option<Mono>,
     narrow_until: Mono,
 }
 
@@ -26,18 +26,18 @@ impl Pacing {
     pub(super) fn holds(
         &mut self,
         now: Mono,
-        is_crowded: bool,
+        is_link_full: bool,
         [durable, end]: [LogPosition; 2],
     ) -> bool {
         let is_narrow = now < self.narrow_until;
-        if is_crowded {
-            let since = *self.crowded_since.get_or_insert(now);
+        if is_link_full {
+            let since = *self.full_since.get_or_insert(now);
             if is_narrow || NARROW_AFTER <= now - since {
                 self.narrow_until = now + NARROW_FOR;
             }
             return true;
         }
-        self.crowded_since = None;
+        self.full_since = None;
         is_narrow && LogPosition { offset: durable.offset + UNSYNCED_BYTES, ..durable } <= end
     }
 }

@@ -106,7 +106,7 @@ impl Copies {
 
     pub(super) fn ask_for_pages(&mut self, env: &mut Env<'_>, state: &State) {
         for (source, copying) in self.0.iter_mut() {
-            if copying.due <= env.now.mono && env.reachable.contains(source) {
+            if copying.due <= env.now.mono && env.peers.reachable().contains(source) {
                 copying.attempts = PAUSE_TICKS_MAX.min(copying.attempts + 1);
                 copying.due =
                     env.now.mono + Micros(BUSY_TICK.0 * (copying.attempts + copying.extra_ticks));

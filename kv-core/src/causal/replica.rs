@@ -19,6 +19,7 @@ use crate::model::causality::{Actor, Vector};
 use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
+use crate::peers::Size;
 
 /// How many small writes a replica may make that a straggler has yet to confirm, if no other can keep their second copy.
 const LEAD_MAX: u64 = 256;
@@ -71,8 +72,8 @@ impl Replica {
             let theirs = self.stability.report_of(node, me.generation)?;
             Some(lead(me, self.claims.state().seen.at(me.span.start), theirs))
         };
-        env.straggler == Some(node)
-            && !env.crowded.contains(&node)
+        env.peers.skipped(|it| it == node).is_some()
+            && env.peers.link_has_room(node, Size::Large)
             && unconfirmed().is_some_and(|writes| writes < LEAD_MAX)
     }
 

@@ -59,7 +59,7 @@ impl Changes {
     pub(super) fn answer(&mut self, env: &mut Env<'_>) {
         let sharding = &env.layout.causal;
         let mut running =
-            sharding.shards.iter().flatten().filter(|node| env.reachable.contains(node));
+            sharding.shards.iter().flatten().filter(|node| env.peers.reachable().contains(node));
         let all_serve = running.all(|node| sharding.progress.contains_key(node));
         self.pending.retain(|id, pending| {
             let after = env.layout.sharding_after(&pending.change);
@@ -126,11 +126,11 @@ impl Changes {
 
 /// The change that divides the nodes into `count` shards.
 pub(super) fn reshard(env: &Env<'_>, count: usize) -> Result<ShardingChange, RequestError> {
-    let nodes = env.layout.view(env.reachable);
+    let nodes = env.layout.view(env.peers.reachable());
     let sharding = &env.layout.causal;
     // The new replicas of its partitions would have nobody to copy from.
     let is_down = |shard: &BTreeSet<NodeId>| {
-        shard.is_disjoint(env.reachable)
+        shard.is_disjoint(env.peers.reachable())
             && shard.iter().any(|node| env.layout.members.contains_key(node))
     };
     if !(1..=nodes.len() / SHARD_NODES_MIN).contains(&count) {
@@ -152,5 +152,5 @@ fn is_crowded(env: &Env<'_>, claims: &Claims) -> bool {
     let actors = claims.state().seen.at(claims.span().start).latest().map(|dot| dot.actor);
     let temporary = actors.filter(|actor| claims.actor().is_some() && *actor != actor.usual());
     temporary.count() > env.settings.limit(TEMPORARY_ACTORS_MAX)
-        && env.layout.members.keys().all(|member| env.reachable.contains(member))
+        && env.layout.members.keys().all(|member| env.peers.reachable().contains(member))
 }

@@ -72,7 +72,7 @@ impl Barrier {
         let has_earlier =
             sharding.shards.is_empty() || claims.state().seen.floor(span) == generation;
         let sources = copies.sources().filter(|_| !has_earlier);
-        let is_down = |node: &&NodeId| !env.reachable.contains(node);
+        let is_down = |node: &&NodeId| !env.peers.reachable().contains(node);
         let down = self
             .silent
             .iter()

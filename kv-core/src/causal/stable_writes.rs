@@ -69,7 +69,8 @@ impl Stability {
                 self.writes.add(CausalDot { actor, counter });
             }
         }
-        let replicas = || sharding.shards.iter().flatten().filter(|it| env.reachable.contains(it));
+        let replicas =
+            || sharding.shards.iter().flatten().filter(|it| env.peers.reachable().contains(it));
         let next = replicas().skip_while(|node| **node != claims.me()).chain(replicas()).nth(1);
         if let Some(&next) = next.filter(|next| **next != claims.me() && sharding.shards.len() > 1)
         {
@@ -82,6 +83,7 @@ impl Stability {
 /// The replicas that must have a write before it is stable: all of them.
 fn required_replicas(env: &Env<'_>, partition: u16) -> impl Iterator<Item = NodeId> {
     let replicas = env.layout.causal.replicas(partition);
-    replicas
-        .filter(|node| !is_injected(Bug::StableWithoutAllReplicas) || env.reachable.contains(node))
+    replicas.filter(|node| {
+        !is_injected(Bug::StableWithoutAllReplicas) || env.peers.reachable().contains(node)
+    })
 }

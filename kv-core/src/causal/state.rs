@@ -95,13 +95,13 @@ impl Claims {
 
     /// The straggler, if it is left to ask for new writes at its own pace. Another replica must get them at once.
     pub(super) fn outrun(&self, env: &Env<'_>) -> Option<NodeId> {
-        env.straggler.filter(|_| self.peers(env, self.span().start).len() > 1)
+        env.peers.skipped(|_| self.peers(env, self.span().start).len() > 1)
     }
 
     /// The other replicas of a partition that can be reached.
     pub(super) fn peers(&self, env: &Env<'_>, partition: u16) -> Vec<NodeId> {
         let replicas = env.layout.causal.replicas(partition);
-        replicas.filter(|node| *node != self.me && env.reachable.contains(node)).collect()
+        replicas.filter(|node| *node != self.me && env.peers.reachable().contains(node)).collect()
     }
 
     /// Whether this replica has the writes of all earlier generations.

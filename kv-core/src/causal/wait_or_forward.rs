@@ -23,7 +23,8 @@ use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
-use crate::requests::{LARGE_WRITE, OpenRequest, Origin, Requests};
+use crate::peers::Size;
+use crate::requests::{OpenRequest, Origin, Requests, rules};
 use crate::storage::Waits;
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -202,7 +203,9 @@ impl Router {
                 return fail(env.out, origin, RequestError::Busy);
             }
             _ if sharding.shards.is_empty() => Awaited::Shards,
-            (Origin::Client(_), Some(replica)) if operation.is_crowded_out(env, replica) => {
+            (Origin::Client(_), Some(replica))
+                if !rules::may_forward(env.peers, replica, operation.bytes()) =>
+            {
                 return fail(env.out, origin, RequestError::Busy);
             }
             (Origin::Client(_), Some(replica)) => operation.forward(env, replica, correlation),
@@ -280,7 +283,7 @@ impl Router {
 
     /// Ends the waits that took too long, and those for replicas that have fallen silent.
     pub(super) fn expire(&mut self, env: &mut Env<'_>, local: &mut Replica) {
-        let is_silent = |node| !env.reachable.contains(&node) && !env.stopping.contains(&node);
+        let is_silent = |node| !env.peers.may_answer(node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
                 || matches!(operation.awaits, Awaited::Answer(node) if is_silent(node))
@@ -396,18 +399,17 @@ impl Operation {
         let outrun = local.claims().outrun(env);
         let awaited =
             || env.layout.causal.replicas(self.partition).filter(move |it| Some(*it) != outrun);
-        let is_large = LARGE_WRITE < value_bytes(&self.request);
-        let holds = |node| env.slow.contains(&node) && (is_large || !local.may_lead(env, node));
-        if env.store.is_behind() || awaited().any(holds) {
+        let size = Size::of(value_bytes(&self.request));
+        let needs = |node| {
+            awaited().any(|it| it == node) && (size == Size::Large || !local.may_lead(env, node))
+        };
+        // Room for large writes is a matter of pacing.
+        if rules::must_wait(env.store, env.peers, Size::Small, needs) {
             return true;
         }
         let log = [env.store.durable(), env.store.end()];
-        let is_crowded = || awaited().any(|node| env.crowded.contains(&node));
-        is_large && local.pacing.holds(env.now.mono, is_crowded(), log)
-    }
-
-    fn is_crowded_out(&self, env: &Env<'_>, to: NodeId) -> bool {
-        LARGE_WRITE < value_bytes(&self.request) && env.crowded.contains(&to)
+        let lacks_room = || !awaited().all(|node| env.peers.link_has_room(node, size));
+        size == Size::Large && local.pacing.holds(env.now.mono, lacks_room(), log)
     }
 
     fn is_write(&self) -> bool {
@@ -427,9 +429,7 @@ fn choose_replica(
     if is_replica || peers.iter().any(serves) {
         peers.retain(serves);
     }
-    if !peers.iter().all(|node| env.impaired.contains(node)) {
-        peers.retain(|node| !env.impaired.contains(node));
-    }
+    env.peers.keep_preferred(&mut peers);
     peers.get(usize::from(partition).checked_rem(peers.len())?).copied()
 }
 

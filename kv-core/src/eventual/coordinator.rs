@@ -246,7 +246,7 @@ impl Steps<'_, '_> {
         let when = (call.after, call.plan.deadline);
         deliver_by(self.env, call.origin, Some(call.plan.partition), when, result);
         match operation {
-            Operation::Read(read) if call.awaits_readers(self.env.reachable) => {
+            Operation::Read(read) if call.awaits_readers(self.env.peers.reachable()) => {
                 read.phase = Phase::Answered;
                 if let Origin::Client(id) = call.origin {
                     self.open.detach(id);

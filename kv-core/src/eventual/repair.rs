@@ -178,7 +178,7 @@ impl Repairs {
     fn plan_step(&mut self, env: &Env<'_>, replica: &Replica, hints: &Hints) {
         let has_work = replica.trees().are_due()
             || self.comparisons.has_listings()
-            || hints.are_due(env.reachable)
+            || hints.are_due(env.peers.reachable())
             || self.recoveries.are_due()
             || self.next_tombstone.is_some()
             || self.has_expired;

@@ -300,9 +300,10 @@ impl Scans {
         scan.answers.clear();
         scan.next_round = None;
         scan.waits = Waits::default();
-        scan.available = env.reachable.clone();
+        scan.available = env.peers.reachable().clone();
         scan.range.unowned = scan.is_complete() && scan.unowned.is_none();
-        if let Some(cause) = scan.missing(env.layout, |node| !env.reachable.contains(node)) {
+        if let Some(cause) = scan.missing(env.layout, |node| !env.peers.reachable().contains(node))
+        {
             return end_early(env, scan, cause.into());
         }
         let needs_all_keys = !scan.request.local && scan.request.coverage != Coverage::Reachable;
@@ -312,7 +313,8 @@ impl Scans {
         let mut nodes = BTreeSet::new();
         for partition in scan.partitions() {
             let (readers, need) = scan.readers(env.layout, replica.id(), partition);
-            let reachable = readers.iter().filter(|node| env.reachable.contains(*node)).count();
+            let reachable =
+                readers.iter().filter(|node| env.peers.reachable().contains(*node)).count();
             if reachable < need {
                 let cause = Unavailable::ScanQuorum {
                     reachable: reachable as u32,

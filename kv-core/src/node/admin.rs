@@ -20,7 +20,7 @@ use crate::model::request::admin::AdminRequest;
 use crate::model::request::export::ExportCursor;
 use crate::model::request::{Reply, ReplyLimit};
 use crate::model::time::Now;
-use crate::peers::gossip::Gossip;
+use crate::peers::Peers;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::storage::disk::Disk;
@@ -41,7 +41,7 @@ pub(super) struct Env<'a> {
     pub now: Now,
     pub settings: &'a mut SettingsInForce,
     pub cluster: &'a mut Cluster,
-    pub gossip: &'a mut Gossip,
+    pub peers: &'a mut Peers,
     pub groups: &'a mut Groups,
     pub checks: &'a mut Checks,
     pub strong: &'a Strong,
@@ -70,12 +70,12 @@ impl Admin {
         id: RequestId,
         request: AdminRequest,
     ) -> Result<(), RequestError> {
-        let (layout, reachable) = (env.cluster.membership(), env.gossip.reachable());
+        let (layout, reachable) = (env.cluster.membership(), env.peers.reachable());
         let mut survey = |env, purpose| self.surveys.begin(env, &mut self.last_id, purpose);
         match request {
             AdminRequest::Set { changes } => {
-                let Env { now, settings, cluster, gossip, groups, store, disk, out, .. } = env;
-                let env = &mut settings::Env { now: *now, cluster, gossip, groups, store, out };
+                let Env { now, settings, cluster, peers, groups, store, disk, out, .. } = env;
+                let env = &mut settings::Env { now: *now, cluster, peers, groups, store, out };
                 settings.set(env, id, &changes, *disk)?;
             }
             AdminRequest::AddPeer { peer } => env.change(id, PendingChange::Merge(peer)),

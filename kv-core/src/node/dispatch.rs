@@ -17,7 +17,6 @@ use crate::model::event::{Cause, DropReason, EventKind, raft};
 use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, PrefetchId, Replica, RequestId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::ClusterMessage;
-use crate::model::message::detour::Load;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::message::{Envelope, Hello, Message};
@@ -25,7 +24,6 @@ use crate::model::request::Request;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
 use crate::peers::detours::{self, Change, Detours};
-use crate::peers::gossip::Digest;
 use crate::raft::RaftEvent;
 use crate::storage::Waits;
 use crate::storage::disk::Disk;
@@ -47,8 +45,8 @@ impl Node {
         let sender = Replica { node: from, incarnation };
         let is_own_cluster = cluster == self.cluster.hello().cluster;
         if is_own_cluster
-            && let Message::Gossip(gossip) = &message
-            && let Some(epoch) = gossip.epoch()
+            && let Message::Gossip(peers) = &message
+            && let Some(epoch) = peers.epoch()
         {
             self.on_epoch(now, sender, epoch);
         }
@@ -140,11 +138,11 @@ impl Node {
                 self.out.dropped(from, DropReason::ProtocolViolation);
             }
             ClusterMessage::Join { who, size } => {
-                self.cluster.on_join(now.mono, &who, size, self.gossip.reachable(), &mut self.out);
+                self.cluster.on_join(now.mono, &who, size, self.peers.reachable(), &mut self.out);
                 if self.cluster.has_member(sender) {
                     // Sent right behind the layout, so that the new member does not serve requests under
                     // other settings.
-                    self.gossip.send_settings(from, false, &mut self.out);
+                    self.peers.settings().send(from, false, &mut self.out);
                 }
             }
             ClusterMessage::JoinRefused(reason) => {
@@ -226,13 +224,7 @@ impl Node {
         if self.cluster.has_member(sender)
             && self.cluster.layout().is_some_and(|it| it.auth.enabled && epoch <= it.epoch)
         {
-            self.gossip.send_heartbeats(
-                now,
-                sender.node,
-                self.epoch(),
-                &self.settings,
-                &mut self.out,
-            );
+            self.with_peers(now, |it, env| it.send_heartbeats(env, sender.node));
         }
     }
 
@@ -247,9 +239,9 @@ impl Node {
         };
         let (from, mine) = (sender.node, self.epoch());
         if is_dropped && mine < epoch {
-            self.gossip.send_heartbeats(now, from, mine, &self.settings, &mut self.out);
+            self.with_peers(now, |it, env| it.send_heartbeats(env, from));
         }
-        if !is_dropped && !self.gossip.is_trusted(from) && !self.is_in_touch() {
+        if !is_dropped && !self.peers.gossip().is_trusted(from) && !self.is_in_touch() {
             self.known_users.on_return(now.mono, from);
         }
         self.known_users.on_epoch(now.mono, from, epoch);
@@ -257,27 +249,15 @@ impl Node {
     }
 
     fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut dyn Disk) {
-        if let GossipMessage::TimedHeartbeats { timing, .. } = &message {
-            self.gossip.on_timing(now.mono, from, **timing);
-        }
+        self.peers.on_heartbeats(now, from, &message, &mut self.out);
         match message {
-            GossipMessage::Heartbeats { beats, epoch, interval, allowed, settings, wall }
-            | GossipMessage::TimedHeartbeats {
-                beats,
-                epoch,
-                interval,
-                allowed,
-                settings,
-                wall,
-                ..
-            } => {
-                let digest = Digest { interval, allowed, settings, wall };
-                self.gossip.on_heartbeats(now, from, &beats, digest, &mut self.out);
+            GossipMessage::Heartbeats { beats, epoch, .. }
+            | GossipMessage::TimedHeartbeats { beats, epoch, .. } => {
                 self.with_detours(|it, env| it.on_heartbeats(env, from, &beats));
                 let mine = self.epoch();
                 if epoch > mine {
                     // The sender then sees that this node lags, and sends the layout.
-                    self.gossip.send_heartbeats(now, from, mine, &self.settings, &mut self.out);
+                    self.with_peers(now, |it, env| it.send_heartbeats(env, from));
                 } else if epoch < mine {
                     self.send_layout(from);
                 }
@@ -285,7 +265,9 @@ impl Node {
             }
             GossipMessage::Released => self.condition.on_released(from),
             GossipMessage::SettingsAre { document, answer } => {
-                if self.gossip.on_settings(now, from, &document, answer, &mut self.out) {
+                let (time, answer_to) =
+                    (self.peers.agreed_time(now).latest, answer.then_some(from));
+                if self.peers.settings_mut().merge(time, &document, answer_to, &mut self.out) {
                     self.with_settings(now, |it, env| it.write(env, disk));
                 }
             }
@@ -316,7 +298,7 @@ impl Node {
 
     /// Releases a member that is stopping, unless a request still waits for it.
     fn release(&mut self, node: NodeId) {
-        if self.gossip.condition(node) == Condition::Stopping
+        if self.peers.gossip().condition(node) == Condition::Stopping
             && !(self.eventual.awaits(node) || self.strong.awaits(node) || self.causal.awaits(node))
         {
             self.out.send(node, None, LogPosition::START, GossipMessage::Released);
@@ -348,16 +330,9 @@ impl Node {
                     self.with_folder_checks(now, |it, env| it.send_check(env, peer, false));
                     self.with_strong(now, disk, |it, env| it.on_new_path(env, peer));
                 }
-                Change::Load(peer, Load::Crowded, has) => self.gossip.set_crowded(peer, has),
-                Change::Load(peer, Load::Congested, has) => self.gossip.set_congested(peer, has),
+                Change::Load(peer, load, has) => self.peers.set_load(peer, load, has),
                 Change::Doubt(to) => {
-                    self.gossip.send_heartbeats(
-                        now,
-                        to,
-                        self.epoch(),
-                        &self.settings,
-                        &mut self.out,
-                    );
+                    self.with_peers(now, |it, env| it.send_heartbeats(env, to));
                 }
                 Change::Arrived(envelope) => self.on_message(now, *envelope, disk),
             }
@@ -381,7 +356,7 @@ impl Node {
             self.out.event(EventKind::LinkDown(node));
             self.with_folder_checks(now, |it, env| it.on_link_down(env, node, disk));
             self.cluster.link(peer, false);
-            self.gossip.link(node, false);
+            self.peers.link(node, false);
             self.groups.doubt_leader(now.mono, node);
             self.cold_inputs.on_link_down(node);
             self.admin.exports.on_link_down(node, &mut self.out);
@@ -408,7 +383,7 @@ impl Node {
         let node = peer.node;
         // The check of the folders may have outlasted the wait for this node's epoch.
         self.doubt_users_at_link(now, &peer, true);
-        self.gossip.link(node, true);
+        self.peers.link(node, true);
         if !self.detours.between(node).is_empty() {
             self.groups.ask_again(now.mono, node);
         }
@@ -423,7 +398,7 @@ impl Node {
         self.cluster.link(peer, true);
         self.cluster.on_link_up(now.mono, node, &mut self.out);
         if member {
-            self.gossip.send_heartbeats(now, node, self.epoch(), &self.settings, &mut self.out);
+            self.with_peers(now, |it, env| it.send_heartbeats(env, node));
             if is_elsewhere {
                 // It was admitted but does not know that yet, because one of the two nodes was not running
                 // then.
@@ -447,7 +422,7 @@ impl Node {
     /// Gives the requests in a message that never left to other nodes.
     pub(super) fn on_unsent(&mut self, now: Now, envelope: Envelope, disk: &mut dyn Disk) {
         let Envelope { to, message, .. } = envelope;
-        self.gossip.link(to, false);
+        self.peers.link(to, false);
         match message {
             _ if forgets_unsent() => {}
             Message::Eventual(message) => {

@@ -17,7 +17,7 @@ use crate::raft::{Group, GroupView};
 const LAG_MIN: u64 = 32;
 
 pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
-    let Node { cluster, gossip, groups, causal, condition, .. } = node;
+    let Node { cluster, peers, groups, causal, condition, .. } = node;
     let view = node.view(now);
     let name = |peer: &PeerView| layout.name_of(peer.node);
     let detour =
@@ -33,12 +33,12 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
     let is_copying = layout.causal.shard_of(view.node).is_some()
         && !layout.causal.is_settled()
         && !layout.causal.progress.contains_key(&view.node);
-    let lags = is_copying || causal.is_behind(layout, |node| gossip.is_trusted(node));
+    let lags = is_copying || causal.is_behind(layout, |node| peers.gossip().is_trusted(node));
     let linked = cluster.linked().values().filter(|peer| layout.members.contains_key(&peer.node));
     let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
     let elsewhere = cluster.linked().values().filter(|peer| node.is_in_other_cluster(peer));
     let timeout = view.settings.span(Setting::RequestTimeoutMs);
-    let slow_links = gossip.round_trips().filter(|(_, took)| timeout.0 < 4 * took.0);
+    let slow_links = peers.round_trips().filter(|(_, took)| timeout.0 < 4 * took.0);
     MemberReport {
         name: view.name.clone(),
         epoch: layout.epoch.0,
@@ -50,7 +50,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         disk_hangs: condition.is_stalled(),
         disk_full: condition.is_full(),
         lacks_files: node.store.lacks_files(),
-        impaired: gossip.performance().still_does_worse(now),
+        impaired: peers.performance().still_does_worse(now),
         settings_digest: format!("{:016x}", view.choices.digest()),
         damaged_ranges: view.storage.suspects.len() as u64,
         clock_error_ms: view.clock_error_ms,
@@ -59,7 +59,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         suspected: view.peers.iter().filter(|peer| !peer.alive).map(silence).collect(),
         slow_links: slow_links.map(|(to, took)| (layout.name_of(to), took.as_millis())).collect(),
         groups: voting
-            .map(|(it, view)| group(view, layout, is_behind(it, groups, gossip)))
+            .map(|(it, view)| group(view, layout, is_behind(it, groups, peers)))
             .collect(),
         disagreements: disagreements.collect(),
         missed_writes: view.repairs.missed_writes(),
@@ -74,7 +74,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
             .map(|peer| crate::util::text::line(&peer.name))
             .collect(),
         refilling: node.is_refilling,
-        lossy_links: gossip.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),
+        lossy_links: peers.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),
         ..MemberReport::default()
     }
 }

@@ -81,7 +81,7 @@ impl Node {
     /// Whether its disk or its links have lately been much slower than those of most other members.
     #[must_use]
     pub fn is_slower_than_others(&self) -> bool {
-        self.gossip.performance().does_worse()
+        self.peers.performance().does_worse()
     }
 
     /// What the watches at this node need to know; `None` while it has no layout.
@@ -95,7 +95,7 @@ impl Node {
     /// This may never become true, for example if its disk hangs.
     #[must_use]
     pub fn has_handed_over(&self) -> bool {
-        let reachable = self.gossip.reachable();
+        let reachable = self.peers.reachable();
         let mut groups = self.groups.iter();
         self.condition.is_stopping()
             && self.dependents().next().is_none()
@@ -122,7 +122,7 @@ impl Node {
     pub(super) fn dependents(&self) -> impl Iterator<Item = NodeId> + '_ {
         let is_member = self.cluster.membership().is_some();
         let me = self.cluster.hello().node;
-        self.gossip
+        self.peers
             .reachable()
             .iter()
             .copied()
@@ -131,7 +131,7 @@ impl Node {
 
     /// Whether new layouts reach this node: it reaches most members, and the leader among them.
     pub(super) fn is_in_touch(&self) -> bool {
-        let (reachable, layout) = (self.gossip.reachable(), self.cluster.layout());
+        let (reachable, layout) = (self.peers.reachable(), self.cluster.layout());
         let leader = self.groups.get(METADATA).and_then(Group::leader);
         leader.is_some_and(|leader| reachable.contains(&leader.node))
             && layout.is_some_and(|layout| layout.members.len() < 2 * reachable.len())
@@ -179,7 +179,7 @@ impl Node {
     /// Whether a peer should be in this node's cluster, but is in another.
     #[must_use]
     pub fn is_in_other_cluster(&self, peer: &Hello) -> bool {
-        self.cluster.is_in_other_cluster(peer, self.gossip.is_trusted(peer.node))
+        self.cluster.is_in_other_cluster(peer, self.peers.gossip().is_trusted(peer.node))
     }
 
     /// All queues of the node.
@@ -349,7 +349,7 @@ impl Node {
 
     /// The node's gossip table, beginning with its own heartbeat.
     pub fn gossip_table(&self, now: Mono) -> impl Iterator<Item = HeartbeatView> {
-        self.gossip.table(now, &self.settings)
+        self.peers.gossip().table(now, &self.settings)
     }
 
     /// The settings in force on this node.

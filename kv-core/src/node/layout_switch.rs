@@ -53,7 +53,7 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     let newcomers = newcomers(&layout, &node.cluster, &node.groups);
     node.out.send_as_member_of(layout.cluster, at);
     if switched && node.cluster.layout().is_some() {
-        node.gossip.replace_document(SettingsDocument::default());
+        node.peers.settings_mut().replace(SettingsDocument::default());
     }
     report(node.cluster.layout(), &adoption, node.replica().node, &mut node.out);
     node.cluster.adopted(now, adoption, at, &mut node.out);
@@ -61,11 +61,11 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     node.note_users(now, switched);
     for newcomer in newcomers {
         // Sent right behind the layout, so that the new member uses no other settings.
-        node.gossip.send_settings(newcomer, false, &mut node.out);
+        node.peers.settings().send(newcomer, false, &mut node.out);
     }
     node.metadata.request_review();
     node.with_settings(now, SettingsInForce::refresh);
-    node.gossip.adopt(now, &layout, &node.settings);
+    node.peers.adopt(now, &layout, &node.settings);
     tell_keyspaces(node, now, disk);
     true
 }
@@ -76,7 +76,7 @@ fn tell_keyspaces(node: &mut Node, now: Now, disk: &mut dyn Disk) {
         node.with_causal(now, disk, Causal::on_layout);
         node.with_strong(now, disk, Strong::on_layout);
     } else {
-        node.gossip.stop();
+        node.peers.stop();
         node.cold_inputs.give_up_all(&mut node.out);
         node.eventual.leave(&mut node.out);
         node.strong.leave(&mut node.out);

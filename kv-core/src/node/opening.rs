@@ -33,8 +33,8 @@ use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::{Layout, Member, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
+use crate::peers::Peers;
 use crate::peers::detours::Detours;
-use crate::peers::gossip::Gossip;
 use crate::peers::outdated_folders::{self, FolderChecks, Record, is_log_outdated};
 use crate::raft;
 use crate::raft::consistency_checks::Checks;
@@ -219,7 +219,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         folder_checks: FolderChecks::new(record, now.mono, &hello, layout.as_ref()),
         early_requests: EarlyRequests::default(),
         cold_inputs: ColdInputs::default(),
-        gossip: Gossip::new(me, incarnation, count, document, Rng::new(rng.any())),
+        peers: Peers::new(hello.replica(), count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, boot, rng.any(), layout).after_renewal(former),
         eventual: Eventual::new(me, incarnation, count, counters, clocks),
         strong: Strong::new(me, incarnation, count, now.mono),
@@ -365,11 +365,11 @@ fn resume(
     node.store.set_level_0_tables(node.settings.get(Setting::CompactionTables));
     let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
     node.cluster.resume(promise, at);
-    node.gossip.document_written(at);
+    node.peers.settings_mut().written(at);
     node.note_users(now, true);
     node.is_refilling = super::readiness::is_refilling(node);
     if let Some(layout) = node.cluster.membership().cloned() {
-        node.gossip.adopt(now, &layout, &node.settings);
+        node.peers.adopt(now, &layout, &node.settings);
         node.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
         node.with_causal(now, disk, |causal, env| causal.on_layout(env));
         node.with_strong(now, disk, Strong::on_layout);

@@ -14,7 +14,7 @@ use crate::model::id::{GroupId, NodeId, ShardId};
 use crate::model::message::raft::Membership;
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
-use crate::peers::gossip::Gossip;
+use crate::peers::Peers;
 use crate::raft::Group;
 use crate::raft::groups::Groups;
 use crate::util::injected_bugs::{Bug, is_injected};
@@ -102,7 +102,7 @@ impl NodeView {
 
 /// Finds the first reason why a node is not ready.
 pub(super) fn check(node: &Node) -> Result<(), NotReady> {
-    let Node { condition, halted, cluster, gossip, groups, checks, causal, .. } = node;
+    let Node { condition, halted, cluster, peers, groups, checks, causal, .. } = node;
     let Some(layout) = cluster.membership() else {
         return Err(match cluster.layout() {
             None => NotReady::Joining { waits_for: cluster.waits_for().into() },
@@ -122,7 +122,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if cluster.older_cluster().is_some() {
         return Err(NotReady::TwoClusters);
     }
-    let reachable = gossip.reachable();
+    let reachable = peers.reachable();
     let (reached, members) = (reachable.len(), layout.members.len());
     if 2 * reached < members {
         return Err(match cluster.linked().values().find(|peer| node.is_in_other_cluster(peer)) {
@@ -139,12 +139,12 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if let Some(group) = groups.iter().find(|it| checks.agreement(it.id()).is_wrong()) {
         return Err(NotReady::ReplicaDiffers(group.id()));
     }
-    if let Some(group) = groups.iter().find(|group| is_behind(group, groups, gossip)) {
+    if let Some(group) = groups.iter().find(|group| is_behind(group, groups, peers)) {
         return Err(
             ShardId::of_group(group.id()).map_or(NotReady::MetadataBehind, NotReady::ShardBehind)
         );
     }
-    if causal.is_behind(layout, |node| gossip.is_trusted(node)) {
+    if causal.is_behind(layout, |node| peers.gossip().is_trusted(node)) {
         return Err(NotReady::CausalBehind);
     }
     if !node.known_users.standing().is_recent {
@@ -175,24 +175,24 @@ pub(super) fn is_refilling(node: &Node) -> bool {
 /// A member that this node needs, and whose link is up but too slow for a request, while other nodes do better.
 ///
 /// If that member is the impaired one, it is about to hand over, and no other node serves better until then.
-fn out_of_reach(Node { gossip, groups, settings, .. }: &Node, members: usize) -> Option<NodeId> {
+fn out_of_reach(Node { peers, groups, settings, .. }: &Node, members: usize) -> Option<NodeId> {
     let limit = Micros(settings.span(Setting::RequestTimeoutMs).0 / 4 * 3);
-    let far = || gossip.round_trips().filter(|(_, took)| limit < *took).map(|(node, _)| node);
+    let far = || peers.round_trips().filter(|(_, took)| limit < *took).map(|(node, _)| node);
     let first = far().next().filter(|_| !is_injected(Bug::ReadyBehindSlowLink))?;
-    let near = gossip.reachable().iter().filter(|it| far().all(|node| node != **it)).count();
+    let near = peers.reachable().iter().filter(|it| far().all(|node| node != **it)).count();
     if 2 * near < members {
-        return gossip.performance().seems_impaired().then_some(first);
+        return peers.performance().seems_impaired().then_some(first);
     }
     let leads = |node| groups.iter().any(|it| it.leader().is_some_and(|it| it.node == node));
-    far().find(|node| leads(*node) && !gossip.impaired().contains(node))
+    far().find(|node| leads(*node) && peers.view().prefers(*node))
 }
 
 /// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica
 /// without a vote does not count: the nodes of a growing cluster may all be copying some shard.
-pub(super) fn is_behind(group: &Group, groups: &Groups, gossip: &Gossip) -> bool {
+pub(super) fn is_behind(group: &Group, groups: &Groups, peers: &Peers) -> bool {
     let voters = &group.membership().voters;
     // After a start, the links come up one by one. So a member counts until it is suspected.
-    let up = voters.iter().filter(|voter| gossip.is_trusted(voter.node));
+    let up = voters.iter().filter(|voter| peers.gossip().is_trusted(voter.node));
     let may_have_leader = group.leader().is_some() || 2 * up.count() > voters.len();
     let is_held_up = !group.is_leader() && groups.unapplied(group.id()) > 0;
     (!group.is_caught_up() || is_held_up) && voters.contains(&group.me()) && may_have_leader

@@ -17,7 +17,7 @@ use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::settings::{Setting, SettingError, Settings, SettingsDocument};
 use crate::model::time::{Now, Stamp};
-use crate::peers::gossip::Gossip;
+use crate::peers::Peers;
 use crate::raft::groups::Groups;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
@@ -31,7 +31,7 @@ pub(super) struct SettingsInForce(Settings);
 pub(super) struct Env<'a> {
     pub now: Now,
     pub cluster: &'a mut Cluster,
-    pub gossip: &'a mut Gossip,
+    pub peers: &'a mut Peers,
     pub groups: &'a mut Groups,
     pub store: &'a mut Store,
     pub out: &'a mut Outbox,
@@ -87,9 +87,9 @@ impl SettingsInForce {
     /// Writes the settings document to the log after it has changed.
     pub(super) fn write(&mut self, env: &mut Env<'_>, disk: &mut dyn Disk) {
         // If the disk is full, the change stays in memory until a later document can be written.
-        let document = env.gossip.document().clone();
+        let document = env.peers.settings().document().clone();
         if let Ok(at) = log(env.store, &document, disk) {
-            env.gossip.document_written(at);
+            env.peers.settings_mut().written(at);
         }
         self.refresh(env);
     }
@@ -98,9 +98,9 @@ impl SettingsInForce {
     pub(super) fn refresh(&mut self, env: &mut Env<'_>) {
         let default = self.0.get(Setting::Replicas);
         let replicas = env.cluster.layout().map_or(default, |layout| layout.replicas);
-        self.0 = env.gossip.document().values(replicas).scaled(self.0.scale());
+        self.0 = env.peers.settings().document().values(replicas).scaled(self.0.scale());
         env.store.set_level_0_tables(self.0.get(Setting::CompactionTables));
-        env.gossip.settings_changed(env.now, &self.0);
+        env.peers.settings_changed(env.now, &self.0);
         let settings = &self.0;
         let layout = env.cluster.layout();
         env.groups.set_limits(|group| match group {
@@ -116,23 +116,23 @@ impl SettingsInForce {
         disk: &mut dyn Disk,
     ) -> Result<LogPosition, RequestError> {
         let me = env.cluster.hello().node;
-        let mut document = env.gossip.document().clone();
+        let mut document = env.peers.settings().document().clone();
         // A new choice is later than those it replaces, even if the clock was set back.
         let stamp =
-            Stamp::at(env.gossip.agreed_time(env.now).earliest).max(document.latest().next());
+            Stamp::at(env.peers.agreed_time(env.now).earliest).max(document.latest().next());
         document.choose(changes, stamp, me);
-        if document == *env.gossip.document() {
+        if document == *env.peers.settings().document() {
             return Ok(LogPosition::START);
         }
         let at = log(env.store, &document, disk)?;
-        env.gossip.replace_document(document);
-        env.gossip.document_written(at);
+        env.peers.settings_mut().replace(document);
+        env.peers.settings_mut().written(at);
         self.refresh(env);
         for &(setting, value) in changes.iter().filter(|(setting, _)| *setting != Setting::Replicas)
         {
             env.out.event(EventKind::SettingChanged { setting, value, author: me });
         }
-        env.gossip.spread_settings(env.out);
+        env.peers.spread_settings(env.out);
         Ok(at)
     }
 }

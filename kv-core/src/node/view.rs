@@ -94,15 +94,18 @@ impl PeerView {
 
 impl NodeView {
     pub(super) fn of(node: &Node, now: Mono) -> Self {
-        let Node { cluster, detours, gossip, groups, eventual, strong, causal, .. } = node;
-        let (hello, reachable) = (cluster.hello(), gossip.reachable());
+        let Node { cluster, detours, peers, groups, eventual, strong, causal, .. } = node;
+        let (hello, reachable) = (cluster.hello(), peers.reachable());
         let group_view = |group: &Group| {
             let mut view = group.view();
             view.applied.0 = view.applied.0.saturating_sub(groups.unapplied(group.id()));
             view
         };
-        let peers = gossip.peers(now).map(|(node, linked, alive, silent)| {
-            let condition = gossip.condition(node);
+        let others = peers.gossip().table(now, &node.settings).skip(1).map(|row| {
+            let (node, alive, silent) =
+                (row.node, row.alive, (row.version > 0).then_some(row.silent));
+            let linked = peers.view().is_linked(node);
+            let condition = peers.gossip().condition(node);
             let detour = if linked { detours.between(node).to_vec() } else { Vec::new() };
             PeerView { node, linked: linked && detour.is_empty(), detour, alive, silent, condition }
         });
@@ -115,10 +118,10 @@ impl NodeView {
             incarnation: hello.incarnation,
             boot: hello.boot,
             layout: cluster.layout().cloned(),
-            peers: peers.collect(),
+            peers: others.collect(),
             causal_view: cluster.layout().map(|layout| layout.view(reachable)).unwrap_or_default(),
             settings: Settings::clone(&node.settings),
-            choices: gossip.document().clone(),
+            choices: peers.settings().document().clone(),
             storage: node.store.view(),
             repairs: repairs.unwrap_or_default(),
             requests_open: eventual.open_requests()
@@ -131,7 +134,7 @@ impl NodeView {
             waits_for: cluster.layout().is_none().then(|| cluster.waits_for()),
             halted: node.halted().map(Into::into),
             not_ready: node.readiness().err(),
-            clock_error_ms: gossip.clock_error_ms(),
+            clock_error_ms: peers.clock_error_ms(),
             causal_lag: causal.lag(),
         }
     }

@@ -103,10 +103,10 @@ impl SpaceGuard {
             _ => Vec::new(),
         };
         // An impaired member returns the leadership even if it has space.
-        successors.retain(|node| !env.impaired.contains(node));
+        successors.retain(|node| env.peers.prefers(*node));
         let has_space = |node| {
-            env.reachable.contains(&node)
-                && !env.full.contains(&node)
+            env.peers.can_reach(node)
+                && !env.peers.full().contains(&node)
                 && !successors.contains(&node)
         };
         let Some(next) = group.successor(has_space) else { return false };
@@ -158,12 +158,12 @@ pub(super) fn note_replaced_chunks(env: &mut Env<'_>, message: &RaftMessage) {
 pub(super) fn is_out_of_space(env: &Env<'_>, shard: ShardId) -> bool {
     let lacks_majority =
         || env.groups.get(shard.group()).is_some_and(|group| lacks_majority_with_space(env, group));
-    env.store.is_full() || !env.full.is_empty() && lacks_majority()
+    env.store.is_full() || !env.peers.full().is_empty() && lacks_majority()
 }
 
 fn lacks_majority_with_space(env: &Env<'_>, group: &Group) -> bool {
     let voters = &group.membership().voters;
-    2 * voters.iter().filter(|voter| env.full.contains(&voter.node)).count() >= voters.len()
+    2 * voters.iter().filter(|voter| env.peers.full().contains(&voter.node)).count() >= voters.len()
 }
 
 /// What a full follower may borrow for a message. It keeps the room for its flushes, unless the shard cannot do
@@ -176,7 +176,7 @@ fn loan_for(env: &Env<'_>, message: &RaftMessage, bytes: u64) -> Option<Loan> {
         return Some(Loan::ForDeletes);
     }
     let voters = &group.membership().voters;
-    let full = voters.iter().filter(|it| **it == group.me() || env.full.contains(&it.node));
+    let full = voters.iter().filter(|it| **it == group.me() || env.peers.full().contains(&it.node));
     // If these entries are committed already, the shard has done without this replica.
     let is_current = group.is_caught_up() && *commit <= group.log().last().index;
     let is_needed = 2 * full.count() >= voters.len() && is_current;

@@ -54,7 +54,8 @@ impl Strong {
             };
             let is_waiting = self.shards.get(shard).is_some_and(ShardReplica::awaits_snapshot);
             if group.is_leader() {
-                let successor = env.checks.successor(group, env.reachable).map(|it| it.node);
+                let successor =
+                    env.checks.successor(group, env.peers.reachable()).map(|it| it.node);
                 let pause = env.settings.span(Setting::ElectionTimeoutMs);
                 if self.shards.damage.may_hand_over(shard, group.term(), env.now.mono, pause) {
                     transfer_leadership(env, shard, |node| Some(node) == successor);

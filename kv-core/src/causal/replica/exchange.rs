@@ -21,6 +21,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::Stamp;
+use crate::peers::Size;
 use crate::storage::{Batch, Waits};
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -93,7 +94,7 @@ impl Replica {
         waits: &mut Waits,
     ) {
         let Some(actor) = env.layout.causal.actor(from) else { return };
-        let is_link_full = env.crowded.contains(&from) || env.slow.contains(&from);
+        let is_link_full = !env.peers.keeps_up(from, Size::Large);
         if self.sent_pages.is_under_way(env.now.mono, (from, correlation), is_link_full) {
             return;
         }
@@ -212,7 +213,7 @@ impl Replica {
         };
         if state.serving != actor.span
             && has_all_partitions
-            && !self.copies.sources().any(|it| env.reachable.contains(it) || follows_loss())
+            && !self.copies.sources().any(|it| env.peers.reachable().contains(it) || follows_loss())
         {
             state.serving = actor.span;
         }

@@ -66,7 +66,8 @@ impl Replica {
         let has_lost_data = |node: &NodeId| {
             let both = env.linked.get(node).zip(layout.members.get(node));
             both.is_some_and(|(peer, member)| peer.incarnation != member.incarnation)
-                || follows_loss && (layout.is_refilling(*node) || !env.reachable.contains(node))
+                || follows_loss
+                    && (layout.is_refilling(*node) || !env.peers.reachable().contains(node))
         };
 
         replicas().count() < 2 * replicas().filter(has_lost_data).count()

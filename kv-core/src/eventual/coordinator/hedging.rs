@@ -77,16 +77,15 @@ impl Hedging {
         }
         let time = |node: &NodeId| match *node == me {
             true => Some(Micros(0)),
-            false => self.answer_times.get(node).copied().filter(|_| env.reachable.contains(node)),
+            false => self
+                .answer_times
+                .get(node)
+                .copied()
+                .filter(|_| env.peers.reachable().contains(node)),
         };
         let mut nodes = quorum.nodes.clone();
         collections::sort_by_key(&mut nodes, |node| {
-            (
-                env.impaired.contains(node),
-                time(node).unwrap_or(Micros(u64::MAX)),
-                *node != me,
-                *node,
-            )
+            (!env.peers.prefers(*node), time(node).unwrap_or(Micros(u64::MAX)), *node != me, *node)
         });
         let needed = quorum.need.max(owner_reads) as usize;
         let wait_for = |position: usize| Some(Micros(2 * time(nodes.get(position)?)?.0 + MARGIN.0));

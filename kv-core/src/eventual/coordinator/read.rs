@@ -53,7 +53,8 @@ impl Steps<'_, '_> {
             true => Readers::all_except(me, env.layout.readers(plan.partition), env.now.mono),
             false => Readers::choose(env, me, plan),
         };
-        if let Err(error) = readers.check_reachable(env.reachable, plan.quorums.owner_reads) {
+        if let Err(error) = readers.check_reachable(env.peers.reachable(), plan.quorums.owner_reads)
+        {
             let error = plan.read_error(error);
             return self.finish(correlation, Err(error.into()));
         }
@@ -176,7 +177,7 @@ impl Steps<'_, '_> {
                 self.check_repair(correlation);
             }
             Phase::Answered => {
-                if !call.awaits_readers(self.env.reachable) {
+                if !call.awaits_readers(self.env.peers.reachable()) {
                     self.repair_late_answers(correlation);
                     self.forget(correlation);
                 }
@@ -255,7 +256,7 @@ impl Steps<'_, '_> {
         let values = values_of(merged, self.env.time.earliest);
         let receipt = Box::new(read.receipt.clone());
         let context = Context::of(&call.plan.key, seen);
-        if !call.awaits_readers(self.env.reachable) {
+        if !call.awaits_readers(self.env.peers.reachable()) {
             self.repair_late_answers(correlation);
         }
         self.finish(correlation, Ok(EventualReply::Read { values, context, receipt }));

@@ -54,12 +54,13 @@ impl Readers {
         if plan.sloppy && plan.prepares_write() {
             // Otherwise, a key that has no value yet could not be written: the nodes that stand in for its
             // owners cannot confirm that.
-            let is_up = |node: &&NodeId| env.reachable.contains(node);
+            let is_up = |node: &&NodeId| env.peers.reachable().contains(node);
             need = need.min(nodes.iter().filter(is_up).count() as u64).max(1);
         }
         let stand_ins = plan.stand_ins(env);
         if plan.may_cut_read_short() {
-            let reachable = nodes.iter().filter(|node| env.reachable.contains(node)).count();
+            let reachable =
+                nodes.iter().filter(|node| env.peers.reachable().contains(node)).count();
             need = need.min(quorums.write.max(reachable as u64));
         }
         let others = env.layout.other_readers(partition).map(|nodes| {

@@ -34,13 +34,14 @@ impl StandIns {
     /// Chooses the next members on the ring that can be reached.
     pub(super) fn choose(env: &Env<'_>, partition: PartitionId) -> Self {
         let owners = env.layout.writers(partition);
-        let is_free = |node: &NodeId| env.reachable.contains(node) && !owners.contains(node);
+        let is_free =
+            |node: &NodeId| env.peers.reachable().contains(node) && !owners.contains(node);
         let all = env.layout.ring.preference_list(partition, u64::MAX);
         let mut free = all
             .into_iter()
             .filter(is_free)
             .flat_map(|node| core::iter::repeat_n(node, owners_per_stand_in()));
-        let down = owners.iter().filter(|owner| !env.reachable.contains(owner));
+        let down = owners.iter().filter(|owner| !env.peers.reachable().contains(owner));
         let stand_in = |owner: &NodeId| Some((*owner, free.next()?));
         Self(down.map_while(stand_in).collect())
     }

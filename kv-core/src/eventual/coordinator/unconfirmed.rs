@@ -49,7 +49,7 @@ impl Unconfirmed {
         for &owner in write.unconfirmed() {
             // Copies, because a key may be part of a much larger buffer.
             let keys: Vec<Bytes> = write.keys().map(|key| Bytes::copy_from_slice(key)).collect();
-            if !env.reachable.contains(&owner) {
+            if !env.peers.can_reach(owner) {
                 hints.remember(env, owner, partition, &keys);
                 continue;
             }

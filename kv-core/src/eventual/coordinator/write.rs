@@ -7,7 +7,6 @@
 //! A node that is no owner forwards the write, and so does one whose disk refuses it.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -25,7 +24,8 @@ use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::version::Context;
-use crate::requests::{LARGE_WRITE, Origin};
+use crate::peers::Size;
+use crate::requests::{Origin, rules};
 use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
@@ -42,7 +42,7 @@ impl Steps<'_, '_> {
             Err(cause) => {
                 deliver(self.env, call.origin, Some(partition), call.after, Err(cause.into()))
             }
-            Ok(Some(to)) if LARGE_WRITE < call.bytes && self.env.crowded.contains(&to) => {
+            Ok(Some(to)) if !rules::may_forward(self.env.peers, to, call.bytes) => {
                 self.refuse(call.origin, RequestError::Busy)
             }
             Ok(Some(to)) => {
@@ -283,19 +283,18 @@ fn other_reachable_owner(
     except: &[NodeId],
 ) -> Option<NodeId> {
     let owners = env.layout.owners(partition);
-    let is_available =
-        |owner: &&NodeId| **owner != me && !except.contains(owner) && env.reachable.contains(owner);
-    let rank = |owner: &&NodeId| (env.layout.is_newcomer(**owner), env.impaired.contains(owner));
+    let is_available = |owner: &&NodeId| {
+        **owner != me && !except.contains(owner) && env.peers.reachable().contains(owner)
+    };
+    let rank = |owner: &&NodeId| (env.layout.is_newcomer(**owner), !env.peers.prefers(**owner));
     owners.iter().filter(is_available).min_by_key(rank).copied()
 }
 
 /// Whether a new write must wait, because this node or another owner is behind with the earlier ones.
 fn must_wait(env: &Env<'_>, plan: &Plan, bytes: u64) -> bool {
-    let has_owner = |nodes: &BTreeSet<NodeId>| {
-        let holds = |owner: &NodeId| nodes.contains(owner) && outrun(env, plan) != Some(*owner);
-        !nodes.is_empty() && env.layout.writers(plan.partition).iter().any(holds)
-    };
-    env.store.is_behind() || has_owner(env.slow) || LARGE_WRITE < bytes && has_owner(env.crowded)
+    rules::must_wait(env.store, env.peers, Size::of(bytes), |node| {
+        env.layout.writers(plan.partition).contains(&node) && outrun(env, plan) != Some(node)
+    })
 }
 
 /// How far the log must be durable before a write at this position leaves the node.

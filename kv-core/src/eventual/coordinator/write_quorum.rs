@@ -141,7 +141,7 @@ fn is_met(quorum: &Quorum, confirmed: &[NodeId]) -> bool {
 pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum>, RequestError> {
     let quorums = quorums(env, plan, pinned_sizes(plan, env.settings));
     for quorum in &quorums {
-        let reachable = quorum.count(|node| env.reachable.contains(node));
+        let reachable = quorum.count(|node| env.peers.reachable().contains(node));
         if reachable < quorum.need {
             let (replicas, needed) = (quorum.nodes.len() as u32, quorum.need as u32);
             let cause = Unavailable::WriteQuorum { reachable: reachable as u32, replicas, needed };
@@ -154,10 +154,12 @@ pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum
 /// The straggler, if it is an owner that gets a hint instead of a copy. The others must be enough for the quorums,
 /// and for a second copy.
 pub(super) fn outrun(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
-    let owner = env.straggler.filter(|it| env.layout.writers(plan.partition).contains(it))?;
-    let is_other = |node: &NodeId| *node != owner && env.reachable.contains(node);
-    let suffice = |quorum: &Quorum| quorum.need.max(2) <= quorum.count(is_other);
-    quorums(env, plan, plan.quorums).iter().all(suffice).then_some(owner)
+    env.peers.skipped(|owner| {
+        let is_other = |node: &NodeId| *node != owner && env.peers.reachable().contains(node);
+        let suffice = |quorum: &Quorum| quorum.need.max(2) <= quorum.count(is_other);
+        env.layout.writers(plan.partition).contains(&owner)
+            && quorums(env, plan, plan.quorums).iter().all(suffice)
+    })
 }
 
 fn pinned_sizes(plan: &Plan, settings: &Settings) -> QuorumSizes {

@@ -129,7 +129,7 @@ impl Comparisons {
 
     /// Compares with the reachable member after the last one, in the order of ids.
     pub(super) fn compare_next(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let others = || env.reachable.iter().copied().filter(|node| *node != replica.id());
+        let others = || env.peers.reachable().iter().copied().filter(|node| *node != replica.id());
         let next = others().find(|node| *node > self.last_peer);
         if let Some(peer) = next.or_else(|| others().next()) {
             self.last_peer = peer;

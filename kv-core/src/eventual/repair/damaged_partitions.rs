@@ -117,7 +117,7 @@ impl Recoveries {
         // While the partition moves, these are its old and its new owners.
         let mut others = env.layout.writers(partition);
         others.retain(|node| *node != replica.id());
-        let are_reachable = others.iter().all(|node| env.reachable.contains(node));
+        let are_reachable = others.iter().all(|node| env.peers.reachable().contains(node));
         let has_copies = env.layout.readers(partition).iter().any(|node| *node != replica.id());
         if !has_copies || !are_reachable {
             return;

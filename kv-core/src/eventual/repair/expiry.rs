@@ -45,7 +45,7 @@ pub(super) fn delete_expired(
     for (partition, tree) in trees {
         let mut owners = env.layout.owners(partition);
         let needed = write_quorum.min(owners.len() as u64);
-        owners.retain(|owner| env.reachable.contains(owner));
+        owners.retain(|owner| env.peers.reachable().contains(owner));
         if owners.first() == Some(&replica.id()) && owners.len() as u64 >= needed {
             let keys = tree.expired(until).take(env.settings.limit(STEP_KEYS) - expired.len());
             expired.extend(keys.map(|key| (partition, key.clone())));

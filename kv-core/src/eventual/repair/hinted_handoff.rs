@@ -132,12 +132,12 @@ impl Hints {
 
     /// Remembers a write for the owners that cannot be reached now.
     pub(crate) fn remember_missed(&mut self, env: &Env<'_>, partition: PartitionId, key: &Bytes) {
-        let all_are_reachable = env.reachable.len() == env.layout.members.len();
+        let all_are_reachable = env.peers.reachable().len() == env.layout.members.len();
         if all_are_reachable {
             return;
         }
         for owner in env.layout.writers(partition) {
-            if !env.reachable.contains(&owner) {
+            if !env.peers.can_reach(owner) {
                 self.remember(env, owner, partition, core::slice::from_ref(key));
             }
         }
@@ -208,7 +208,8 @@ impl Hints {
     /// Begins to deliver writes that an owner has missed, if there are any.
     fn deliver_missed(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let mut missed = self.missed.iter().filter(|(_, keys)| !keys.is_empty());
-        let Some((&owner, keys)) = missed.find(|(owner, _)| env.reachable.contains(owner)) else {
+        let Some((&owner, keys)) = missed.find(|(owner, _)| env.peers.reachable().contains(owner))
+        else {
             return;
         };
         let Some((partition, _)) = keys.first().cloned() else { return };
@@ -245,7 +246,7 @@ impl Hints {
         let _ = poll_keys(env, objects.keys(), &mut Waits::default());
         let all = env.layout.owners(partition);
         let owners: Vec<NodeId> =
-            all.iter().copied().filter(|owner| env.reachable.contains(owner)).collect();
+            all.iter().copied().filter(|owner| env.peers.reachable().contains(owner)).collect();
         let removes = owners.len() == all.len();
         if !owners.is_empty() && !objects.is_empty() {
             let objects = objects.into_iter().map(|(key, object)| (key, object.outline()));

@@ -116,7 +116,7 @@ impl Feed {
         let mut watch = Watch { origin, request, deadline, is_forwarded };
         if !is_forwarded {
             self.state = State::Watched;
-        } else if env.reachable.contains(&member) && matches!(origin, Origin::Client(_)) {
+        } else if env.peers.can_reach(member) && matches!(origin, Origin::Client(_)) {
             let epoch = env.layout.epoch;
             let request = Box::new(EventualRequest::Watch(watch.request.clone()));
             let message = EventualMessage::Forward { correlation, epoch, request, timeout: wait };

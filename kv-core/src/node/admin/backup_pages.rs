@@ -46,7 +46,7 @@ impl Exports {
                 Poll::Ready(Err(error)) => env.out.refuse(id, error),
                 Poll::Pending => {}
             }
-        } else if env.gossip.reachable().contains(&member) {
+        } else if env.peers.reachable().contains(&member) {
             *last_id += 1;
             self.waiting.insert(
                 *last_id,
@@ -87,7 +87,7 @@ impl Exports {
 
     /// Ends the pins that nobody reads, and the waits for members that will not answer.
     pub(super) fn review(&mut self, env: &mut Env<'_>) {
-        let (now, reachable) = (env.now.mono, env.gossip.reachable());
+        let (now, reachable) = (env.now.mono, env.peers.reachable());
         env.pins.expire(now, env.store);
         self.fail(|it| it.deadline <= now || !reachable.contains(&it.member), env.out);
     }

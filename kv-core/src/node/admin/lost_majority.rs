@@ -122,10 +122,8 @@ impl Surveys {
         };
         let is_needed = |node: NodeId| match survey.purpose {
             Purpose::Finish => true,
-            Purpose::Remove(_, removed) if removed == node => {
-                env.gossip.reachable().contains(&node)
-            }
-            _ => env.gossip.is_trusted(node),
+            Purpose::Remove(_, removed) if removed == node => env.peers.reachable().contains(&node),
+            _ => env.peers.gossip().is_trusted(node),
         };
         let silent = layout.members.iter().filter(|(node, member)| {
             let replica = Replica { node: **node, incarnation: member.incarnation };

@@ -44,7 +44,7 @@ impl Operations {
             self.finish(env, id, Err(refusal));
             return;
         }
-        let is_available = |node: &NodeId| *node != self.me && env.reachable.contains(node);
+        let is_available = |node: &NodeId| *node != self.me && env.peers.reachable().contains(node);
         // A replica that was removed is never told of the next leader, and a leader that is removed steps down.
         // In these cases, every other attempt goes to another replica.
         let stays = |node| env.layout.holders(operation.shard).any(|holder| holder == node);
@@ -56,8 +56,8 @@ impl Operations {
         if !holders.iter().all(|node| env.layout.is_newcomer(*node)) {
             holders.retain(|node| !env.layout.is_newcomer(*node));
         }
-        if operation.tries == 0 && !holders.iter().all(|node| env.impaired.contains(node)) {
-            holders.retain(|node| !env.impaired.contains(node));
+        if operation.tries == 0 {
+            env.peers.keep_preferred(&mut holders);
         }
         let first = holders.iter().position(|it| self.ask_first.get(&operation.shard) == Some(it));
         let turn = first.unwrap_or(0) + operation.tries as usize % holders.len().max(1);

@@ -14,8 +14,9 @@ use crate::model::message::raft::EntryId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::status::Agreement;
+use crate::peers::Size;
 use crate::raft::Group;
-use crate::requests::Origin;
+use crate::requests::{Origin, rules};
 use crate::strong::command::{Change, first_portion};
 use crate::strong::placement::lost_majority::is_outdated;
 use crate::strong::prefetch::has_backlog;
@@ -308,11 +309,14 @@ fn follows_closely(env: &Env<'_>, shard: ShardId) -> bool {
 /// accepted the write, that might time out with an unknown outcome.
 fn must_wait(env: &Env<'_>, shard: ShardId) -> bool {
     let holders = || env.layout.holders(shard);
-    let is_ready = |node: &NodeId| env.reachable.contains(node) && !env.slow.contains(node);
-    let needs_slow = !env.slow.is_empty()
-        && holders().any(|node| env.slow.contains(&node))
-        && 2 * holders().filter(is_ready).count() <= holders().count();
-    (env.store.is_behind() || needs_slow) && !env.stalled
+    // Raft limits the bytes on a link itself, so every write counts as small.
+    let is_ready =
+        |node: &NodeId| env.peers.can_reach(*node) && env.peers.keeps_up(*node, Size::Small);
+    let needs = |node| {
+        holders().any(|it| it == node)
+            && 2 * holders().filter(is_ready).count() <= holders().count()
+    };
+    rules::must_wait(env.store, env.peers, Size::Small, needs) && !env.stalled
 }
 
 /// Whether a read waits for the replica on this node instead of going to another one. A node admits as many large reads

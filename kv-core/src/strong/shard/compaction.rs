@@ -44,12 +44,13 @@ impl Compaction {
         }
         let in_tables = Index(env.store.flushed_position(state.stream()).unwrap_or_default());
         // A full replica may never have room for the deleted values. A snapshot without them is its way out.
-        let unneeded = group.unneeded(env.now.mono, in_tables.min(group.applied()), env.full);
+        let unneeded =
+            group.unneeded(env.now.mono, in_tables.min(group.applied()), env.peers.full());
         let empties = self.empty_log_at.take_if(|at| *at <= unneeded).is_some();
         // A full replica may wait for the log to be emptied, so that must not depend on later writes.
         if self.empty_log_at.is_some_and(|at| in_tables < at)
             && group.is_leader()
-            && !env.full.is_empty()
+            && !env.peers.full().is_empty()
             && !env.store.is_full()
             && self.flush_requested_at.replace(in_tables) != Some(in_tables)
         {

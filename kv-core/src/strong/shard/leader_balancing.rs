@@ -37,9 +37,9 @@ impl Leadership {
         let Some(group) = env.groups.get(shard.group()) else { return };
         let successor = group.successor(|node| {
             preferred == Some(node)
-                && env.reachable.contains(&node)
-                && !env.full.contains(&node)
-                && !env.impaired.contains(&node)
+                && env.peers.can_reach(node)
+                && !env.peers.full().contains(&node)
+                && env.peers.prefers(node)
         });
         if let Some(successor) = successor.filter(|successor| group.could_take_over(*successor))
             && let Some(group) = env.groups.touch(shard.group())

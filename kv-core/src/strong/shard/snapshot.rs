@@ -96,7 +96,8 @@ impl Transfer {
             return false;
         }
         let Some(group) = env.groups.touch(shard.group()) else { return false };
-        let is_paused = self.pause_for_full_replicas(env.now.mono, group, env.full, env.store);
+        let is_paused =
+            self.pause_for_full_replicas(env.now.mono, group, env.peers.full(), env.store);
         // While the group is ahead, because its latest entries wait to be applied, the request stays.
         let may_answer = is_paused || group.applied() == applied;
         let begins = may_answer && group.take_snapshot_request() && !is_paused;

@@ -114,7 +114,7 @@ fn retention(env: &Env<'_>, shard: ShardId) -> Retention {
     let mut age = env.settings.span(Setting::HistoryMs);
     if is_out_of_space(env, shard) {
         age = Micros(0);
-    } else if env.layout.holders(shard).any(|node| env.full.contains(&node)) {
+    } else if env.layout.holders(shard).any(|node| env.peers.full().contains(&node)) {
         age = age.min(AGE_IF_FULL);
     }
     Retention {

@@ -165,7 +165,7 @@ impl Performance {
         self.standing.update(now, (heard > 1).then_some(2 * better > compared));
     }
 
-    pub(super) fn is_impaired(&self) -> bool {
+    pub(crate) fn is_impaired(&self) -> bool {
         self.standing.is_impaired && !is_injected(Bug::SlowLeaderStays)
     }
 
