@@ -25,6 +25,7 @@ mod net;
 mod options;
 mod quorum;
 mod repair;
+mod request_rules;
 mod requests;
 mod scan;
 mod slow_reads;

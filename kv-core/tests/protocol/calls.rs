@@ -1,10 +1,12 @@
 //! Requests of clients and operators, what their answers say, and the messages that they cause.
 
 use bytes::Bytes;
+use kv_core::model::causality::CausalContext;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::raft::RaftMessage;
 use kv_core::model::message::{Envelope, Message};
 use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::causal::{Access, CausalRequest};
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, QuorumOptions};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::settings::Setting;
@@ -28,6 +30,11 @@ pub(crate) fn get(key: &str) -> Request {
 pub(crate) fn delete(key: &str) -> Request {
     let (key, basis) = (key.to_owned().into(), Basis::ReadFirst);
     Request::Eventual(EventualRequest::Delete { key, basis, options: QuorumOptions::default() })
+}
+
+pub(crate) fn causal(key: &str, access: Access, context: CausalContext) -> Request {
+    let request = CausalRequest::Key { key: key.to_owned().into(), access, context };
+    Request::Causal { request, timeout: None }
 }
 
 pub(crate) fn with(mut request: Request, set: impl FnOnce(&mut QuorumOptions)) -> Request {

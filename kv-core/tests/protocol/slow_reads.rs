@@ -25,8 +25,7 @@ const CAUSAL: Keyspace =
 const ALL: [Keyspace; 3] = [EVENTUAL, STRONG, CAUSAL];
 
 fn causal(key: &str, access: Access) -> Request {
-    let (key, context) = (strong::bytes(key), CausalContext::default());
-    Request::Causal { request: CausalRequest::Key { key, access, context }, timeout: None }
+    calls::causal(key, access, CausalContext::default())
 }
 
 /// Three nodes with slow disks. The keys k0 to k19 are in tables and in no cache, and each has a block of its own.
