@@ -6,3 +6,24 @@ pub mod hash;
 pub mod injected_bugs;
 pub mod rng;
 pub mod text;
+
+/// Asserts, in builds with debug assertions, what holds whatever peers, clients and damaged disks supply.
+///
+/// It is silent while a bug is injected or a constant is altered, so that the harm can reach a client.
+macro_rules! invariant {
+    ($condition:expr, $sentence:literal $(,)?) => {
+        if cfg!(debug_assertions) {
+            let holds: bool = $condition;
+            if !holds {
+                $crate::util::report_broken($sentence);
+            }
+        }
+    };
+}
+pub(crate) use invariant;
+
+#[cold]
+#[track_caller]
+pub(crate) fn report_broken(invariant: &str) {
+    assert!(injected_bugs::is_any_injected(), "broken invariant: {invariant}");
+}

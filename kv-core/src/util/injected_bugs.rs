@@ -547,6 +547,18 @@ pub(crate) const fn is_injected(_: Bug) -> bool {
     false
 }
 
+/// Whether any bug is injected, or any constant altered.
+#[cfg(feature = "bugs")]
+pub(crate) fn is_any_injected() -> bool {
+    IS_SUPPORTED && INJECTED.get() != Bugs::default()
+}
+
+/// Whether any bug is injected, or any constant altered. In this build, none ever is.
+#[cfg(not(feature = "bugs"))]
+pub(crate) const fn is_any_injected() -> bool {
+    false
+}
+
 /// The value of a constant: the usual one, unless it is altered.
 #[cfg(feature = "bugs")]
 pub(crate) fn altered(constant: Constant, usual: u64) -> u64 {
