@@ -241,7 +241,10 @@ impl Cluster {
     }
 
     /// Proposes a change: the leader appends it to the log, any other member sends it to the leader.
-    /// Fails, and changes nothing, if the known layout rules the change out or no leader can be reached.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::check`]. Nothing is proposed then.
     pub fn propose(
         &mut self,
         command: ClusterCommand,
@@ -257,6 +260,10 @@ impl Cluster {
     }
 
     /// Checks whether a change can be proposed now. Returns the leader, and the epoch to propose it under.
+    ///
+    /// # Errors
+    ///
+    /// If this node is not a member, the known layout rules the change out, or no leader can be reached.
     pub fn check(&self, command: &ClusterCommand) -> Result<(NodeId, Epoch), RequestError> {
         let layout = self.layout.as_ref().ok_or(Unavailable::NotMember)?;
         change::changes(layout, command)?;

@@ -142,11 +142,19 @@ pub fn encode_onto<T: Record>(record: &T, bytes: &mut Vec<u8>) {
 }
 
 /// Decodes a record that takes up all of the bytes.
+///
+/// # Errors
+///
+/// If the tag is that of another record, or the bytes are too few, too many or malformed.
 pub fn decode<T: Record + DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode_borrowed(bytes)
 }
 
 /// Like [`decode`], for a record that may borrow from the bytes.
+///
+/// # Errors
+///
+/// As for [`decode`].
 pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
         None => Err(DecodeError::Short),

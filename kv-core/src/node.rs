@@ -132,8 +132,12 @@ pub struct Node {
 }
 
 impl Node {
-    /// Opens a node on its disk, and formats an empty one. After an error the node cannot serve
-    /// anything; the message says what to do.
+    /// Opens a node on its disk, and formats an empty one.
+    ///
+    /// # Errors
+    ///
+    /// If `boot` is invalid, the disk fails, or the folder is damaged, outdated, partly restored, or of another node or
+    /// an unsupported version. The message says what to do.
     pub fn open(boot: Boot, now: Now, disk: &mut dyn Disk) -> Result<Self, OpenError> {
         opening::open(&boot, now, disk)
     }

@@ -318,6 +318,10 @@ impl Group {
     /// Appends a command to the log of the leader. The command is committed when [`Self::next_committed`]
     /// returns an entry with this id. If it returns a different entry with the same index, the command is
     /// lost.
+    ///
+    /// # Errors
+    ///
+    /// If this replica is not the leader, or is stuck or busy, or the command is too large. Nothing is appended then.
     pub fn propose(&mut self, now: Mono, command: Bytes) -> Result<EntryId, ProposeError> {
         let Role::Leader(leader) = &mut self.role else {
             return Err(ProposeError::NotLeader(self.core.leader));
@@ -348,6 +352,11 @@ impl Group {
 
     /// Starts to change the membership to these voters and learners, on the leader. [`RaftEvent::Changed`]
     /// reports the end of the change.
+    ///
+    /// # Errors
+    ///
+    /// If this replica is not the leader, has committed nothing in its term, or is busy with a change or transfer; or
+    /// if there is no voter, or a voter is also a learner.
     pub fn change(
         &mut self,
         now: Mono,
@@ -361,6 +370,10 @@ impl Group {
     }
 
     /// Starts to transfer leadership to another voter, on the leader.
+    ///
+    /// # Errors
+    ///
+    /// If this replica is not the leader, `to` is not a voter, or a change or another transfer is in progress.
     pub fn transfer(&mut self, now: Mono, to: Replica) -> Result<(), TransferError> {
         let Role::Leader(leader) = &mut self.role else {
             return Err(TransferError::NotLeader(self.core.leader));

@@ -222,6 +222,10 @@ impl Strong {
     }
 
     /// Opens the shards that are in the store. Returns their Raft groups, as `start` has made them.
+    ///
+    /// # Errors
+    ///
+    /// If the records that are needed to open a shard cannot be read or decoded.
     pub fn open(
         &mut self,
         me: Replica,
@@ -313,6 +317,10 @@ impl Strong {
     }
 
     /// Whether the store contains a key of any shard.
+    ///
+    /// # Errors
+    ///
+    /// If the data of a shard cannot be read.
     pub fn has_keys(&self, store: &Store, disk: &dyn Disk) -> Result<bool, Unreadable> {
         for shard in self.shards() {
             let data = store_key::kind(shard, store_key::DATA);

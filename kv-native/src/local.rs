@@ -29,7 +29,11 @@ pub fn cluster_list(addresses: &[String]) -> String {
     addresses.iter().enumerate().map(entry).collect::<Vec<_>>().join(",")
 }
 
-/// Repeats an attempt until it succeeds, with growing pauses. After the timeout, returns its last error.
+/// Repeats an attempt until it succeeds, with growing pauses.
+///
+/// # Errors
+///
+/// That of the last attempt, after the timeout.
 pub fn retry<T, E>(timeout: Duration, mut attempt: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let (deadline, mut pause) = (Instant::now() + timeout, Duration::from_millis(2));
     loop {

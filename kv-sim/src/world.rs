@@ -58,6 +58,10 @@ impl World {
     pub const EPOCH: Wall = clock::EPOCH;
 
     /// Creates a cluster whose nodes all start with empty disks and do not know each other yet.
+    ///
+    /// # Errors
+    ///
+    /// If [`SimConfig::check`] refuses the configuration.
     pub fn new(config: SimConfig) -> Result<Self, ActionRefused> {
         let founders = config.nodes;
         let mut world = Self::switched_off(config, founders)?;
@@ -111,6 +115,10 @@ impl World {
 
     /// Carries out an action, after all events that are due at the current time. The action becomes part of
     /// the run.
+    ///
+    /// # Errors
+    ///
+    /// If [`Self::check_action`] refuses the action. The events that were due have still run.
     pub fn act(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.run_until(self.now(), u64::MAX);
         self.check_action(&action)?;
@@ -119,9 +127,12 @@ impl World {
         Ok(())
     }
 
-    /// Replays a run. Compare the hash of the world with that of the run to see whether it took the same
-    /// course; with another build of the core, it may take a different one. Fails if an action is not
-    /// possible at its time.
+    /// Replays a run. Compare the hash of the world with that of the run to see whether it took the same course; with
+    /// another build of the core, it may take a different one.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::new`] and [`Self::go_on_replaying`].
     pub fn replay(run: &Run) -> Result<Self, ActionRefused> {
         let mut world = Self::new(run.config.clone())?;
         world.go_on_replaying(run, u64::MAX)?;
@@ -130,6 +141,10 @@ impl World {
 
     /// Replays at most `steps_max` more events of the run with which this world began. Returns whether the run has
     /// ended.
+    ///
+    /// # Errors
+    ///
+    /// If an action is out of order or not possible at its time, or the run declares too few events.
     pub fn go_on_replaying(&mut self, run: &Run, steps_max: u64) -> Result<bool, ActionRefused> {
         let last = self.steps().saturating_add(steps_max).min(run.steps);
         let play =

@@ -9,6 +9,10 @@ use crate::{Played, Simulation, from_js, mistake, real_time_ms, to_js};
 #[wasm_bindgen]
 impl Simulation {
     /// Opens the challenge of a solution, and makes its moves.
+    ///
+    /// # Errors
+    ///
+    /// If an argument is malformed, the challenge has a mistake, or a move is refused.
     pub fn challenge(solution: Ts<Solution>, core: Ts<Core>) -> Result<Self, JsValue> {
         let Solution { source, student, moves, .. } = from_js(solution)?;
         let mut game = Game::for_student(&source, &student, from_js(core)?).map_err(mistake)?;
@@ -17,16 +21,28 @@ impl Simulation {
     }
 
     /// Makes a move, and checks it.
+    ///
+    /// # Errors
+    ///
+    /// If this is not a challenge, or the move is refused. Nothing changes then.
     pub fn make(&mut self, command: &str) -> Result<(), JsValue> {
         self.game()?.make(command).map_err(mistake)
     }
 
     /// Takes back this many moves.
+    ///
+    /// # Errors
+    ///
+    /// If this is not a challenge.
     pub fn undo(&mut self, moves: usize) -> Result<(), JsError> {
         self.game().map(|game| game.undo(moves))
     }
 
     /// Attacks the settings for about this much real time.
+    ///
+    /// # Errors
+    ///
+    /// If this is not a challenge, or one of its commands fails.
     pub fn attack(&mut self, budget_ms: f64) -> Result<(), JsValue> {
         let stop_at = real_time_ms() + budget_ms;
         while self.game()?.attack().map_err(mistake)? && real_time_ms() < stop_at {}
@@ -34,6 +50,10 @@ impl Simulation {
     }
 
     /// How the game stands.
+    ///
+    /// # Errors
+    ///
+    /// If this is not a challenge.
     pub fn board(&mut self) -> Result<Ts<Board>, JsError> {
         to_js(&self.game()?.board())
     }
@@ -47,12 +67,20 @@ impl Simulation {
 }
 
 /// Grades a solution against the text of a challenge.
+///
+/// # Errors
+///
+/// If the text has a mistake, or `solution` is malformed.
 #[wasm_bindgen]
 pub fn grade(source: &str, solution: Ts<Solution>) -> Result<Ts<Grade>, JsValue> {
     Ok(to_js(&challenge::grade(source, &from_js(solution)?).map_err(mistake)?)?)
 }
 
 /// Checks the text of a challenge. Returns a sentence on what was shown.
+///
+/// # Errors
+///
+/// If the text has a mistake, doing nothing wins, or its solution does not pass the checks.
 #[wasm_bindgen]
 pub fn verify(source: &str) -> Result<String, JsValue> {
     challenge::verify(source).map_err(mistake)

@@ -37,33 +37,57 @@ enum Played {
 #[wasm_bindgen]
 impl Simulation {
     /// Opens a script at the beginning of a step, counted from 0.
+    ///
+    /// # Errors
+    ///
+    /// If the script has a mistake, or no such step.
     #[wasm_bindgen(constructor)]
     pub fn new(source: &str, step: usize) -> Result<Self, JsValue> {
         Tape::new(source, step).map(Played::Script).map(Self).map_err(mistake)
     }
 
     /// Opens a recording, which [`Self::work`] then plays to its end.
+    ///
+    /// # Errors
+    ///
+    /// If the recording is damaged, or its script has a mistake.
     pub fn load(recording: Ts<Recording>) -> Result<Self, JsValue> {
         let recording = from_js(recording).map_err(|_| JsError::new("the recording is damaged"))?;
         Tape::load(recording).map(Played::Script).map(Self).map_err(mistake)
     }
 
     /// Goes to the beginning of a step, and forgets what the reader has done.
+    ///
+    /// # Errors
+    ///
+    /// If there is no such step, or the script fails on the way to it.
     pub fn open(&mut self, step: usize) -> Result<(), JsValue> {
         self.tape(|tape| tape.open(step)).map_err(mistake)
     }
 
     /// Carries out a command of the reader.
+    ///
+    /// # Errors
+    ///
+    /// If the command is invalid or not possible now. Nothing changes then.
     pub fn act(&mut self, command: &str) -> Result<(), JsError> {
         self.tape(|tape| tape.act(command)).map_err(refusal)
     }
 
     /// Holds a slider at a value from the beginning of the step. [`Self::work`] then plays to the outcome.
+    ///
+    /// # Errors
+    ///
+    /// If the slider is unknown, or cannot have this value. Nothing changes then.
     pub fn pin(&mut self, slider: &str, value: f64) -> Result<(), JsError> {
         self.tape(|tape| tape.pin(slider, value as u64)).map_err(refusal)
     }
 
     /// Gives the run a twin in which a slider has this value. Without a slider, ends the twin.
+    ///
+    /// # Errors
+    ///
+    /// If the slider is unknown, or cannot have this value. Nothing changes then.
     pub fn set_twin(&mut self, slider: Option<String>, value: f64) -> Result<(), JsError> {
         let twin = slider.map(|slider| (slider, value as u64));
         self.tape(|tape| tape.set_twin(twin)).map_err(refusal)
@@ -80,6 +104,10 @@ impl Simulation {
     }
 
     /// Plays towards what was requested, for at most this much real time. Returns whether there is more to do.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn work(&mut self, budget_ms: f64) -> Result<bool, JsValue> {
         let stop_at = real_time_ms() + budget_ms;
         while self.tape(Tape::work).map_err(mistake)? {
@@ -91,11 +119,19 @@ impl Simulation {
     }
 
     /// Plays the script from its beginning, with the sliders that the reader holds.
+    ///
+    /// # Errors
+    ///
+    /// If a pinned slider or the twin is refused.
     pub fn play_script(&mut self) -> Result<(), JsError> {
         self.tape(Tape::play_script).map_err(refusal)
     }
 
     /// Plays at most this many frames, for at most this much real time, and not beyond the next mark.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn play(&mut self, frames: u32, budget_ms: f64) -> Result<(), JsValue> {
         let (stop_at, marks) = (real_time_ms() + budget_ms, self.tape(|tape| tape.marks()));
         for _ in 0..frames {
@@ -113,40 +149,68 @@ impl Simulation {
     }
 
     /// What the reader sees.
+    ///
+    /// # Errors
+    ///
+    /// If the argument or the result cannot be converted.
     pub fn scene(&mut self, traffic: Ts<Traffic>) -> Result<Ts<Scene>, JsError> {
         let traffic = from_js(traffic)?;
         to_js(&self.tape(|tape| tape.scene(traffic)))
     }
 
     /// The timeline and the sliders.
+    ///
+    /// # Errors
+    ///
+    /// If the result cannot be converted for JavaScript.
     pub fn overview(&mut self) -> Result<Ts<Overview>, JsError> {
         to_js(&self.tape(|tape| tape.overview()))
     }
 
     /// One mechanism in detail.
+    ///
+    /// # Errors
+    ///
+    /// If the argument or the result cannot be converted.
     pub fn diagram(&mut self, focus: Ts<Focus>) -> Result<Ts<Diagram>, JsError> {
         let focus = from_js(focus)?;
         to_js(&self.tape(|tape| tape.diagram(&focus)))
     }
 
     /// The same of the twin, if that is shown.
+    ///
+    /// # Errors
+    ///
+    /// If the argument or the result cannot be converted.
     pub fn twin_diagram(&mut self, focus: Ts<Focus>) -> Result<Option<Ts<Diagram>>, JsError> {
         let focus = from_js(focus)?;
         self.tape(|tape| tape.twin_diagram(&focus)).as_ref().map(to_js).transpose()
     }
 
     /// What the checkers and an operator would say.
+    ///
+    /// # Errors
+    ///
+    /// If the result cannot be converted for JavaScript.
     pub fn details(&mut self) -> Result<Ts<Details>, JsError> {
         to_js(&self.tape(Tape::details))
     }
 
     /// A close look at a server, a cable or a message; `undefined` if it does not exist in this frame.
+    ///
+    /// # Errors
+    ///
+    /// If the argument or the result cannot be converted.
     pub fn inspect(&mut self, inspected: Ts<Inspected>) -> Result<Option<Ts<Inspection>>, JsError> {
         let inspected = from_js(inspected)?;
         self.tape(|tape| tape.inspect(inspected)).as_ref().map(to_js).transpose()
     }
 
     /// Plays until the message after this one is about to arrive, but not beyond a frame. Returns its number.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn next_message(
         &mut self,
         current: Option<f64>,
@@ -157,16 +221,28 @@ impl Simulation {
     }
 
     /// What has been played on this branch.
+    ///
+    /// # Errors
+    ///
+    /// If the result cannot be converted for JavaScript.
     pub fn recording(&mut self) -> Result<Ts<Recording>, JsError> {
         to_js(&self.tape(|tape| tape.recording()))
     }
 
     /// The same as the text of a lesson, if the run is free.
+    ///
+    /// # Errors
+    ///
+    /// If the recording of the run cannot be played again.
     pub fn draft(&mut self) -> Result<String, JsValue> {
         self.tape(|tape| tape.draft()).map_err(mistake)
     }
 
-    /// The run up to the current frame as the text of a share link, which `kv replay` understands. Fails if the run is too long.
+    /// The run up to the current frame as the text of a share link, which `kv replay` understands.
+    ///
+    /// # Errors
+    ///
+    /// If the run is too long.
     pub fn link(&mut self) -> Result<String, JsError> {
         share_link::share(&self.tape(|tape| tape.world().run())).map_err(refusal)
     }
@@ -191,6 +267,10 @@ pub struct Origin {
 }
 
 /// Reads a share link without replaying it.
+///
+/// # Errors
+///
+/// If the link is invalid, or this build cannot read it.
 #[wasm_bindgen]
 pub fn read_link(text: &str) -> Result<Ts<Origin>, JsError> {
     let link = share_link::decode(text)?;
@@ -198,12 +278,20 @@ pub fn read_link(text: &str) -> Result<Ts<Origin>, JsError> {
 }
 
 /// Writes the run in a share link as a lesson.
+///
+/// # Errors
+///
+/// If the link cannot be read, or its run has a key or value that the page cannot show.
 #[wasm_bindgen]
 pub fn draft_lesson(link: &str) -> Result<String, JsError> {
     lesson::draft(&share_link::decode(link)?.run).map_err(refusal)
 }
 
 /// The script of the Lab. The seed has up to 16 hexadecimal digits; if it is empty, it is chosen at random.
+///
+/// # Errors
+///
+/// If the seed is invalid, or the browser supplies no random number.
 #[wasm_bindgen]
 pub fn lab_script(nodes: u16, seed: &str) -> Result<String, JsError> {
     let seed = match seed {

@@ -64,6 +64,10 @@ pub struct Search {
 #[wasm_bindgen]
 impl Search {
     /// Creates a search that has not tried anything yet.
+    ///
+    /// # Errors
+    ///
+    /// If `attack` is malformed, or names an unknown setting.
     #[wasm_bindgen(constructor)]
     pub fn new(attack: Ts<Attack>) -> Result<Self, JsError> {
         let plan = plan(&from_js(attack)?).map_err(refusal)?;
@@ -71,6 +75,10 @@ impl Search {
     }
 
     /// Attacks the cluster of a seed.
+    ///
+    /// # Errors
+    ///
+    /// If the number of nodes or the settings of the search are invalid.
     pub fn attack(&mut self, seed: u32) -> Result<Ts<Attempt>, JsError> {
         let report = trial::of_seed(u64::from(seed), &self.plan).map_err(refusal)?;
         self.shrinking = Shrinking::new(report).map(Shrinking::keeping_settings);
@@ -78,6 +86,10 @@ impl Search {
     }
 
     /// Tries one smaller version of the failing run.
+    ///
+    /// # Errors
+    ///
+    /// If the result cannot be converted for JavaScript.
     pub fn shrink(&mut self) -> Result<Ts<Attempt>, JsError> {
         if let Some(shrinking) = &mut self.shrinking {
             shrinking.step();

@@ -1,6 +1,8 @@
 //! Code that several tests share: it runs nodes as processes, sends HTTP requests, reads event streams, puts
 //! load on `eventual` and `strong`, and derives batches for stores.
 
+#![allow(clippy::missing_errors_doc, reason = "only tests call these functions")]
+
 pub mod batches;
 mod cluster;
 pub mod etcd;

@@ -61,6 +61,10 @@ pub enum LoadError {
 
 impl Loader {
     /// Prepares a folder that is empty, or in which an earlier restore has not ended. `entropy` must be random.
+    ///
+    /// # Errors
+    ///
+    /// If a node has used the folder, the store cannot be opened, or the disk fails or is full.
     pub fn begin(
         options: StoreOptions,
         now: Wall,
@@ -84,6 +88,10 @@ impl Loader {
     }
 
     /// Loads the next page.
+    ///
+    /// # Errors
+    ///
+    /// If the page is invalid, or the disk fails or is full. No node can start on the folder until a restore succeeds.
     pub fn load(&mut self, page: &[u8], disk: &mut dyn JobDisk) -> Result<(), LoadError> {
         let (page, mut batch) = (reader::decode(page)?, Batch::default());
         let items = self.reader.items(page.clone())?;
@@ -113,6 +121,10 @@ impl Loader {
     }
 
     /// Completes the folder and makes it durable. Returns the cluster that the backup was made of.
+    ///
+    /// # Errors
+    ///
+    /// If the backup has ended early, or the disk fails or is full.
     pub fn finish(mut self, disk: &mut dyn JobDisk) -> Result<Description, LoadError> {
         let (description, mut batch) = (self.reader.finish()?, Batch::default());
         // A delete leaves no tombstone only if the owners know that they have seen the write.

@@ -58,6 +58,10 @@ pub struct Malformed(pub &'static str);
 
 impl Reader {
     /// Checks the next page, and returns what it contains.
+    ///
+    /// # Errors
+    ///
+    /// If the page cannot be decoded, is out of order, or has invalid contents.
     pub fn read<'a>(&mut self, page: &'a [u8]) -> Result<Vec<Item<'a>>, Malformed> {
         self.items(decode(page)?)
     }
@@ -74,7 +78,11 @@ impl Reader {
         self.part
     }
 
-    /// Checks that the last part has begun, and returns the cluster.
+    /// Returns the cluster that the backup was made of.
+    ///
+    /// # Errors
+    ///
+    /// If the last part has not begun.
     pub fn finish(self) -> Result<Description, Malformed> {
         self.description
             .filter(|_| self.part == Some(Part::Eventual))

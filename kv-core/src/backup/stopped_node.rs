@@ -99,6 +99,10 @@ enum Step {
 
 impl StoppedNode {
     /// Reads a folder through once, to find out what it contains.
+    ///
+    /// # Errors
+    ///
+    /// If too little can be read, the node was never in a cluster, or this release does not support its version.
     pub fn open(options: StoreOptions, now: Wall, disk: &dyn Disk) -> Result<Self, Unusable> {
         // No job runs, so the memtable must take all that the Raft logs add.
         let options = StoreOptions { memtable_bytes: 1 << 56, ..options };
@@ -161,6 +165,10 @@ impl StoppedNode {
     }
 
     /// The next encoded [`Page`]; `None` if the backup is complete.
+    ///
+    /// # Errors
+    ///
+    /// If a record cannot be read or decoded. Later pages would leave a gap.
     pub fn next_page(&mut self, disk: &dyn Disk) -> Result<Option<Bytes>, Unusable> {
         let (part, start, end) = match self.steps.pop_front() {
             None => return Ok(None),

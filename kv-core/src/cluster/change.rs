@@ -60,7 +60,11 @@ pub fn found(
     }
 }
 
-/// Whether a command changes a layout at all. An error says why the command is refused.
+/// Whether a command changes a layout at all.
+///
+/// # Errors
+///
+/// If the command is invalid, conflicts with the layout, or must wait for a move to end.
 pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, RequestError> {
     match command {
         ClusterCommand::AddMember { name, incarnation, address, placement, release } => {
@@ -118,6 +122,10 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
 
 /// Returns the layout after a command, or `None` if the command changes nothing. If the epoch stays the
 /// same, nothing has changed that others must know.
+///
+/// # Errors
+///
+/// If [`changes`] refuses the command.
 pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>, RequestError> {
     if !changes(before, command)? {
         return Ok(None);

@@ -240,6 +240,10 @@ impl Cluster {
     }
 
     /// Checks the claim of a node to the place of a member. `found` has answered at the address that it states.
+    ///
+    /// # Errors
+    ///
+    /// If it claims the place of a member, but is not the node that was `found`. The failed claim is remembered.
     pub fn check_claim(
         &mut self,
         now: Mono,

@@ -21,6 +21,10 @@ pub struct Share {
 
 /// The layout that a command would lead to, once everything has moved, and the share of each member. A move
 /// in progress counts as complete.
+///
+/// # Errors
+///
+/// If [`change::changes`] refuses the command.
 pub fn preview(
     layout: &Layout,
     command: &ClusterCommand,

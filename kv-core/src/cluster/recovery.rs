@@ -22,6 +22,10 @@ const LEAP: u64 = 1_000_000;
 /// The layout with which a survivor goes on without the majority of the metadata group. It has only the members to
 /// keep. `me` may have a new incarnation. The `chosen` shards go on with its replicas, whatever the others have.
 /// `entropy` tells two recoveries from the same layout apart.
+///
+/// # Errors
+///
+/// If `me` is not a member, or the members to keep cannot form a cluster.
 pub fn without_majority(
     before: &Layout,
     me: Replica,

@@ -134,6 +134,10 @@ pub enum Coverage {
 }
 
 /// Checks the sizes of a key and of the values that a request writes.
+///
+/// # Errors
+///
+/// If the key is empty or too long, or `bytes` exceeds [`Setting::ValueBytesMax`].
 pub fn check_sizes(key: &[u8], bytes: u64, settings: &Settings) -> Result<(), RequestError> {
     if !KEY_BYTES.contains(&key.len()) {
         return Err(

@@ -404,7 +404,11 @@ impl Setting {
         TABLE.iter().find(|spec| spec.name == name).map(|spec| spec.setting)
     }
 
-    /// Checks that the setting accepts a value. The error says which values it accepts.
+    /// Checks that the setting accepts a value.
+    ///
+    /// # Errors
+    ///
+    /// [`SettingError::OutOfRange`], which says which values it accepts.
     pub fn check(self, value: u64) -> Result<(), SettingError> {
         let is_valid = match self.spec().kind {
             Kind::Number { min, max } => (min..=max).contains(&value),
@@ -477,8 +481,11 @@ impl Settings {
         self.get(setting) != 0
     }
 
-    /// Returns these values with some of them changed, if the whole set is then valid. The error says
-    /// what is wrong; there is no partial change.
+    /// Returns these values with some of them changed.
+    ///
+    /// # Errors
+    ///
+    /// If a value is out of range, or the resulting values do not fit together.
     pub fn with(&self, changes: &[(Setting, u64)]) -> Result<Self, SettingError> {
         let mut changed = self.clone();
         for &(setting, value) in changes {

@@ -444,6 +444,10 @@ impl Node {
 impl Node {
     /// Whether a peer may have a link. If it [claims the place](super::claims_place) of a member, the shell first dials
     /// the address that it states, and passes the node that it has `found` there.
+    ///
+    /// # Errors
+    ///
+    /// If it claims the place of a member, but is not the node that was `found`. The failed claim is remembered.
     pub fn check_claim(
         &mut self,
         now: Mono,

@@ -74,6 +74,10 @@ impl Node {
 
     /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
     /// members, and that it has caught up.
+    ///
+    /// # Errors
+    ///
+    /// The first reason that was found why it is not ready.
     pub fn readiness(&self) -> Result<(), NotReady> {
         readiness::check(self)
     }

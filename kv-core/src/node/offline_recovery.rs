@@ -72,6 +72,10 @@ pub enum RecoveryError {
 
 impl Survivor {
     /// Reads a data folder, as far as its log is intact.
+    ///
+    /// # Errors
+    ///
+    /// If the folder is not that of a member, has an unsupported version, or a record that is needed cannot be read.
     pub fn read(
         options: StoreOptions,
         release: &Release,
@@ -156,6 +160,10 @@ impl Survivor {
     }
 
     /// The layout that [`Self::recover`] would write.
+    ///
+    /// # Errors
+    ///
+    /// If the members to keep cannot form a cluster.
     pub fn plan(&self, keep: &BTreeSet<NodeId>, entropy: u64) -> Result<Layout, RecoveryError> {
         let incarnation = if self.is_outdated { Incarnation(entropy) } else { self.me.incarnation };
         let layout = recovery::without_majority(
@@ -170,6 +178,10 @@ impl Survivor {
 
     /// Makes the node the only voter of the metadata group, and removes all other members except those to keep.
     /// `entropy` must be random.
+    ///
+    /// # Errors
+    ///
+    /// If [`Self::plan`] fails, which changes nothing, or if the disk does. The recovery must then be repeated.
     pub fn recover(
         mut self,
         keep: &BTreeSet<NodeId>,

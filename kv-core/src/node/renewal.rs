@@ -33,11 +33,15 @@ use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{self, Batch, Store, StoreOptions};
 use crate::util::injected_bugs::{Bug, is_injected};
 
-/// Renews the folder of a stopped node. After an error or a crash, call it again. `has_diverged` is from
-/// [`Halt::Outdated`](super::Halt::Outdated), and `entropy` must be random.
+/// Renews the folder of a stopped node. `has_diverged` is from [`Halt::Outdated`](super::Halt::Outdated), and `entropy`
+/// must be random.
 ///
 /// The shell must have made a copy of the folder: this cuts a damaged log, and empties a folder on which no node could
 /// start.
+///
+/// # Errors
+///
+/// If the disk fails, or this release cannot use the folder. After an error or a crash, call it again.
 pub fn renew(
     options: StoreOptions,
     has_diverged: bool,

@@ -110,6 +110,10 @@ impl Checks {
     }
 
     /// Stops the replicas that were stopped before the node was opened.
+    ///
+    /// # Errors
+    ///
+    /// If the records of stopped replicas cannot be read or decoded.
     pub fn open(
         &mut self,
         now: Mono,

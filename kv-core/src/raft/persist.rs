@@ -122,6 +122,10 @@ impl Opened {
     }
 
     /// Reads a replica from the store. Returns `None` if the store does not contain the group.
+    ///
+    /// # Errors
+    ///
+    /// If a record of the group cannot be read or decoded, or the records contradict each other.
     pub fn read(
         group: GroupId,
         me: Replica,
@@ -202,6 +206,10 @@ impl Opened {
     }
 
     /// The ids of all groups in the store.
+    ///
+    /// # Errors
+    ///
+    /// If the keys of the groups cannot be read, or one is malformed.
     pub fn list(store: &Store, disk: &dyn Disk) -> Result<Vec<GroupId>, OpenError> {
         let mut groups = Vec::new();
         // The bare prefix can be the separator of the block before, whose damage must not keep a node from starting.
@@ -267,6 +275,10 @@ impl Group {
     }
 
     /// Reads a chunk of a received snapshot from the owner's store.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Store::get`].
     pub fn received_chunk(
         &self,
         number: u32,

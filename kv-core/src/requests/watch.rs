@@ -46,10 +46,18 @@ pub trait Watcher {
     /// Whether it must also be polled when the layout changes.
     const FOLLOWS_LAYOUT: bool = false;
 
-    /// What to do next. An error before the first event refuses the watch, and a later one ends it.
+    /// What to do next.
+    ///
+    /// # Errors
+    ///
+    /// Why the watch cannot go on. An error before the first event refuses the watch, and a later one ends it.
     fn poll(&mut self, env: &Env<'_>) -> Result<Step<Self::Event>, End>;
 
     /// Takes one answer. Call this only after [`Step::Wait`].
+    ///
+    /// # Errors
+    ///
+    /// If the answer is a failure that the watch cannot get past, or does not fit its request. The watch then ends.
     fn on_answer(&mut self, env: &Env<'_>, slot: Slot, answer: Answer) -> Result<(), End>;
 }
 

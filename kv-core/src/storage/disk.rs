@@ -21,19 +21,31 @@ pub trait Disk {
     /// Creates a file of `bytes` zeros and reserves the space for them on the device, so that
     /// writing within them never fails for lack of it.
     ///
-    /// Fails with [`DiskError::Exists`] if the file exists, with [`DiskError::Full`] if there is no space,
-    /// and with [`DiskError::Exhausted`] if no file can be opened now. The last two leave no file behind.
+    /// # Errors
+    ///
+    /// [`DiskError::Exists`] if the file exists, [`DiskError::Full`] if there is no space, and [`DiskError::Exhausted`]
+    /// if no file can be opened now. The last two leave no file behind.
     fn create(&mut self, file: FileId, bytes: u64) -> Result<(), DiskError>;
 
-    /// Appends bytes to a file. If this fails, some of them may have been appended.
+    /// Appends bytes to a file.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or the disk fails or is full. Some of the bytes may have been appended.
     fn append(&mut self, file: FileId, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// Replaces bytes at an offset, and extends the file if needed. If this fails, some of them may have
-    /// been replaced.
+    /// Replaces bytes at an offset, and extends the file if needed.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or the disk fails or is full. Some of the bytes may have been replaced.
     fn write_at(&mut self, file: FileId, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
-    /// Reads exactly `length` bytes at an offset. If there are fewer, fails with
-    /// [`DiskError::OutOfBounds`].
+    /// Reads exactly `length` bytes at an offset.
+    ///
+    /// # Errors
+    ///
+    /// [`DiskError::OutOfBounds`] if there are fewer. Also if the file does not exist, or the disk fails.
     fn read_at(&self, file: FileId, offset: u64, length: u64) -> Result<Vec<u8>, DiskError>;
 
     /// Whether [`Self::read_at`] would return these bytes without waiting for the device. If not, the node can ask the
@@ -45,21 +57,41 @@ pub trait Disk {
     fn check_device(&self);
 
     /// The length of a file in bytes.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or the disk fails.
     fn len(&self, file: FileId) -> Result<u64, DiskError>;
 
     /// Truncates a file to `length` bytes.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist or is shorter than that, or the disk fails.
     fn truncate(&mut self, file: FileId, length: u64) -> Result<(), DiskError>;
 
     /// Removes a file. A crash may bring it back.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or the disk fails.
     fn remove(&mut self, file: FileId) -> Result<(), DiskError>;
 
     /// Lists all files in ascending order.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails.
     fn list(&self) -> Result<Vec<FileId>, DiskError>;
 }
 
 /// The disk of a job: the same files, with a sync that waits for the device.
 pub trait JobDisk: Disk {
-    /// Makes a file durable: that it exists, and all that was written to it. After an error, the content
-    /// of the file is unknown, and a second attempt would prove nothing even if it succeeded.
+    /// Makes a file durable: that it exists, and all that was written to it.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or the disk fails. The content of the file is then unknown, and a second attempt
+    /// would prove nothing even if it succeeded.
     fn sync(&mut self, file: FileId) -> Result<(), DiskError>;
 }

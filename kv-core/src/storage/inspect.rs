@@ -85,7 +85,11 @@ pub struct SegmentView {
     pub batches: u64,
 }
 
-/// Inspects a store. Fails if the disk does, or if no valid root can be read.
+/// Inspects a store.
+///
+/// # Errors
+///
+/// If the disk fails, or no valid root can be read.
 pub fn inspect(disk: &dyn Disk) -> Result<Inspection, OpenError> {
     let slots = root::read(disk)?;
     let installed = slots.root.is_some();

@@ -88,8 +88,12 @@ pub enum JobResult {
 }
 
 impl Job {
-    /// Runs the job. After any error but [`DiskError::Full`] and [`DiskError::Exhausted`], the disk can no
-    /// longer be trusted.
+    /// Runs the job.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails. After any error but [`DiskError::Full`] and [`DiskError::Exhausted`], it can no longer be
+    /// trusted.
     pub fn run(&self, disk: &mut dyn JobDisk) -> Result<JobResult, DiskError> {
         match self {
             Self::Flush { memtable, table, form, snapshots } => {

@@ -80,6 +80,10 @@ impl Pins {
     }
 
     /// Reads a page. Also returns the log position that it depends on.
+    ///
+    /// # Errors
+    ///
+    /// If the pin is gone, its data cannot be read, or the page exceeds the reply limit.
     pub fn read(
         &mut self,
         now: Mono,

@@ -70,6 +70,10 @@ pub(super) fn verify_table(disk: &dyn Disk, table: &TableMeta) -> Result<JobResu
 
 /// Verifies every record of a segment up to `length`, for
 /// [`Job::VerifySegment`](super::Job::VerifySegment).
+///
+/// # Errors
+///
+/// If the segment is missing, or the disk fails. Damage is part of the result.
 pub fn verify_segment(
     disk: &dyn Disk,
     segment: FileId,

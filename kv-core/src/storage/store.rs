@@ -103,14 +103,18 @@ pub struct Snapshot(u64);
 const SMALL_SEGMENT: u64 = 16;
 
 impl Store {
-    /// Opens the store on a disk. An empty disk is an empty store. A torn end of the log is cut off and
-    /// reported. After any error but [`OpenError::Disk`], the disk is unchanged. Orphan files are removed,
-    /// but if the two slots of the root differ, only after they have been made equal.
+    /// Opens the store on a disk. An empty disk is an empty store. A torn end of the log is cut off and reported.
+    /// Orphan files are removed, but if the two slots of the root differ, only after they have been made equal.
     ///
     /// If the process that wrote the log was killed, the data that was read back may never have been
     /// synced. Nothing in the log therefore counts as durable until the first [`Self::synced`], and the
     /// first sync must cover all existing log files. Request it immediately, not with the first write:
     /// until then the root cannot be written, and writes may be refused because too many merges are due.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails, the root or the durable log is damaged, or a file has an unknown format. After any error but
+    /// [`OpenError::Disk`], the disk is unchanged.
     pub fn open(options: StoreOptions, disk: &mut dyn Disk) -> Result<(Self, Recovery), OpenError> {
         let slots = root::read(&*disk)?;
         let is_new = slots.root.is_none();
@@ -154,9 +158,13 @@ impl Store {
         Ok((store, recovered.recovery))
     }
 
-    /// Appends the batch to the log as one record, then applies it. Returns the position up to which the
-    /// log must be durable before the batch is. After an error, memory and log are unchanged, but after
-    /// [`StoreError::Failed`] the disk may contain part of the record. An empty batch does nothing.
+    /// Appends the batch to the log as one record, then applies it. Returns the position up to which the log must be
+    /// durable before the batch is. An empty batch does nothing.
+    ///
+    /// # Errors
+    ///
+    /// If jobs are behind, or the disk fails or is full. Memory and log are then unchanged, but after
+    /// [`StoreError::Failed`] the disk may contain part of the record.
     pub fn apply(&mut self, batch: &Batch, disk: &mut dyn Disk) -> Result<LogPosition, StoreError> {
         if batch.is_empty() {
             return Ok(self.log.end);
@@ -167,9 +175,13 @@ impl Store {
         Ok(at)
     }
 
-    /// Like [`Self::apply`], for batches that the node cannot do without. They are not refused because
-    /// space is short or jobs are behind. On a full disk, they may use the reserve. They are refused only
-    /// if so many memtables are waiting that memory could run out ([`MEMTABLES_HARD_LIMIT`]).
+    /// Like [`Self::apply`], for batches that the node cannot do without. They are not refused because space is short
+    /// or jobs are behind. On a full disk, they may use the reserve.
+    ///
+    /// # Errors
+    ///
+    /// If so many memtables are waiting that memory could run out ([`MEMTABLES_HARD_LIMIT`]), or the log cannot be
+    /// written even with the reserve.
     pub fn apply_always(
         &mut self,
         batch: &Batch,
@@ -198,8 +210,12 @@ impl Store {
         Ok(at)
     }
 
-    /// Makes sure that [`Self::apply_always`] can log this many bytes, or fails like [`Self::apply`]. Call
-    /// it before promising something that must then be written.
+    /// Makes sure that [`Self::apply_always`] can log this many bytes. Call it before promising something that must
+    /// then be written.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::apply`].
     pub fn ensure_space(&mut self, bytes: u64, disk: &mut dyn Disk) -> Result<(), StoreError> {
         self.admit(disk)?;
         let bytes = disk_reserve::with_headers(bytes);
@@ -211,11 +227,15 @@ impl Store {
         self.note_append(appended).map(drop)
     }
 
-    /// Applies a batch without logging it. `stream` identifies another durable log from which the batch can
-    /// be rebuilt, and `position` is how far the state now covers that log. After a crash, the store
-    /// contains exactly the batches of the stream up to [`Self::flushed_position`]. The changes may be
-    /// shown immediately, because the other log guarantees them. Its entries must be applied, so this is
-    /// refused only if [`MEMTABLES_HARD_LIMIT`] memtables are waiting.
+    /// Applies a batch without logging it. `stream` identifies another durable log from which the batch can be rebuilt,
+    /// and `position` is how far the state now covers that log. After a crash, the store contains exactly the batches
+    /// of the stream up to [`Self::flushed_position`]. The changes may be shown immediately, because the other log
+    /// guarantees them.
+    ///
+    /// # Errors
+    ///
+    /// Only if [`MEMTABLES_HARD_LIMIT`] memtables are waiting, because the other log's entries must be applied. Nothing
+    /// has changed then.
     pub fn apply_unlogged(
         &mut self,
         batch: &Batch,
@@ -230,9 +250,13 @@ impl Store {
     }
 
     /// Applies a first or further part of an unlogged batch, which reads see at once. [`Self::apply_unlogged`] must
-    /// bring the last part before the store changes otherwise. Only the first part can be refused.
+    /// bring the last part before the store changes otherwise.
     ///
     /// `shared` are further puts, whose values the memtable keeps instead of copying them.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::apply_unlogged`]. Only the first part can be refused.
     pub fn apply_unlogged_part(
         &mut self,
         part: &Batch,
@@ -336,6 +360,10 @@ impl Store {
     /// If the whole log is durable but no record says so yet, appends a record that does. It needs a sync
     /// like any other record. Call this when the node is idle: afterwards, damage to
     /// the log cannot be mistaken for a torn end.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails or is full, or no file can be opened now.
     pub fn mark_durable(&mut self, disk: &mut dyn Disk) -> Result<Option<LogPosition>, StoreError> {
         if !self.log.needs_marker() {
             return Ok(None);

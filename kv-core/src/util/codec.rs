@@ -56,11 +56,19 @@ impl Flavor for AppendTo<'_> {
 }
 
 /// Decodes a value that takes up all of the bytes.
+///
+/// # Errors
+///
+/// If the bytes end early, are malformed, or go on after the value.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode_borrowed(bytes)
 }
 
 /// Like [`decode`], for a value that may borrow from the bytes.
+///
+/// # Errors
+///
+/// As for [`decode`].
 pub fn decode_borrowed<'a, T: Deserialize<'a>>(mut bytes: &'a [u8]) -> Result<T, DecodeError> {
     let value = take(&mut bytes)?;
     if bytes.is_empty() { Ok(value) } else { Err(DecodeError::Trailing(bytes.len() as u64)) }
@@ -86,11 +94,19 @@ pub fn encode_frame<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 /// Decodes a value encoded by [`encode_frame`].
+///
+/// # Errors
+///
+/// [`DecodeError::Version`] if the frame has another wire version. Otherwise, as for [`decode`].
 pub fn decode_frame<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     decode(after_version(bytes)?)
 }
 
 /// Decodes a frame to which [`encode_onto`] may have added further values. It may have up to `most` values in all.
+///
+/// # Errors
+///
+/// As for [`decode_frame`], and if there are too many values.
 pub fn decode_frame_of_many<T: DeserializeOwned>(
     bytes: &[u8],
     most: usize,

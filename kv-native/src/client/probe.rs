@@ -57,7 +57,11 @@ pub(crate) fn was_removed(address: &str) -> bool {
     get(address, MEMBERSHIP).is_err_and(|refusal| refusal.contains(&NotReady::Removed.to_string()))
 }
 
-/// The status of the node at `HOST:PORT`, or why there is none.
+/// The status of the node at `HOST:PORT`.
+///
+/// # Errors
+///
+/// If the node cannot be reached in time, or answers with anything but a status.
 pub fn status(address: &str) -> Result<NodeStatus, String> {
     serde_json::from_str(get(address, "/v1/status")?.body()).map_err(|error| error.to_string())
 }

@@ -12,6 +12,10 @@ pub struct Process(Child);
 
 impl Process {
     /// Starts a command.
+    ///
+    /// # Errors
+    ///
+    /// If the operating system cannot start the program.
     pub fn start(command: &mut Command) -> io::Result<Self> {
         command.spawn().map(Self)
     }
@@ -48,6 +52,10 @@ impl Drop for Process {
 }
 
 /// The ids of all processes whose command lines name this folder. Only Linux can tell.
+///
+/// # Errors
+///
+/// If `/proc` cannot be listed.
 pub fn processes_using(folder: &Path) -> io::Result<Vec<u32>> {
     let folder = folder.as_os_str().as_encoded_bytes();
     let uses_it = |id: &u32| {

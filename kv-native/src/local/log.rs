@@ -11,6 +11,10 @@ pub struct Log(pub PathBuf);
 
 impl Log {
     /// Makes a command append all that it prints.
+    ///
+    /// # Errors
+    ///
+    /// If the log file cannot be opened.
     pub fn capture<'a>(&self, command: &'a mut Command) -> io::Result<&'a mut Command> {
         let file = File::options().create(true).append(true).open(&self.0)?;
         Ok(command.stdout(file.try_clone()?).stderr(file))

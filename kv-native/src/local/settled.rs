@@ -8,6 +8,10 @@ use crate::client::probe;
 const VOTERS_MAX: u64 = 5;
 
 /// The status of the node at `HOST:PORT`, if it counts this many members and no data is moving.
+///
+/// # Errors
+///
+/// If the node gives no status, or has not settled. The text then shows what it knows of the cluster.
 pub fn settled(address: &str, members: usize) -> Result<NodeStatus, String> {
     let status = probe::status(address)?;
     match &status.cluster {

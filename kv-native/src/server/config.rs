@@ -207,6 +207,10 @@ pub struct Misuse(pub String);
 
 impl NodeConfig {
     /// Derives the configuration from the options; `variable` reads the environment for [`ALIASES`].
+    ///
+    /// # Errors
+    ///
+    /// If an option or variable is invalid, or contradicts another.
     pub fn of(args: &NodeArgs, variable: impl Fn(&str) -> Option<String>) -> Result<Self, Misuse> {
         let has_cluster_option = !args.cluster.is_empty();
         let args = &with_aliases(args, &variable)?;
@@ -421,7 +425,11 @@ pub fn default_name(port: u16) -> String {
 }
 
 impl Address {
-    /// Parses `HOST:PORT`. The error says how to write one.
+    /// Parses `HOST:PORT`.
+    ///
+    /// # Errors
+    ///
+    /// If the host or the port is missing or invalid. The text says how to write an address.
     pub fn parse(text: &str) -> Result<Self, String> {
         let wrong =
             || format!("{text:?} is not a valid address; write HOST:PORT, such as {LISTEN}");

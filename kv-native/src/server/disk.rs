@@ -49,6 +49,10 @@ impl FileDisk {
     /// The process that wrote the files may have been killed before a sync. So the log counts as not
     /// durable until it is synced. The roots are synced at once, because they decide which files are
     /// removed. They are written again first, in case their last sync has failed.
+    ///
+    /// # Errors
+    ///
+    /// If another process uses the folder, or it cannot be created, read or synced.
     pub fn open(path: &Path) -> Result<Self, FolderError> {
         let folder = Arc::new(Folder::open(path)?);
         for root in FileId::ROOTS {
@@ -67,8 +71,11 @@ impl FileDisk {
         Self { folder, syncs_in_steps: false, slow_reads: Arc::default() }
     }
 
-    /// Opens a data folder for reading. The folder must exist. Nothing in it is changed, and no node can
-    /// open it meanwhile.
+    /// Opens a data folder for reading. Nothing in it is changed, and no node can open it meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// If the folder is missing, unreadable or in use, or has no files of a node.
     pub fn open_to_read(path: &Path) -> Result<impl Disk + Send + use<>, FolderError> {
         Ok(Self::of(Arc::new(Folder::open_to_read(path)?)))
     }
@@ -202,9 +209,12 @@ impl LogSync {
         self.folder.prepare_next_segment(end.offset);
     }
 
-    /// Makes everything durable that was written to the log up to a position before this call. Returns up
-    /// to where the log is durable, which may be further. After an error it is unknown what is durable, so
-    /// every later call fails as well.
+    /// Makes everything durable that was written to the log up to a position before this call. Returns up to where the
+    /// log is durable, which may be further.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails. It is then unknown what is durable, so every later call fails as well.
     pub fn sync(&mut self, upto: LogPosition) -> Result<LogPosition, DiskError> {
         let files = self.folder.log(upto.segment);
         let Ok(newest) = self.folder.file(upto.segment) else {

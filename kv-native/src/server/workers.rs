@@ -27,6 +27,10 @@ pub struct Workers {
 
 impl Workers {
     /// Starts the threads. `report` passes results to the node, and returns whether it still runs.
+    ///
+    /// # Errors
+    ///
+    /// If the operating system cannot start a thread.
     pub fn start(
         disk: &FileDisk,
         report: impl Fn(Input) -> bool + Clone + Send + 'static,

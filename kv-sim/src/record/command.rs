@@ -6,14 +6,13 @@
 
 mod arrangement;
 mod bugs;
+mod lexer;
 mod operation;
 
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
-use core::iter::Peekable;
-use core::str::Chars;
 
 use kv_core::model::id::{FileId, GroupId};
 use kv_core::model::settings::Setting;
@@ -21,6 +20,7 @@ use kv_core::model::time::Micros;
 use kv_core::storage::disk::memory::BadSector;
 use kv_core::util::collections;
 use kv_core::util::rng::Ratio;
+pub use lexer::words;
 use operation::operation_of;
 pub use operation::{is_operation, quoted};
 
@@ -158,6 +158,10 @@ impl Action {
 
     /// Parses a line such as `put n1 "two words" 5 as=2`. Values that it leaves out are taken from the current
     /// state of `world`.
+    ///
+    /// # Errors
+    ///
+    /// If the line has no command, or [`words`] or [`Self::of_command`] refuses it.
     pub fn parse(world: &World, line: &str) -> Result<Self, ActionRefused> {
         let words = words(line)?;
         let mut arguments = Vec::new();
@@ -175,6 +179,10 @@ impl Action {
     }
 
     /// Parses a command. Values that it leaves out are taken from the current state of `world`.
+    ///
+    /// # Errors
+    ///
+    /// If the command is unknown, or its arguments do not fit it.
     pub fn of_command(
         world: &World,
         name: &str,
@@ -330,6 +338,10 @@ impl SimConfig {
     }
 
     /// Applies pairs to the configuration.
+    ///
+    /// # Errors
+    ///
+    /// If a name is unknown, or a value cannot be parsed.
     pub fn with_pairs(mut self, pairs: &Pairs<'_>) -> Result<Self, ActionRefused> {
         each(pairs, |name, value| {
             match name {
@@ -441,59 +453,16 @@ fn setting_pairs(changes: &[(Setting, u64)]) -> Vec<String> {
 }
 
 /// Looks up settings by their names and parses their values.
+///
+/// # Errors
+///
+/// If a setting is unknown, or a value is not a number. Ranges are not checked.
 pub fn settings_of(pairs: &Pairs<'_>) -> Result<Vec<(Setting, u64)>, ActionRefused> {
     let change = |(name, value): &(&str, &str)| match Setting::of_name(name) {
         Some(setting) => Ok((setting, number(value)?)),
         None => refuse(format!("there is no setting {name}")),
     };
     pairs.iter().map(change).collect()
-}
-
-/// Splits a line at its spaces, and each word at its first equals sign. Neither applies within quotes.
-pub fn words(line: &str) -> Result<Vec<(Option<String>, String)>, ActionRefused> {
-    let mut words = Vec::new();
-    let mut chars = line.chars().peekable();
-    loop {
-        while chars.next_if(|char| char.is_whitespace()).is_some() {}
-        if chars.peek().is_none() {
-            return Ok(words);
-        }
-        let (mut name, mut text) = (None, String::new());
-        while let Some(char) = chars.next_if(|char| !char.is_whitespace()) {
-            match char {
-                '"' => unquote(&mut chars, &mut text)?,
-                '=' if name.is_none() => name = Some(core::mem::take(&mut text)),
-                _ => text.push(char),
-            }
-        }
-        words.push((name, text));
-    }
-}
-
-/// Appends the characters up to the closing quote.
-fn unquote(chars: &mut Peekable<Chars<'_>>, text: &mut String) -> Result<(), ActionRefused> {
-    while let Some(char) = chars.next() {
-        text.push(match char {
-            '"' => return Ok(()),
-            '\\' => match chars.next() {
-                Some('n') => '\n',
-                Some('r') => '\r',
-                Some('t') => '\t',
-                Some('u') => {
-                    let digits: String =
-                        chars.by_ref().skip(1).take_while(|char| *char != '}').collect();
-                    let code = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                    code.ok_or_else(|| {
-                        ActionRefused(format!("\\u{{{digits}}} is not a character"))
-                    })?
-                }
-                Some(char) => char,
-                None => break,
-            },
-            char => char,
-        });
-    }
-    refuse("a quote is not closed")
 }
 
 /// The name of a node in scripts.
@@ -503,6 +472,10 @@ pub fn name(node: u16) -> String {
 }
 
 /// Parses the name of a node, and returns its index.
+///
+/// # Errors
+///
+/// Unless the name is `n` and a number from 1 to 65,535.
 pub fn node_of(name: &str) -> Result<u16, ActionRefused> {
     let number = name.strip_prefix('n').and_then(|digits| digits.parse::<u16>().ok());
     match number.and_then(|number| number.checked_sub(1)) {
@@ -538,11 +511,19 @@ fn groups(nodes: u16, sides: &[&str]) -> Result<Vec<u8>, ActionRefused> {
 }
 
 /// Parses a whole number.
+///
+/// # Errors
+///
+/// If the text is not a number that fits `T`.
 pub fn number<T: core::str::FromStr>(text: &str) -> Result<T, ActionRefused> {
     text.parse().or_else(|_| refuse(format!("{text} is not a number, or out of range")))
 }
 
 /// Parses a duration such as `20ms`.
+///
+/// # Errors
+///
+/// If the number or the unit is invalid.
 pub fn duration(text: &str) -> Result<Micros, ActionRefused> {
     text.parse().or_else(|error| refuse(format!("{text}: {error}")))
 }

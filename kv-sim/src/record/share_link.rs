@@ -39,7 +39,11 @@ pub fn encode(run: &Run) -> String {
     with_checksum(bytes)
 }
 
-/// Like [`encode`], but fails if the run has become too long for [`decode`].
+/// Like [`encode`], but checks that the link can be opened.
+///
+/// # Errors
+///
+/// If the run has become too long for [`decode`].
 pub fn share(run: &Run) -> Result<String, ActionRefused> {
     let text = encode(run);
     match decode(&text) {
@@ -59,6 +63,10 @@ fn with_checksum(mut bytes: Vec<u8>) -> String {
 
 /// Decodes a share link. The run has a valid configuration, at most [`ACTIONS_MAX`] actions in order, and a
 /// limited length. Whether its actions are possible only shows in a replay.
+///
+/// # Errors
+///
+/// If the link is too long or damaged, its run is invalid, or it is from a format or build that cannot be read.
 pub fn decode(text: &str) -> Result<Link, LinkError> {
     if text.len() > TEXT_MAX {
         return Err(LinkError::TooLong);

@@ -159,7 +159,12 @@ type Procedure = fn(&mut Cluster) -> Verdict;
 type Verdict<T = ()> = Result<T, String>;
 
 impl Drill {
-    /// Runs the drill. The same seed gives the same run. If it fails, `trace` gets the latest events of all nodes.
+    /// Runs the drill. The same seed gives the same run.
+    ///
+    /// # Errors
+    ///
+    /// If the cluster breaks the drill's promise, or its alarms are wrong. `trace` then gets the latest events of all
+    /// nodes, unless the cluster could not even be founded.
     pub fn run(&self, seed: u64, trace: impl FnMut(&TraceEntry)) -> Result<(), Violation> {
         let setup = Setup::of(seed);
         let broken = |at, why| {

@@ -82,6 +82,10 @@ const HISTORY_INTERVAL: Micros = Micros::from_millis(50);
 
 /// Attacks a cluster with the faults that follow from this seed, and checks it.
 ///
+/// # Errors
+///
+/// If the plan leads to an invalid configuration. Violations are part of the report.
+///
 /// # Panics
 ///
 /// If the trial has missed an operation, which would be a bug in the trial itself.
@@ -113,6 +117,10 @@ pub fn of_seed(seed: u64, plan: &Plan) -> Result<Report, ActionRefused> {
 
 /// Carries out a schedule and checks the cluster.
 ///
+/// # Errors
+///
+/// If the schedule's configuration is invalid. Violations are part of the report.
+///
 /// # Panics
 ///
 /// If the trial has missed an operation, which would be a bug in the trial itself.
@@ -124,6 +132,10 @@ pub fn of_schedule(
 }
 
 /// Like [`of_schedule`] with all requirements, but no wait ends early, whatever the seed is.
+///
+/// # Errors
+///
+/// As for [`of_schedule`].
 #[doc(hidden)]
 pub fn with_full_waits(schedule: &Schedule) -> Result<Report, ActionRefused> {
     let trial = Trial::begin(schedule.config.clone(), &Requirements::default())?;

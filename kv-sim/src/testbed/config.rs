@@ -42,7 +42,11 @@ impl SimConfig {
     /// The longest latency of a message, and the longest time that a sync may take.
     pub const DELAY_MAX: Micros = Micros::from_millis(60_000);
 
-    /// Checks that a run can begin in this state. The error says what to change.
+    /// Checks that a run can begin in this state.
+    ///
+    /// # Errors
+    ///
+    /// If a count or the sync delay is out of range, or the settings, the network or the workload are invalid.
     pub fn check(&self) -> Result<(), ActionRefused> {
         if !(1..=Self::NODES_MAX).contains(&self.nodes) {
             return refuse(format!(
@@ -188,7 +192,11 @@ impl NetworkConfig {
         LinkConfig { latency_min, latency_max, loss }
     }
 
-    /// Checks that these settings are possible. The error says what to change.
+    /// Checks that these settings are possible.
+    ///
+    /// # Errors
+    ///
+    /// If a latency, a ratio or [`Self::straggle`] is out of range.
     pub fn check(&self) -> Result<(), ActionRefused> {
         self.link().check()?;
         if !(1..=Self::STRAGGLE_MAX).contains(&self.straggle) {
@@ -205,7 +213,11 @@ impl NetworkConfig {
 }
 
 impl LinkConfig {
-    /// Checks that these settings are possible. The error says what to change.
+    /// Checks that these settings are possible.
+    ///
+    /// # Errors
+    ///
+    /// If the latencies are in the wrong order or too long, or the loss is not a valid ratio.
     pub fn check(&self) -> Result<(), ActionRefused> {
         if self.latency_min > self.latency_max {
             return refuse(
@@ -255,7 +267,11 @@ impl Workload {
     /// The largest number of keys.
     pub const KEYS_MAX: u32 = 1_000_000;
 
-    /// Checks that this workload is possible. The error says what to change.
+    /// Checks that this workload is possible.
+    ///
+    /// # Errors
+    ///
+    /// If the number of clients or keys, the rate or a ratio is out of range.
     pub fn check(&self) -> Result<(), ActionRefused> {
         if !(1..=Self::CLIENTS_MAX).contains(&self.clients) {
             return refuse(format!("a workload must have from 1 to {} clients", Self::CLIENTS_MAX));
@@ -287,6 +303,10 @@ impl fmt::Display for ActionRefused {
 impl core::error::Error for ActionRefused {}
 
 /// Fails with a reason.
+///
+/// # Errors
+///
+/// Always.
 pub fn refuse<T>(reason: impl Into<String>) -> Result<T, ActionRefused> {
     Err(ActionRefused(reason.into()))
 }

@@ -13,7 +13,11 @@ use crate::testbed::config::{ActionRefused, refuse};
 use crate::world::{World, refusals};
 
 impl World {
-    /// Checks whether an action is possible now. The error says why not.
+    /// Checks whether an action is possible now.
+    ///
+    /// # Errors
+    ///
+    /// If its values are invalid, or the state of the cluster rules it out.
     pub fn check_action(&self, action: &Action) -> Result<(), ActionRefused> {
         refusals::check(self, action)?;
         let Action::Arrange(arrangement) = action else { return Ok(()) };

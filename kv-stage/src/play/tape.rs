@@ -82,6 +82,10 @@ enum Goal {
 
 impl Tape {
     /// Opens a script at the beginning of a step, counted from 0.
+    ///
+    /// # Errors
+    ///
+    /// If the script has a mistake, or no such step.
     pub fn new(source: &str, step: usize) -> Result<Self, LessonError> {
         let player = Player::new(Lesson::parse(source)?)?;
         let mut tape = Self { source: source.into(), ..Self::of(&player) };
@@ -90,6 +94,10 @@ impl Tape {
     }
 
     /// Opens a recording. Call [`Self::work`] until it has been played to its end.
+    ///
+    /// # Errors
+    ///
+    /// If its script has a mistake or lacks the step, its commands are out of order, or a slider is refused.
     pub fn load(recording: Recording) -> Result<Self, LessonError> {
         let Recording { source, step, pins, twin, inputs, length } = recording;
         if !inputs.is_sorted_by_key(|input| input.frame)
@@ -104,6 +112,10 @@ impl Tape {
     }
 
     /// Goes to the beginning of a step, and forgets what the reader has done.
+    ///
+    /// # Errors
+    ///
+    /// If there is no such step, or the script fails on the way to it.
     pub fn open(&mut self, step: usize) -> Result<(), LessonError> {
         for known in self.beginnings.len()..=step {
             let mut next = self.beginnings[known - 1].clone();
@@ -128,6 +140,10 @@ impl Tape {
     }
 
     /// A free run as the text of a lesson, for a teacher to add the words.
+    ///
+    /// # Errors
+    ///
+    /// If the recording of the run cannot be played again.
     pub fn draft(&self) -> Result<String, LessonError> {
         draft::draft(self.recording())
     }
@@ -139,6 +155,10 @@ impl Tape {
     }
 
     /// Carries out a command of the reader. `go` presses the button.
+    ///
+    /// # Errors
+    ///
+    /// If the command is invalid or not possible now. Nothing changes then.
     pub fn act(&mut self, command: &str) -> Result<(), ActionRefused> {
         let mut player = self.player.clone();
         let input =
@@ -163,6 +183,10 @@ impl Tape {
     /// Holds a slider at a value from the beginning of the step, and goes to the outcome: see [`Self::work`].
     ///
     /// The reader's commands are given again. If there are none, the script plays.
+    ///
+    /// # Errors
+    ///
+    /// If the slider is unknown, or cannot have this value. Nothing changes then.
     pub fn pin(&mut self, slider: &str, value: u64) -> Result<(), ActionRefused> {
         let (beginning, mut pins) = (&self.beginnings[self.step], self.pins.clone());
         let is_as_written =
@@ -182,12 +206,20 @@ impl Tape {
     }
 
     /// Plays the script from its beginning: with the sliders that the reader holds, but without the reader's commands.
+    ///
+    /// # Errors
+    ///
+    /// If a pinned slider or the twin is refused.
     pub fn play_script(&mut self) -> Result<(), ActionRefused> {
         self.restart(self.pins.clone(), self.twin.clone(), Vec::new(), 0)?;
         self.act(GO)
     }
 
     /// Gives the run a twin from its beginning, or ends the twin. Call [`Self::work`] until it has caught up.
+    ///
+    /// # Errors
+    ///
+    /// If the slider is unknown, or cannot have this value. Nothing changes then.
     pub fn set_twin(&mut self, twin: Option<(String, u64)>) -> Result<(), ActionRefused> {
         let (frame, mut beginning) = (self.frame(), self.beginnings[self.step].clone());
         beginning.suppose(&self.pins, twin.as_ref())?;
@@ -224,6 +256,10 @@ impl Tape {
     }
 
     /// Plays one frame towards the frame or the outcome that was requested. Returns false if the tape is there.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn work(&mut self) -> Result<bool, LessonError> {
         let is_reached = match self.goal {
             None => true,
@@ -245,6 +281,10 @@ impl Tape {
     }
 
     /// Plays the next frame. Returns false if there is none, because the step waits for the reader.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn play(&mut self) -> Result<bool, LessonError> {
         self.goal = None;
         let is_moving = self.is_moving();
@@ -257,6 +297,10 @@ impl Tape {
     /// Plays until a message is about to arrive, but not beyond the frame `last`. Returns its number.
     ///
     /// Several messages may arrive in one frame, so the search begins after the message `current`.
+    ///
+    /// # Errors
+    ///
+    /// If a command or a claim of the script fails.
     pub fn next_message(
         &mut self,
         current: Option<u64>,

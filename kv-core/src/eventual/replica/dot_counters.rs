@@ -65,6 +65,10 @@ struct Reservation {
 impl Counters {
     /// Reads all counters of a node that is being opened. Returns `None` if one of them cannot be decoded:
     /// to count from the beginning would use dots again.
+    ///
+    /// # Errors
+    ///
+    /// If the part of the store with the counters cannot be read.
     pub fn read(
         store: &Store,
         disk: &dyn Disk,

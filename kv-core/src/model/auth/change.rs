@@ -64,7 +64,12 @@ impl Auth {
         }
     }
 
-    /// Returns the users and roles after a change. An error says why the change is refused.
+    /// Returns the users and roles after a change.
+    ///
+    /// # Errors
+    ///
+    /// If a name is invalid or unknown, a built-in role would change, the result is too large, or tokens would be
+    /// required without an administrator.
     pub fn after(&self, change: &AuthChange) -> Result<Self, RequestError> {
         let mut after = self.clone();
         match change {

@@ -25,23 +25,39 @@ impl<'a> Permissions<'a> {
         Self { caller, auth: auth.cloned(), now }
     }
 
-    /// Refuses a request that the caller has no right to make.
+    /// Checks that the caller may make a request.
+    ///
+    /// # Errors
+    ///
+    /// If the caller's token has ended, or none of its roles allows the request.
     pub fn check(&self, request: &Request) -> Result<(), RequestError> {
         self.check_rights(|rights| request.is_allowed_by(rights))
     }
 
-    /// Refuses callers who may not see the state of the cluster.
+    /// Checks that the caller may see the state of the cluster.
+    ///
+    /// # Errors
+    ///
+    /// If the caller's token has ended, or none of its roles allows this.
     pub fn check_view(&self) -> Result<(), RequestError> {
         self.check_rights(|rights| rights.views())
     }
 
-    /// Refuses callers who may not change settings, members, users and roles.
+    /// Checks that the caller may change settings, members, users and roles.
+    ///
+    /// # Errors
+    ///
+    /// If the caller's token has ended, or none of its roles allows this.
     pub fn check_administrator(&self) -> Result<(), RequestError> {
         self.check_rights(|rights| rights.administers())
     }
 
-    /// Refuses callers whose token is not that of an administrator, even while the cluster needs no tokens:
-    /// a token made now stays valid later.
+    /// Checks that the caller's token is that of an administrator, even while the cluster needs no tokens: a token made
+    /// now stays valid later.
+    ///
+    /// # Errors
+    ///
+    /// [`Denied::TokenForOthers`] if the token is missing, has ended, or belongs to another kind of user.
     pub fn check_authenticated_administrator(&self) -> Result<(), RequestError> {
         match (self.caller, &self.auth) {
             (Caller::User(user), Some(auth))

@@ -23,7 +23,11 @@ impl ReplyLimit {
     /// For a shell that does not limit its memory.
     pub const ANY: Self = Self(u32::MAX);
 
-    /// Refuses a reply of this size if it does not fit.
+    /// Checks that a reply of this size fits.
+    ///
+    /// # Errors
+    ///
+    /// [`Unavailable::ReplyTooLarge`], with the size that is needed.
     pub fn check(self, bytes: u64) -> Result<(), Unavailable> {
         match u32::try_from(bytes).unwrap_or(u32::MAX) {
             bytes if bytes > self.0 => Err(Unavailable::ReplyTooLarge { bytes }),

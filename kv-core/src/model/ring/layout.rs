@@ -452,6 +452,10 @@ impl Layout {
     }
 
     /// The sharding of the causal keyspace after a change.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Sharding::after`].
     pub fn sharding_after(&self, change: &ShardingChange) -> Result<Sharding, RequestError> {
         let members = self.staying().collect();
         let mut sharding = self.causal.after(change, &members)?;

@@ -30,7 +30,11 @@ impl Default for Placement {
 }
 
 impl Placement {
-    /// Checks the weight, and the length of the zone's name. The error says what is allowed.
+    /// Checks the weight, and the length of the zone's name.
+    ///
+    /// # Errors
+    ///
+    /// If either is out of range. The error says what is allowed.
     pub fn check(&self) -> Result<(), Invalid> {
         if !(1..=WEIGHT_MAX).contains(&self.weight) {
             return Err(Invalid::Weight { weight: self.weight, max: WEIGHT_MAX });

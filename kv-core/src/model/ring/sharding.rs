@@ -95,6 +95,10 @@ pub enum ShardingChange {
 
 impl Sharding {
     /// The sharding after a change. `members` are those that are not being removed.
+    ///
+    /// # Errors
+    ///
+    /// If the change names an unknown shard or member, would leave invalid shards, or overfills the view.
     pub fn after(
         &self,
         change: &ShardingChange,

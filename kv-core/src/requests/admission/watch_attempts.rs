@@ -34,7 +34,11 @@ impl WatchAttempts {
         self.limit
     }
 
-    /// The pause before the shell looks for the memory again, or the error that ends the watch.
+    /// The pause before the shell looks for the memory again.
+    ///
+    /// # Errors
+    ///
+    /// [`Unavailable::ReplyTooLarge`] once the watch has waited too long, which ends it.
     pub fn pause_for_memory(&mut self, now: Mono) -> Result<Micros, Unavailable> {
         match now <= *self.waits_since.get_or_insert(now) + self.patience {
             true => Ok(PAUSE_MAX),

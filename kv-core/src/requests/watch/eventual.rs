@@ -90,6 +90,10 @@ enum Pace {
 
 impl EventualWatch {
     /// Watches the keys with a prefix, from now on or after a [`Self::position`].
+    ///
+    /// # Errors
+    ///
+    /// [`End::InvalidPosition`] if `after` is malformed, and [`End::Missed`] if it is from another cluster.
     pub fn open(layout: &Layout, prefix: Bytes, after: Option<&str>) -> Result<Self, End> {
         let given = after.map(|text| cursor_in(text, layout.cluster)).transpose()?;
         let (is_new, found) = (given.is_none(), given.unwrap_or_default());

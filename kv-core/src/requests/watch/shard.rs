@@ -214,6 +214,10 @@ impl ShardWatch {
     }
 
     /// Takes the answer to one of its requests.
+    ///
+    /// # Errors
+    ///
+    /// If the answer is a failure that the watch cannot get past, or does not fit its request. The watch then ends.
     pub fn on_answer(
         &mut self,
         now: Mono,

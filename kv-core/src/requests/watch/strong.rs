@@ -46,6 +46,10 @@ pub struct StrongWatch {
 impl StrongWatch {
     /// Watches the keys with a prefix, from now on or after a [`Self::position`]. `timeout` limits how long each shard
     /// may take to confirm the start.
+    ///
+    /// # Errors
+    ///
+    /// [`End::InvalidPosition`] unless `after` has one revision for each shard.
     pub fn open(
         shards: u32,
         prefix: &[u8],

@@ -114,6 +114,10 @@ impl Faults {
 impl MemoryDisk {
     /// Makes the log durable up to a position: all earlier segments, and the bytes before the position in
     /// its own segment. Newly created segments become durable too.
+    ///
+    /// # Errors
+    ///
+    /// If an injected fault makes the disk fail. Some segments may have become durable.
     pub fn sync_log(&mut self, upto: LogPosition) -> Result<(), DiskError> {
         self.operate()?;
         let covered = self
@@ -254,7 +258,11 @@ impl MemoryDisk {
         self.used
     }
 
-    /// Flips a bit of a file, including its durable copy. Fails if the file is too short.
+    /// Flips a bit of a file, including its durable copy.
+    ///
+    /// # Errors
+    ///
+    /// If the file does not exist, or is too short.
     pub fn flip(&mut self, file: FileId, offset: u64, bit: u8) -> Result<(), DiskError> {
         let file = self.files.get_mut(&file).ok_or(DiskError::NotFound)?;
         if offset >= file.now().len() {

@@ -62,8 +62,11 @@ pub fn dump_table(file: FileId, disk: &dyn Disk, visit: &mut impl Visitor) -> Co
     ControlFlow::Continue(())
 }
 
-/// Lists all changes in the log that are not in tables, oldest first. Continues after records that cannot
-/// be read. Fails if the disk does, or if the root cannot be read.
+/// Lists all changes in the log that are not in tables, oldest first. Continues after records that cannot be read.
+///
+/// # Errors
+///
+/// If the disk fails, or no valid root can be read.
 pub fn dump_log(disk: &dyn Disk, visit: &mut impl Visitor) -> Result<ControlFlow<()>, OpenError> {
     let root = root::read(disk)?.root.unwrap_or_else(Root::empty);
     for part in &Chain::read(root.log_start.0, disk)?.parts {

@@ -97,8 +97,12 @@ impl fmt::Display for Flaw {
     }
 }
 
-/// Verifies every file: the roots, the log, and then the tables, each in the order of their numbers.
-/// Returns the first flaw. Fails only if the disk cannot list its files.
+/// Verifies every file: the roots, the log, and then the tables, each in the order of their numbers. Returns the first
+/// flaw.
+///
+/// # Errors
+///
+/// Only if the disk cannot list its files.
 pub fn verify(
     disk: &dyn Disk,
     report: &mut impl FnMut(&FileReport),

@@ -22,6 +22,10 @@ pub enum Loan {
 
 impl Store {
     /// Like [`Self::apply`], for a batch that adds no values. A full disk accepts it, too.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::apply`], but a full disk refuses it only if [`Self::borrow_space`] fails.
     pub fn apply_deletes(
         &mut self,
         batch: &Batch,
@@ -37,6 +41,10 @@ impl Store {
     }
 
     /// Like [`Self::ensure_space`], after that has failed with [`StoreError::Full`].
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Full`] if jobs are far behind, or the reserve can lend no more. Also if the disk fails.
     pub fn borrow_space(
         &mut self,
         bytes: u64,

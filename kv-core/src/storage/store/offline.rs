@@ -83,6 +83,10 @@ impl Store {
     /// That is much faster than opening it again. No other file may have changed, and this store must only be read.
     ///
     /// Returns false if the log does not simply go on in the same segment. The store must then be opened again.
+    ///
+    /// # Errors
+    ///
+    /// If the disk fails. Some batches may have been taken in.
     #[cfg_attr(not(internals), doc(hidden))]
     pub fn follow_log(&mut self, disk: &dyn Disk) -> Result<bool, DiskError> {
         let segment = self.log.end.segment;

@@ -73,6 +73,10 @@ impl Value<'_> {
 impl Store {
     /// Returns the value of a key, and the position up to which the log must be durable before the value
     /// may be shown: [`LogPosition::START`] if it is durable already.
+    ///
+    /// # Errors
+    ///
+    /// If a table that may hold the key cannot be read, or the key may have lost a change to damage.
     pub fn get(
         &mut self,
         key: &[u8],
@@ -82,6 +86,10 @@ impl Store {
     }
 
     /// Like [`Self::get`], but passes the value to `make` without copying it, and returns the result.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::get`].
     pub fn get_with<R>(
         &mut self,
         key: &[u8],
@@ -92,6 +100,10 @@ impl Store {
     }
 
     /// Returns the value of a key as of a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::get`].
     pub fn get_at(
         &mut self,
         snapshot: &Snapshot,
@@ -102,6 +114,10 @@ impl Store {
     }
 
     /// Returns the value of a key without changing the counters or the cache.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::get`].
     pub fn peek(&self, key: &[u8], disk: &dyn Disk) -> Result<Option<Bytes>, Unreadable> {
         let Self { active, frozen, tables, .. } = self;
         let seen =
@@ -157,6 +173,10 @@ impl Store {
 
     /// Runs work that changes nothing, with a disk that never waits. If it is pending, call this again with the same
     /// `waits`, at the earliest after [`Waits::awaited`]. Otherwise, `waits` is ready for the next piece of work.
+    ///
+    /// # Errors
+    ///
+    /// Those of `work`, unless it has failed only because it would have to wait.
     pub fn attempt<T, E>(
         &mut self,
         waits: &mut Waits,
@@ -187,8 +207,12 @@ impl Store {
         Poll::Ready(work(self, disk))
     }
 
-    /// Within an [attempt](Self::attempt), names keys that it is going to look up, so that their blocks are read side by
-    /// side. Fails if the attempt must wait for them.
+    /// Within an [attempt](Self::attempt), names keys that it is going to look up, so that their blocks are read side
+    /// by side.
+    ///
+    /// # Errors
+    ///
+    /// If the attempt must wait for the blocks.
     pub fn expect_lookups(
         &mut self,
         keys: impl IntoIterator<Item: AsRef<[u8]>>,

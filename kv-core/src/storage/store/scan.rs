@@ -189,7 +189,12 @@ impl Scan<'_> {
         self
     }
 
-    /// Returns the next key. After an error the scan is over, because keys may be missing from there on.
+    /// Returns the next key.
+    ///
+    /// # Errors
+    ///
+    /// If a table cannot be read, or the scan reaches suspect keys. It is then over, because keys may be missing from
+    /// there on.
     pub fn next(&mut self, disk: &dyn Disk) -> Result<Option<Item<'_>>, Unreadable> {
         let mut scan_budget = usize::MAX;
         Ok(match self.step(disk, &mut scan_budget)? {
@@ -200,6 +205,10 @@ impl Scan<'_> {
 
     /// Like [`Self::next`], but pauses in a long run of removed keys. Each version that it passes is
     /// subtracted from `scan_budget`, and it pauses when none is left.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::next`].
     pub fn step(
         &mut self,
         disk: &dyn Disk,

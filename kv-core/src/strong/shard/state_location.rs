@@ -78,6 +78,10 @@ pub fn peek(
 
 /// A digest of a shard's state. It is equal on all replicas that have applied the same entries. It
 /// reads the whole state, so only tests and checkers use it.
+///
+/// # Errors
+///
+/// If a part of the state cannot be read.
 pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
     let mut rolling = crate::util::hash::Rolling::default();
     let (start, end) = range(shard);

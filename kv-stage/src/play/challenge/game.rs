@@ -50,12 +50,20 @@ struct Position {
 }
 
 impl Game {
-    /// Prepares a challenge. Fails if it switches off a rule, and this build cannot.
+    /// Prepares a challenge.
+    ///
+    /// # Errors
+    ///
+    /// If its text has a mistake, or it switches off a rule and this build cannot.
     pub fn new(source: &str, core: Core) -> Result<Self, LessonError> {
         Self::for_student(source, "", core)
     }
 
     /// Prepares the variant that follows from a student's name or code. An empty one gives the challenge as written.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Self::new`].
     pub fn for_student(source: &str, student: &str, core: Core) -> Result<Self, LessonError> {
         let challenge = Rc::new(Challenge::parse(&variant(source, student)?)?);
         // The preparation runs with all rules, so both cores begin in the same state.
@@ -78,7 +86,11 @@ impl Game {
         Ok(Self { challenge, core, positions, attacks: (0, None), tape })
     }
 
-    /// Makes a move, such as `crash n1` or `set read_quorum 3`. If it is refused, nothing changes.
+    /// Makes a move, such as `crash n1` or `set read_quorum 3`.
+    ///
+    /// # Errors
+    ///
+    /// If the move is not allowed or not possible now. Nothing changes then.
     pub fn make(&mut self, command: &str) -> Result<(), LessonError> {
         let position = match self.challenge.attacks {
             0 => self.after_move(command)?,
@@ -93,9 +105,13 @@ impl Game {
         Ok(())
     }
 
-    /// Makes the moves of a solution, until the goal is reached. The error says which one was refused.
+    /// Makes the moves of a solution, until the goal is reached.
     ///
     /// The correct core may react so differently that a move is not possible. There, it is listed, but has no effect.
+    ///
+    /// # Errors
+    ///
+    /// If there are too many moves, or one is refused. The error says which, and the moves before it stay.
     pub fn replay(&mut self, commands: &[String]) -> Result<(), LessonError> {
         if commands.len() > MOVES_MAX {
             return refuse(format!("a solution can have at most {MOVES_MAX} moves"))?;
@@ -126,6 +142,10 @@ impl Game {
     }
 
     /// Runs the next attack on the settings. Returns whether more follow. If not, the tape shows this one.
+    ///
+    /// # Errors
+    ///
+    /// If a command of the challenge fails. The attack then does not count.
     pub fn attack(&mut self) -> Result<bool, LessonError> {
         if self.challenge.attacks == 0 || self.status() != Status::Open {
             return Ok(false);

@@ -42,7 +42,11 @@ pub struct Grade {
     pub moves: Option<usize>,
 }
 
-/// Grades a solution against the text of a challenge. Fails only if that text has a mistake.
+/// Grades a solution against the text of a challenge.
+///
+/// # Errors
+///
+/// Only if that text has a mistake. An invalid solution gets the grade `rejected`.
 pub fn grade(source: &str, solution: &Solution) -> Result<Grade, LessonError> {
     let mut game = Game::for_student(source, &solution.student, Core::AsWritten)?;
     let admitted = check_origin(source, &game.challenge.title, solution).map_err(LessonError::from);
@@ -63,6 +67,10 @@ pub fn grade(source: &str, solution: &Solution) -> Result<Grade, LessonError> {
 }
 
 /// Checks a challenge as written with [`verify_variant`], and a few of its variants. Returns a sentence on what was shown.
+///
+/// # Errors
+///
+/// That of the first variant that fails.
 pub fn verify(source: &str) -> Result<String, LessonError> {
     let verdict = verify_variant(source, "")?;
     if !lines(source).any(|line| matches!(first_word(&line.text).0, "variant" | "shuffle")) {
@@ -79,6 +87,10 @@ pub fn verify(source: &str) -> Result<String, LessonError> {
 
 /// Checks the variant of one student: doing nothing must lose. If it has a solution, that must win within par, and must
 /// fail once a rule that was switched off is back. Returns a sentence on what was shown.
+///
+/// # Errors
+///
+/// If the text has a mistake, or one of these checks fails.
 pub fn verify_variant(source: &str, student: &str) -> Result<String, LessonError> {
     let mut game = Game::for_student(source, student, Core::AsWritten)?;
     let (challenge, solution) = (game.challenge.clone(), game.solution());

@@ -22,6 +22,10 @@ pub(crate) const BLANKS: &str = "# say Describe the situation.
 do Play the run";
 
 /// The text of a lesson with one step, which repeats the run exactly.
+///
+/// # Errors
+///
+/// If the run has a key or value that is too long for the page, or is not text.
 pub fn draft(run: &Run) -> Result<String, ActionRefused> {
     let mut pairs = run.config.pairs();
     let network = run.config.network;

@@ -240,7 +240,11 @@ impl Transaction {
         self.0.iter().map(length).sum()
     }
 
-    /// Checks its length, its nesting, and that no way through it writes a key twice.
+    /// Checks what does not depend on the stored data.
+    ///
+    /// # Errors
+    ///
+    /// If it is too long or nested too deeply, or some way through it writes a key twice.
     pub fn check_shape(&self) -> Result<(), Invalid> {
         let steps = self.length();
         if STEPS_MAX < steps {
