@@ -22,6 +22,7 @@
 
 mod broadcast;
 mod lag;
+pub(crate) mod lookups;
 mod pacing;
 mod partition_transfer;
 mod replica;
@@ -53,7 +54,7 @@ use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::peers;
-use crate::requests::Origin;
+use crate::requests::{Origin, Whose, Withdrawn, rules};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
@@ -115,7 +116,7 @@ impl Causal {
         timeout: Option<Micros>,
         reply_limit: ReplyLimit,
     ) {
-        let timeout = timeout.unwrap_or_else(|| env.settings.span(Setting::RequestTimeoutMs));
+        let timeout = rules::timeout(timeout, env.settings);
         let change = match request {
             CausalRequest::Reshard(count) => reshard_proposals::reshard(env, count as usize),
             CausalRequest::Change(change) => Ok(change),
@@ -134,13 +135,8 @@ impl Causal {
         }
     }
 
-    /// Notes that a member has forwarded a request. Returns false if the request must be dropped, because it has arrived
-    /// before.
-    pub fn accept_forwarded(&mut self, layout: &Layout, from: NodeId, id: CorrelationId) -> bool {
-        self.router.accept(layout, from, id).is_some()
-    }
 
-    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded). If `waits`
+    /// Handles a message from a member. If `waits`
     /// then [awaits](Waits::awaited) a read, nothing was done, and the message must be handled again after that.
     pub fn on_message(
         &mut self,
@@ -155,6 +151,7 @@ impl Causal {
         match message {
             CausalMessage::Forward { correlation, request, timeout, reply_limit } => {
                 let origin = Origin::Peer(from, correlation);
+let timeout = rules::timeout(Some(timeout), env.settings);
                 if router.start(env, replica, origin, *request, timeout, reply_limit) {
                     changes.start_keyspace();
                 }
@@ -291,9 +288,9 @@ impl Causal {
         self.changes.cancel(id);
     }
 
-    /// Gives a client's request back, with the time that it has left, if it waits here and cannot have taken effect.
-    pub fn recall(&mut self, now: Mono, id: RequestId) -> Option<(Request, ReplyLimit)> {
-        self.router.recall(now, id)
+    /// See [`Withdraw`](crate::requests::Withdraw).
+    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        self.router.withdraw(now, whose)
     }
 
     /// Ends all requests, because this node is no longer a member.

@@ -20,6 +20,7 @@
 
 mod coordinator;
 mod gathered_stores;
+pub(crate) mod lookups;
 mod merge_copies;
 mod objects;
 mod partition_handoff;
@@ -58,7 +59,7 @@ use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
-use crate::requests::Origin;
+use crate::requests::{Origin, Whose, Withdrawn};
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
 
@@ -156,13 +157,12 @@ impl Eventual {
         self.replica.feed.cancel(id);
     }
 
-    /// Notes that a member has forwarded a request. Returns false if the request must be dropped, because it has arrived
-    /// before.
-    pub fn accept_forwarded(&mut self, layout: &Layout, from: NodeId, id: CorrelationId) -> bool {
-        self.coordinator.accept(layout, from, id).is_some()
+    /// See [`Withdraw`](crate::requests::Withdraw).
+    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        self.coordinator.withdraw(now, whose)
     }
 
-    /// Handles a message from a member. A forwarded request must have been [accepted](Self::accept_forwarded). If `waits`
+    /// Handles a message from a member. If `waits`
     /// then [awaits](Waits::awaited) a read, the message must be handled again after that.
     pub fn on_message(
         &mut self,

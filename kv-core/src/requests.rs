@@ -1,287 +1,293 @@
-//! The open requests of a keyspace: who waits for each, when it times out, and how much room they take.
+//! The life of a request, which is the same in all keyspaces.
 //!
-//! A request is found by its correlation id, by its client or by its deadline without looking at the others.
+//! ```text
+//!  in the shell             in Requests                        in its keyspace
+//!  admission ─▶ folder checked? ─▶ rights? ─▶ keys in memory? ─▶ prepare ─▶ write or forward ─▶ answer
+//!            ▲         │              │              │              │
+//!            └─────────┴── waiting ───┴──────────────┘◀─ withdrawn ─┘
+//! ```
 //!
-//! Left out: how requests are carried out and answered. That differs between the keyspaces.
+//! [`Requests`] owns a request until it passes all checks at one moment. Meanwhile it is [`waiting`], and after each wait
+//! it goes through all checks again. The messages of other members wait for the disk in the same way.
+//!
+//! A keyspace then keeps the request [`in_flight`], and follows the same [`rules`] as the others. Its algorithm may have to
+//! wait before it can write: for a read quorum, for earlier writes, or for a leader. So far the write has had no effect,
+//! and [`Requests`] withdraws it if its client leaves or the users change.
 
+mod access;
 pub mod admission;
+mod in_flight;
+mod known_users;
 mod replay_window;
 pub(crate) mod rules;
-pub mod watch;
-
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::vec::Vec;
-use core::mem;
-
-use self::replay_window::ReplayWindow;
-use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
-use crate::model::memory;
-use crate::model::message::{CorrelationId, Lane, correlation_base};
-use crate::model::ring::layout::Layout;
-use crate::model::settings::Settings;
-use crate::model::time::Mono;
-
-/// Requests with values of up to this many bytes are limited only by their number.
-const SMALL_BYTES: u64 = 4 << 10;
-
-/// Open requests, in the order of their correlation ids.
-#[derive(Clone, Debug)]
-pub(crate) struct Requests<T> {
-    open: BTreeMap<CorrelationId, T>,
-    clients: BTreeMap<RequestId, CorrelationId>,
-    deadlines: BTreeSet<(Mono, CorrelationId)>,
-    /// The length of `open`, which a map has to count.
-    len: usize,
-    bytes: u64,
-    last_correlation: CorrelationId,
-    replay_windows: [ReplayWindow; 2],
-}
-
-/// Who waits for the answer to a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Origin {
-    /// A client of this node.
-    Client(RequestId),
-    /// A member that has forwarded the request under this correlation id.
-    Peer(NodeId, CorrelationId),
-    /// A batch on this node, which needs the answer for one of its writes.
-    Batch { correlation: CorrelationId, write: usize },
-    /// Nobody, or nobody any more.
-    Nobody,
-}
-
-/// What [`Requests`] must know of a request. Nobody else may change these values while it is open.
-pub(crate) trait OpenRequest {
-    /// Who waits for the answer. [`Requests::detach`] changes it.
-    fn origin(&mut self) -> &mut Origin;
-
-    /// When the request times out.
-    fn deadline(&self) -> Mono;
-
-    /// The size of what the request writes, in bytes.
-    fn bytes(&self) -> u64 {
-        0
-    }
-}
-
-impl<T: OpenRequest> Requests<T> {
-    pub(crate) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
-        Self { last_correlation: correlation_base(incarnation, boot), ..Self::default() }
-    }
-
-    /// Returns an id that is greater than all earlier ones.
-    pub(crate) fn new_correlation(&mut self) -> CorrelationId {
-        self.last_correlation += 1;
-        self.last_correlation
-    }
-
-    /// The origin of a forwarded request. `None` if the request must be dropped, because it has arrived
-    /// before or its sender is not a member.
-    ///
-    /// Each lane has its own window. However many requests overtake another, that one is still accepted.
-    pub(crate) fn accept_forwarded(
-        &mut self,
-        layout: &Layout,
-        (from, lane): (NodeId, Lane),
-        correlation: CorrelationId,
-    ) -> Option<Origin> {
-        let incarnation = layout.members.get(&from)?.incarnation;
-        let is_new = self.replay_windows[lane as usize].note(from, incarnation, correlation);
-        is_new.then_some(Origin::Peer(from, correlation))
-    }
-
-    /// Whether there is memory for another request with values of this size. There always is for a small one.
-    pub(crate) fn fits(&self, bytes: u64, settings: &Settings) -> bool {
-        bytes <= SMALL_BYTES || self.bytes < settings.share(memory::OPEN_WRITES) as u64
-    }
-
-    /// Adds a request under an id that no open request has.
-    pub(crate) fn insert(&mut self, correlation: CorrelationId, mut request: T) {
-        if let Origin::Client(id) = *request.origin() {
-            self.clients.insert(id, correlation);
-        }
-        self.deadlines.insert((request.deadline(), correlation));
-        self.len += 1;
-        self.bytes += request.bytes();
-        let replaced = self.open.insert(correlation, request);
-        assert!(replaced.is_none(), "correlation ids are unique");
-    }
-
-    pub(crate) fn get(&self, correlation: &CorrelationId) -> Option<&T> {
-        self.open.get(correlation)
-    }
-
-    pub(crate) fn get_mut(&mut self, correlation: &CorrelationId) -> Option<&mut T> {
-        self.open.get_mut(correlation)
-    }
-
-    pub(crate) fn remove(&mut self, correlation: &CorrelationId) -> Option<T> {
-        let request = self.open.remove(correlation)?;
-        Some(self.release(*correlation, request))
-    }
-
-    /// Lets a client's request continue without the client, whose id may then be used again.
-    pub(crate) fn detach(&mut self, id: RequestId) -> Option<CorrelationId> {
-        let correlation = self.clients.remove(&id)?;
-        *self.open.get_mut(&correlation)?.origin() = Origin::Nobody;
-        Some(correlation)
-    }
-
-    /// The request of a client, if it has one here.
-    pub(crate) fn of_client(&self, id: RequestId) -> Option<(CorrelationId, &T)> {
-        let correlation = self.clients.get(&id)?;
-        Some((*correlation, self.open.get(correlation)?))
-    }
-
-    /// Removes the request of a client, if it has one here.
-    pub(crate) fn cancel(&mut self, id: RequestId) {
-        if let Some(&correlation) = self.clients.get(&id) {
-            self.remove(&correlation);
-        }
-    }
-
-    /// When the next request times out.
-    pub(crate) fn next_deadline(&self) -> Option<Mono> {
-        self.deadlines.first().map(|(deadline, _)| *deadline)
-    }
-
-    /// Returns each request that has timed out once. It stays open until it is removed.
-    pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<CorrelationId> {
-        self.next_deadline().filter(|deadline| *deadline <= now)?;
-        self.deadlines.pop_first().map(|(_, correlation)| correlation)
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (CorrelationId, &T)> {
-        self.open.iter().map(|(correlation, request)| (*correlation, request))
-    }
-
-    /// The ids of the matching requests. It looks at all, for events that may concern all, such as a lost link.
-    pub(crate) fn select(&self, matches: impl Fn(&T) -> bool) -> Vec<CorrelationId> {
-        self.iter().filter(|(_, request)| matches(request)).map(|(id, _)| id).collect()
-    }
-
-    /// Removes the matching requests, and returns them.
-    pub(crate) fn extract(&mut self, matches: &mut dyn FnMut(&mut T) -> bool) -> Vec<T> {
-        let extracted: Vec<_> = self.open.extract_if(.., |_, request| matches(request)).collect();
-        extracted.into_iter().map(|(id, request)| self.release(id, request)).collect()
-    }
-
-    /// Removes all requests, and returns them. Their ids are not used again.
-    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
-        self.clients.clear();
-        self.deadlines.clear();
-        (self.len, self.bytes) = (0, 0);
-        mem::take(&mut self.open).into_values()
-    }
-
-    pub(crate) fn len(&self) -> usize {
-        self.len
-    }
-
-    /// How many clients of this node wait for an answer.
-    pub(crate) fn clients(&self) -> usize {
-        self.clients.len()
-    }
-
-    /// Updates the indexes and the totals for a request that has left `open`.
-    fn release(&mut self, correlation: CorrelationId, mut request: T) -> T {
-        if let Origin::Client(id) = *request.origin() {
-            self.clients.remove(&id);
-        }
-        self.deadlines.remove(&(request.deadline(), correlation));
-        self.len -= 1;
-        self.bytes -= request.bytes();
-        request
-    }
-}
-
-/// For a table that takes its correlation ids from elsewhere.
-impl<T> Default for Requests<T> {
-    fn default() -> Self {
-        Self {
-            open: BTreeMap::new(),
-            clients: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            len: 0,
-            bytes: 0,
-            last_correlation: 0,
-            replay_windows: Default::default(),
-        }
-    }
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::limit::Scale;
+mod tests;
+mod waiting;
+pub mod watch;
+mod work;
 
-    struct Write(Origin, Mono);
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
-    impl OpenRequest for Write {
-        fn origin(&mut self) -> &mut Origin {
-            &mut self.0
+use self::access::Access;
+pub(crate) use self::in_flight::{InFlight, OpenRequest, Origin, Whose, Withdrawn};
+use self::known_users::KnownUsers;
+pub(crate) use self::replay_window::ReplayWindow;
+pub(crate) use self::waiting::DISK_WAITS_MAX;
+use self::waiting::{Reason, Waiting};
+pub(crate) use self::work::{Call, Lookups, Pending, Work};
+use crate::io::Output;
+use crate::io::outbox::Outbox;
+use crate::model::Keyspace;
+use crate::model::auth::{AccessRules, Auth};
+use crate::model::error::{RequestError, Unavailable};
+use crate::model::id::{NodeId, PrefetchId, RequestId};
+use crate::model::request::Request;
+use crate::model::settings::Settings;
+use crate::model::time::{Mono, Now};
+use crate::model::timers::earliest;
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::util::injected_bugs::{Bug, is_injected};
+
+/// What the checks need from the node.
+pub(crate) struct Env<'a> {
+    pub now: Mono,
+    pub settings: &'a Settings,
+    pub store: &'a mut Store,
+    pub disk: &'a dyn Disk,
+    pub out: &'a mut Outbox,
+    /// Whether a request must wait until other members have checked a data folder.
+    pub awaits_folders: &'a dyn Fn(&Request) -> bool,
+    /// Why the node serves such a request for nobody, if that is so.
+    pub refusal: &'a dyn Fn(&Request) -> Option<RequestError>,
+    /// What the keyspace will look up.
+    pub lookups: &'a dyn Fn(&Work) -> Lookups,
+}
+
+/// The keyspaces, as far as [`Requests`] knows them.
+pub(crate) trait Withdraw {
+    /// Gives back those writes that have had no effect yet, each with the time that it has left.
+    fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn>;
+}
+
+/// The requests of one node that have not begun, and the callers of those that have.
+#[derive(Clone, Debug)]
+pub(crate) struct Requests {
+    waiting: Waiting,
+    users: KnownUsers,
+    access: Access,
+    /// For `eventual` and `causal`. `strong` forwards in batches, and checks them as it unpacks them.
+    forwarded: [ReplayWindow; 2],
+}
+
+// The way in.
+impl Requests {
+    pub(crate) fn new(rules: AccessRules) -> Self {
+        Self {
+            waiting: Waiting::default(),
+            users: KnownUsers::new(rules.rights_delay),
+            access: Access::new(rules.has_secret),
+            forwarded: Default::default(),
         }
+    }
 
-        fn deadline(&self) -> Mono {
-            self.1
+    /// Returns new work if it may begin now. Otherwise it is refused, or waits for [`Self::next_ready`].
+    pub(crate) fn submit(&mut self, env: &mut Env<'_>, work: Work) -> Option<Pending> {
+        // A repetition must be recognized before other requests can overtake this one.
+        if let Some((keyspace, from, correlation)) = work.as_forwarded()
+            && !self.forwarded[usize::from(keyspace == Keyspace::Causal)].note(from.node, from.incarnation, correlation)
+        {
+            return None;
         }
+        self.advance(env, Pending::new(work, self.users.reads_begun()))
+    }
 
-        fn bytes(&self) -> u64 {
-            8 << 10
+    fn advance(&mut self, env: &mut Env<'_>, mut pending: Pending) -> Option<Pending> {
+        match self.check(env, &mut pending) {
+            Err(error) => pending.work.refuse(env.out, error),
+            Ok(Some(reason)) => self.wait(env, reason, pending),
+            Ok(None) => {
+                pending.deduct_wait(env.now);
+                return self.access.begin(pending.work).map(|work| Pending { work, ..pending });
+            }
+        }
+        None
+    }
+
+    /// All that must hold before work begins. Returns what it must wait for, if anything.
+    fn check(&self, env: &mut Env<'_>, pending: &mut Pending) -> Result<Option<Reason>, RequestError> {
+        if pending.deadline.is_some_and(|deadline| deadline <= env.now) {
+            return Err(RequestError::Busy);
+        }
+        if let Work::Call(call) = &pending.work {
+            if (env.awaits_folders)(&call.request) {
+                return Ok(Some(Reason::Folders));
+            }
+            (env.refusal)(&call.request).map_or(Ok(()), Err)?;
+        }
+        if !self.access.allows(&pending.work, pending.after_read)? {
+            return Ok(Some(Reason::Users));
+        }
+        if !env.store.has_tables() && pending.waits.is_first_try() {
+            return Ok(None);
+        }
+        let keys = (env.lookups)(&pending.work).keys;
+        Ok(env.store.prefetch(keys, &mut pending.waits, env.disk).map(Reason::Disk))
+    }
+
+    /// The wait for the disk counts towards the timeout of a request. The others have limits of their own, because a
+    /// request that arrives while its node starts should succeed.
+    fn wait(&mut self, env: &mut Env<'_>, reason: Reason, mut pending: Pending) {
+        let until = match reason {
+            Reason::Folders => Mono(u64::MAX),
+            Reason::Users => {
+                if pending.awaits_users_since.is_none() && (pending.work.needs_confirmation() || !self.waiting.has(reason)) {
+                    self.users.hurry();
+                }
+                let (limit, error) = self.access.wait_limit(env.settings);
+                let until = *pending.awaits_users_since.get_or_insert(env.now) + limit;
+                if until <= env.now {
+                    return pending.work.refuse(env.out, error);
+                }
+                until
+            }
+            // A backup reads one page at a time, and would fail without it.
+            Reason::Disk(_) if self.waiting.has_too_many_for_disk(env.settings) && !pending.work.is_export() => {
+                return pending.work.refuse(env.out, RequestError::Busy);
+            }
+            Reason::Disk(_) => pending.start_timeout(env.now, env.settings),
+        };
+        self.waiting.insert(reason, until, (env.lookups)(&pending.work).bytes, pending);
+    }
+
+    /// Takes work back if it has found only after it began that it awaits the disk, as a scan does.
+    pub(crate) fn put_back(&mut self, env: &mut Env<'_>, pending: Pending) {
+        if let Some(read) = pending.waits.awaited() {
+            self.wait(env, Reason::Disk(read), pending);
         }
     }
 
-    fn add(requests: &mut Requests<Write>, client: u64, deadline: u64) -> CorrelationId {
-        let correlation = requests.new_correlation();
-        requests.insert(correlation, Write(Origin::Client(RequestId(client)), Mono(deadline)));
-        correlation
+    /// The next work that has waited and may now begin.
+    pub(crate) fn next_ready(&mut self, env: &mut Env<'_>) -> Option<Pending> {
+        let may_go_on = |work: &Work| matches!(work, Work::Call(call) if !(env.awaits_folders)(&call.request));
+        self.waiting.wake(Reason::Folders, may_go_on);
+        while let Some(pending) = self.waiting.pop_due(env.now) {
+            if let ready @ Some(_) = self.advance(env, pending) {
+                return ready;
+            }
+        }
+        None
     }
 
-    #[test]
-    fn every_way_of_removing_a_request_frees_its_room() {
-        let state = |it: &Requests<Write>| (it.len(), it.clients(), it.bytes, it.next_deadline());
-        let mut requests = Requests::new(Incarnation(1), BootCount(1));
-        let ids = [1, 2, 3, 4].map(|number| add(&mut requests, number, number));
-        let settings = Settings::default().scaled(Scale::Divided(u32::MAX));
-        assert!(
-            requests.fits(SMALL_BYTES, &settings) && !requests.fits(SMALL_BYTES + 1, &settings)
-        );
-        requests.remove(&ids[0]);
-        requests.cancel(RequestId(2));
-        assert_eq!(requests.extract(&mut |write| write.1 == Mono(3)).len(), 1);
-        assert_eq!(state(&requests), (1, 1, 8 << 10, Some(Mono(4))));
-        assert_eq!(requests.take_all().count(), 1);
-        assert_eq!(state(&requests), (0, 0, 0, None));
-        assert!(requests.fits(u64::MAX, &settings), "a single write always fits");
-        assert!(ids[3] < requests.new_correlation());
+    /// Returns the next output of the node. The rights for a read are checked again as its answer leaves.
+    pub(crate) fn poll(&mut self, out: &mut Outbox) -> Option<Output> {
+        self.access.poll(out, |now, answer| {
+            self.waiting.insert(Reason::Users, now, 0, Pending::new(answer, 0));
+        })
+    }
+}
+
+// What ends a wait.
+impl Requests {
+    /// Forgets a client that has left. Its write goes on only if it may have had an effect already.
+    pub(crate) fn cancel(&mut self, now: Mono, id: RequestId, keyspaces: &mut dyn Withdraw) {
+        self.waiting.cancel(id);
+        self.access.forget(id);
+        keyspaces.withdraw(now, Whose::Client(id));
     }
 
-    #[test]
-    fn a_detached_request_does_not_disturb_the_next_one_of_its_client() {
-        let mut requests = Requests::new(Incarnation(1), BootCount(1));
-        let first = add(&mut requests, 7, 1);
-        assert_eq!(requests.detach(RequestId(7)), Some(first));
-        let second = add(&mut requests, 7, 2);
-        assert_eq!(requests.remove(&first).unwrap().0, Origin::Nobody);
-        assert_eq!(requests.detach(RequestId(7)), Some(second));
-    }
-
-    #[test]
-    fn an_answer_to_an_earlier_boot_or_a_lost_disk_matches_no_request() {
-        let [old, new] = [0xdcc5_b67b_4a9f_0f56, 0x6925_b940_b54c_fe00].map(Incarnation);
-        let late = add(&mut Requests::new(old, BootCount(1)), 1, 1);
-        for (incarnation, boot) in [(old, 2), (new, 1)] {
-            let mut requests = Requests::new(incarnation, BootCount(boot));
-            add(&mut requests, 1, 1);
-            assert!(requests.get(&late).is_none());
+    /// Takes in the users of a new layout. If they differ, no earlier check of rights holds any more.
+    pub(crate) fn set_users(&mut self, now: Now, users: &Arc<Auth>, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
+        self.follow_users(now, keyspaces);
+        if !self.access.set_users(users) {
+            return;
+        }
+        self.waiting.wake(Reason::Users, |_| true);
+        self.check_writes_again(now.mono, keyspaces);
+        if users.enabled && !is_injected(Bug::WaitingWriteNotRecalled) {
+            // Only the node with the client knows the caller. It checks the rights when it tries again.
+            for write in keyspaces.withdraw(now.mono, Whose::Peers) {
+                work::refuse_withdrawn(out, &write, RequestError::Busy);
+            }
         }
     }
 
-    #[test]
-    fn requests_expire_once_and_in_the_order_of_their_deadlines() {
-        let mut requests = Requests::new(Incarnation(1), BootCount(1));
-        let ids = [6, 5, 4].map(|number| add(&mut requests, number, number));
-        let expired = [(); 3].map(|()| requests.pop_expired(Mono(5)));
-        assert_eq!(expired, [Some(ids[2]), Some(ids[1]), None]);
+    /// Acts on what [`Self::users_mut`] was told. Call it before a keyspace can go on with a waiting write.
+    pub(crate) fn follow_users(&mut self, now: Now, keyspaces: &mut dyn Withdraw) {
+        let standing = self.users.standing();
+        let before = self.access.update(now, standing);
+        if before != standing {
+            self.waiting.wake(Reason::Users, |_| true);
+        }
+        if before.serves_keys() && !standing.serves_keys() {
+            self.check_writes_again(now.mono, keyspaces);
+        }
+    }
+
+    fn check_writes_again(&mut self, now: Mono, keyspaces: &mut dyn Withdraw) {
+        if is_injected(Bug::WaitingWriteNotRecalled) {
+            return;
+        }
+        for (id, caller) in self.access.open_writes() {
+            if let Some(Withdrawn { request, reply_limit, .. }) = keyspaces.withdraw(now, Whose::Client(id)).pop() {
+                self.access.forget(id);
+                let call = Call { id, caller, request: Box::new(request), reply_limit };
+                self.waiting.insert(Reason::Users, now, 0, Pending::new(Work::Call(call), 0));
+            }
+        }
+    }
+
+    pub(crate) fn on_prefetched(&mut self, read: PrefetchId) {
+        self.waiting.wake(Reason::Disk(read), |_| true);
+    }
+
+    /// Drops the messages of a peer, like those that were still on the link.
+    pub(crate) fn on_link_down(&mut self, peer: NodeId) {
+        self.waiting.take(|work| matches!(work, Work::Message { sender, .. } if sender.node == peer));
+    }
+
+    /// Ends all waits, because the node halts or is no longer a member.
+    pub(crate) fn refuse_all(&mut self, cause: &Unavailable, out: &mut Outbox) {
+        for id in self.waiting.take(|_| true).iter().filter_map(|it| it.work.client()) {
+            out.refuse(id, cause.clone());
+        }
+    }
+}
+
+impl Requests {
+    pub(crate) fn users(&self) -> &KnownUsers {
+        &self.users
+    }
+
+    pub(crate) fn users_mut(&mut self) -> &mut KnownUsers {
+        &mut self.users
+    }
+
+    /// The number of a read of the metadata group that should begin now, to confirm the users.
+    pub(crate) fn next_confirmation(&mut self) -> Option<u64> {
+        self.users.next_read(self.waiting.has(Reason::Users))
+    }
+
+    /// When [`Self::next_ready`] or [`Self::next_confirmation`] is due.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        let confirmation = self.users.next_deadline(self.waiting.has(Reason::Users));
+        earliest(self.waiting.next_deadline(), confirmation)
+    }
+
+    /// Whether no work waits.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.waiting.len() == 0
+    }
+
+    /// How many inputs wait for the disk, and how many other requests are kept here.
+    pub(crate) fn lengths(&self) -> [usize; 2] {
+        let for_disk = self.waiting.for_disk();
+        [for_disk, self.waiting.len() - for_disk + self.access.len()]
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        self.waiting.check_invariants();
     }
 }

@@ -73,7 +73,7 @@ use crate::peers;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError, Opened, RaftEvent};
-use crate::requests::Origin;
+use crate::requests::{Origin, Whose, Withdrawn};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Batch, Store, Unreadable};
@@ -183,9 +183,9 @@ impl Strong {
         self.operations.cancel(&mut self.shards, id);
     }
 
-    /// Gives a client's request back, with the time that it has left, if it waits here and cannot have taken effect.
-    pub fn recall(&mut self, now: Mono, id: RequestId) -> Option<(Request, ReplyLimit)> {
-        self.operations.recall(now, id)
+    /// See [`Withdraw`](crate::requests::Withdraw).
+    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        self.operations.withdraw(now, whose)
     }
 
     /// Ends all operations, because this node is no longer a member.

@@ -24,7 +24,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
-use crate::requests::{OpenRequest, Origin, Requests, rules};
+use crate::requests::{OpenRequest, Origin, Whose, Withdrawn, InFlight, rules};
 use crate::storage::Waits;
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -46,9 +46,13 @@ struct Operation {
 }
 
 impl OpenRequest for Operation {
-    fn origin(&mut self) -> &mut Origin {
-        &mut self.origin
-    }
+    fn origin(&self) -> Origin { self.origin }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+
+    fn is_unwritten(&self) -> bool {
+ self.is_write() && self.waits_here()
+}
 
     fn deadline(&self) -> Mono {
         self.deadline
@@ -73,19 +77,10 @@ enum Awaited {
 /// The reads, writes and scans that wait on this node. It borrows the node's own replica, `local`, to serve them.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Router {
-    operations: Requests<Operation>,
+    operations: InFlight<Operation>,
 }
 
 impl Router {
-    /// The origin of a forwarded request, unless it must be dropped.
-    pub(super) fn accept(
-        &mut self,
-        layout: &Layout,
-        from: NodeId,
-        id: CorrelationId,
-    ) -> Option<Origin> {
-        self.operations.accept_forwarded(layout, (from, Lane::Bulk), id)
-    }
 
     pub(super) fn len(&self) -> usize {
         self.operations.len()
@@ -95,11 +90,19 @@ impl Router {
         self.operations.cancel(id);
     }
 
-    pub(super) fn recall(&mut self, now: Mono, id: RequestId) -> Option<(Request, ReplyLimit)> {
-        let (id, _) = self.operations.of_client(id).filter(|(_, it)| it.waits_here())?;
-        let Operation { request, deadline, reply_limit, .. } = self.operations.remove(&id)?;
-        Some((Request::Causal { request, timeout: Some(deadline - now) }, reply_limit))
+    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        let unwritten = self.operations.unwritten(whose);
+        let withdraw = |id| {
+            let Operation { origin, request, deadline, reply_limit, .. } = self.operations.remove(id)?;
+            let request = Request::Causal { request, timeout: Some(deadline - now) };
+            Some(Withdrawn { origin, request, reply_limit })
+        };
+        unwritten.iter().filter_map(withdraw).collect()
     }
+
+    pub(super) fn check_invariants(&self) {
+ self.operations.check_invariants();
+}
 
     pub(super) fn give_up_all(&mut self, out: &mut Outbox) {
         self.operations.take_all().for_each(|operation| operation.give_up(out));
@@ -333,9 +336,9 @@ impl Operation {
     }
 
     fn forward(&self, env: &mut Env<'_>, replica: NodeId, correlation: CorrelationId) -> Awaited {
-        // The replica gives up a little earlier, so that the client learns that nothing was changed.
+        // The replica notices a deadline only at its next tick.
         let left = self.deadline - (env.now.mono + BUSY_TICK);
-        let timeout = Micros(left.0 / 8 * 7).min(FORWARDED_MAX);
+        let timeout = rules::forwarded_timeout(left).min(FORWARDED_MAX);
         let request = Box::new(self.request.clone());
         let message =
             CausalMessage::Forward { correlation, request, timeout, reply_limit: self.reply_limit };

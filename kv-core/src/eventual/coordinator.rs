@@ -16,10 +16,11 @@ mod unconfirmed;
 mod write;
 mod write_quorum;
 
+use alloc::vec::Vec;
 use alloc::boxed::Box;
 
 use self::hedging::Hedging;
-use self::operation::{Call, Entry, Operation, Phase, Purpose, find};
+use self::operation::{Call, Operation, State, Phase, Purpose, find};
 use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
@@ -33,12 +34,12 @@ use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::requests::{Origin, Requests};
+use crate::requests::{Origin, Whose, Withdrawn, InFlight};
 use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Coordinator {
-    open: Requests<Box<Entry>>,
+    open: InFlight<Box<Operation>>,
     hedging: Hedging,
     unconfirmed: Unconfirmed,
     /// The coordinator adds them, and the repairs deliver them.
@@ -49,7 +50,7 @@ pub(super) struct Coordinator {
 pub(super) struct Steps<'a, 'env> {
     env: &'a mut Env<'env>,
     replica: &'a mut Replica,
-    open: &'a mut Requests<Box<Entry>>,
+    open: &'a mut InFlight<Box<Operation>>,
     hedging: &'a mut Hedging,
     unconfirmed: &'a mut Unconfirmed,
     hints: &'a mut Hints,
@@ -65,15 +66,20 @@ impl Coordinator {
         Steps { env, replica, open, hedging, unconfirmed, hints }
     }
 
-    /// The origin of a forwarded request, unless it must be dropped.
-    pub(super) fn accept(
-        &mut self,
-        layout: &Layout,
-        from: NodeId,
-        id: CorrelationId,
-    ) -> Option<Origin> {
-        self.open.accept_forwarded(layout, (from, Lane::Bulk), id)
+    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        let unwritten = self.open.unwritten(whose);
+        let withdraw = |id| {
+            let operation = self.open.remove(id)?;
+            let (writes, options) = (operation.unwritten()?.to_vec(), operation.call.plan.options(now));
+            let request = EventualRequest::Batch { writes, options }.into();
+            Some(Withdrawn { origin: operation.call.origin, request, reply_limit: ReplyLimit::ANY })
+        };
+        unwritten.iter().filter_map(withdraw).collect()
     }
+
+    pub(super) fn check_invariants(&self) {
+ self.open.check_invariants();
+}
 
     pub(super) fn operations(&self) -> usize {
         self.open.len()
@@ -84,7 +90,7 @@ impl Coordinator {
     }
 
     pub(super) fn awaits(&self, node: NodeId) -> bool {
-        self.open.iter().any(|(_, entry)| entry.is_forwarded_to(node))
+        self.open.iter().any(|(_, operation)| operation.is_forwarded_to(node))
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
@@ -97,9 +103,9 @@ impl Coordinator {
     }
 
     pub(super) fn leave(&mut self, out: &mut Outbox) {
-        for entry in self.open.take_all() {
-            if let (Origin::Client(id), Some(error)) = (entry.call.origin, entry.removal_error()) {
-                out.reply(id, entry.call.after, Err(error));
+        for operation in self.open.take_all() {
+            if let (Origin::Client(id), Some(error)) = (operation.call.origin, operation.removal_error()) {
+                out.reply(id, operation.call.after, Err(error));
             }
         }
         (self.hedging, self.unconfirmed, self.hints) = Default::default();
@@ -142,8 +148,8 @@ impl Steps<'_, '_> {
         let Origin::Batch { correlation, write } = origin else {
             return matches!(writes, [write] if write.value.is_some());
         };
-        let batch = self.open.get(&correlation).map(|entry| &entry.operation);
-        matches!(batch, Some(Operation::Draft { writes, .. }) if writes[write].value.is_some())
+        let batch = self.open.get(&correlation).map(|operation| &operation.state);
+        matches!(batch, Some(State::Draft { writes, .. }) if writes[write].value.is_some())
     }
 
     fn new_receipt(&self) -> Receipt {
@@ -164,8 +170,8 @@ impl Steps<'_, '_> {
         self.hints.interrupt();
         self.unconfirmed.give_up(self.env, peer, self.hints);
         for correlation in self.open.select(|it| it.call.readers.is_asked(peer)) {
-            if let Some(entry) = self.open.get_mut(&correlation) {
-                entry.hedge(self.env, correlation);
+            if let Some(operation) = self.open.get_mut(&correlation) {
+                operation.hedge(self.env, correlation);
             }
         }
         for correlation in self.open.select(|it| it.is_forwarded_to(peer)) {
@@ -176,9 +182,9 @@ impl Steps<'_, '_> {
     /// Repeats to a peer the requests that it has not answered.
     pub(super) fn on_link_up(&mut self, peer: NodeId) {
         for correlation in self.open.select(|it| !it.is_answered()) {
-            let Some((call, operation)) = find(self.open, correlation) else { continue };
-            match operation {
-                Operation::Read(read) => match &read.phase {
+            let Some((call, state)) = find(self.open, correlation) else { continue };
+            match state {
+                State::Read(read) => match &read.phase {
                     Phase::Repairing(repair)
                         if read.receipt.repaired.contains(&peer) && !repair.is_held_by(peer) =>
                     {
@@ -190,8 +196,8 @@ impl Steps<'_, '_> {
                     }
                     _ => {}
                 },
-                Operation::Write(write) => write.ask(self.env, correlation, call, |it| it == peer),
-                Operation::Draft { .. } | Operation::Forwarded { .. } => {}
+                State::Write(write) => write.ask(self.env, correlation, call, |it| it == peer),
+                State::Draft { .. } | State::Forwarded { .. } => {}
             }
         }
     }
@@ -200,17 +206,17 @@ impl Steps<'_, '_> {
     /// confirmed it.
     pub(super) fn follow_layout(&mut self) {
         for correlation in self.open.select(|_| true) {
-            let Some(entry) = self.open.get_mut(&correlation) else { continue };
-            if let Operation::Write(write) = &mut entry.operation {
-                write.follow_layout(self.env, &entry.call.plan);
-                write.ask(self.env, correlation, &entry.call, |_| true);
+            let Some(operation) = self.open.get_mut(&correlation) else { continue };
+            if let State::Write(write) = &mut operation.state {
+                write.follow_layout(self.env, &operation.call.plan);
+                write.ask(self.env, correlation, &operation.call, |_| true);
                 self.check_write(correlation);
-            } else if entry.is_reading()
-                && let Some(entry) = self.open.remove(&correlation)
+            } else if operation.is_reading()
+                && let Some(operation) = self.open.remove(&correlation)
             {
                 let renewed = self.replica.new_correlation();
-                self.replica.restores.renumber(&entry.call.plan.key, correlation, renewed);
-                self.open.insert(renewed, entry);
+                self.replica.restores.renumber(&operation.call.plan.key, correlation, renewed);
+                self.open.insert(renewed, operation);
                 self.begin_read(renewed);
             }
         }
@@ -220,9 +226,9 @@ impl Steps<'_, '_> {
     /// Ends the operations that have timed out, and hedges the reads that are late.
     pub(super) fn on_timer(&mut self) {
         while let Some(correlation) = self.open.pop_expired(self.env.now.mono) {
-            let Some(entry) = self.open.get(&correlation) else { continue };
-            let is_removed = is_removed_at_deadline(entry);
-            match entry.timeout_error() {
+            let Some(operation) = self.open.get(&correlation) else { continue };
+            let is_removed = is_removed_at_deadline(operation);
+            match operation.timeout_error() {
                 Some(error) => self.finish(correlation, Err(error)),
                 None => self.repair_late_answers(correlation),
             }
@@ -236,23 +242,23 @@ impl Steps<'_, '_> {
 
     /// Answers an operation and forgets it, unless late answers may still reveal stale replicas.
     fn finish(&mut self, correlation: CorrelationId, result: Outcome) {
-        let Some(entry) = self.open.get_mut(&correlation) else { return };
-        debug_assert!(!entry.is_answered(), "an operation is answered only once");
-        let Entry { call, operation } = &mut **entry;
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        debug_assert!(!operation.is_answered(), "an operation is answered only once");
+        let Operation { call, state } = &mut **operation;
         let for_batch = match call.origin {
             Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
             _ => None,
         };
         let when = (call.after, call.plan.deadline);
         deliver_by(self.env, call.origin, Some(call.plan.partition), when, result);
-        match operation {
-            Operation::Read(read) if call.awaits_readers(self.env.peers.reachable()) => {
+        match state {
+            State::Read(read) if call.awaits_readers(self.env.peers.reachable()) => {
                 read.phase = Phase::Answered;
                 if let Origin::Client(id) = call.origin {
                     self.open.detach(id);
                 }
             }
-            Operation::Write(write) => {
+            State::Write(write) => {
                 self.unconfirmed.track(self.env, correlation, &call.plan, write, self.hints);
                 self.forget(correlation);
             }
@@ -264,14 +270,14 @@ impl Steps<'_, '_> {
     }
 
     fn forget(&mut self, correlation: CorrelationId) {
-        if let Some(entry) = self.open.remove(&correlation)
-            && entry.is_restore()
+        if let Some(operation) = self.open.remove(&correlation)
+            && operation.is_restore()
         {
-            self.replica.restores.end(&entry.call.plan.key, correlation);
+            self.replica.restores.end(&operation.call.plan.key, correlation);
         }
     }
 }
 
-fn is_removed_at_deadline(entry: &Entry) -> bool {
-    !(entry.is_answered() && is_injected(Bug::AnsweredNeverRemoved))
+fn is_removed_at_deadline(operation: &Operation) -> bool {
+    !(operation.is_answered() && is_injected(Bug::AnsweredNeverRemoved))
 }

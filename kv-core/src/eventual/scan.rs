@@ -19,7 +19,7 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::coordinator::plan::{check_nodes, timeout};
+use super::coordinator::plan::{check_nodes};
 use super::merge_copies::{Copy, merge_all, values_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
@@ -36,7 +36,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
-use crate::requests::{OpenRequest, Origin, Requests};
+use crate::requests::{rules, OpenRequest, Origin, InFlight};
 use crate::storage::Waits;
 use crate::util::hash;
 use crate::util::injected_bugs::{Bug, is_injected};
@@ -57,7 +57,7 @@ const REPAIR_WAIT: Micros = Micros::from_millis(100);
 /// The pages that this node is collecting.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scans {
-    open: Requests<Scan>,
+    open: InFlight<Scan>,
     /// A hash of the parts of the layout that say who holds what.
     placement: u64,
 }
@@ -93,9 +93,9 @@ struct Scan {
 }
 
 impl OpenRequest for Scan {
-    fn origin(&mut self) -> &mut Origin {
-        &mut self.origin
-    }
+    fn origin(&self) -> Origin { self.origin }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
 
     fn deadline(&self) -> Mono {
         self.deadline
@@ -262,7 +262,7 @@ impl Scans {
         let scan = Scan {
             origin: Origin::Client(id),
             quorums: (read_quorum, env.settings.get(Setting::WriteQuorum)),
-            deadline: env.now.mono + timeout(env, request.timeout),
+            deadline: env.now.mono + rules::timeout(request.timeout, env.settings),
             request,
             range,
             available: BTreeSet::new(),

@@ -20,12 +20,12 @@ const WINDOW: usize = 1_024;
 
 /// The correlation ids of the latest requests, by the member that forwarded them.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ReplayWindow(BTreeMap<NodeId, (Incarnation, BTreeSet<CorrelationId>)>);
+pub(crate) struct ReplayWindow(BTreeMap<NodeId, (Incarnation, BTreeSet<CorrelationId>)>);
 
 impl ReplayWindow {
     /// Records a request from a member with this data folder. Returns whether it is new.
     #[must_use]
-    pub(super) fn note(
+    pub(crate) fn note(
         &mut self,
         from: NodeId,
         incarnation: Incarnation,

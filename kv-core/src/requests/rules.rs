@@ -1,8 +1,24 @@
 //! The rules that all keyspaces follow. `request_rules.rs` among the protocol tests tries each of them on each keyspace.
 
+use crate::model::time::Micros;
+use crate::model::settings::{Setting, Settings};
 use crate::model::id::NodeId;
 use crate::peers::{Size, View};
 use crate::storage::Store;
+
+/// The longest timeout, whatever a client asks for.
+const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
+
+/// How long a request may take.
+pub(crate) fn timeout(asked: Option<Micros>, settings: &Settings) -> Micros {
+    asked.unwrap_or_else(|| settings.span(Setting::RequestTimeoutMs)).min(TIMEOUT_MAX)
+}
+
+/// How much of the time that is `left` a request gets at the node to which it is forwarded. That node gives up first, so
+/// that the client can still learn that nothing has changed.
+pub(crate) fn forwarded_timeout(left: Micros) -> Micros {
+    Micros(left.0 / 8 * 7)
+}
 
 /// Back pressure: whether a new write must be refused as busy, because this node, or a member that the write `needs`,
 /// is behind with the earlier ones. If it began, it might time out with an unknown outcome.

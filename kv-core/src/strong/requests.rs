@@ -24,6 +24,7 @@ use self::outgoing::{Outgoing, lane_of_answer};
 use self::watch_sources::{Probe, Sources};
 use super::Env;
 use super::shard::Shards;
+use crate::util::invariant;
 use crate::io::outbox::Outbox;
 use crate::model::error::{ReadFault, RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId, ShardId};
@@ -34,7 +35,7 @@ use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::requests::{Origin, Requests};
+use crate::requests::{Origin, ReplayWindow, Whose, Withdrawn, InFlight};
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;
@@ -47,7 +48,7 @@ type Answer = Result<StrongReply, StrongRefusal>;
 #[derive(Clone, Debug)]
 pub(super) struct Operations {
     me: NodeId,
-    open: Requests<Box<Operation>>,
+    open: InFlight<Box<Operation>>,
     /// How many of the operations are watches.
     watches: usize,
     sources: Sources,
@@ -57,6 +58,8 @@ pub(super) struct Operations {
     attempts: BTreeMap<CorrelationId, CorrelationId>,
     /// For each shard, the replica that was last named as its leader, or has served a request after another had not.
     ask_first: BTreeMap<ShardId, NodeId>,
+    /// One for each lane, so that a request is still accepted however many have overtaken it.
+    forwarded: [ReplayWindow; 2],
     pub(super) outgoing: Outgoing,
 }
 
@@ -64,13 +67,14 @@ impl Operations {
     pub(super) fn new(me: NodeId, incarnation: Incarnation, boot: BootCount) -> Self {
         Self {
             me,
-            open: Requests::new(incarnation, boot),
+            open: InFlight::new(incarnation, boot),
             watches: 0,
             sources: Sources::default(),
             retries: BTreeSet::new(),
             attempts: BTreeMap::new(),
             ask_first: BTreeMap::new(),
-            outgoing: Outgoing::default(),
+            forwarded: Default::default(),
+outgoing: Outgoing::default(),
         }
     }
 
@@ -140,9 +144,10 @@ impl Operations {
             match message {
                 StrongMessage::Forward { correlation, request, timeout, reply_limit } => {
                     let lane = if request.is_renewal() { Lane::Urgent } else { Lane::Bulk };
-                    if let Some(origin) =
-                        self.open.accept_forwarded(env.layout, (from, lane), correlation)
+                    if let Some(member) = env.layout.members.get(&from)
+                        && self.forwarded[lane as usize].note(from, member.incarnation, correlation)
                     {
+                        let origin = Origin::Peer(from, correlation);
                         self.start(env, shards, origin, *request, Some(timeout), reply_limit);
                     }
                 }
@@ -255,18 +260,21 @@ impl Operations {
         self.outgoing.clear();
     }
 
-    pub(super) fn recall(&mut self, now: Mono, id: RequestId) -> Option<(Request, ReplyLimit)> {
-        let (id, operation) = self.open.of_client(id)?;
-        if operation.in_doubt
-            || operation.may_take_effect()
-            || !matches!(operation.phase, Phase::Waiting(_))
-        {
-            return None;
-        }
-        let (request, timeout) = (operation.request.clone(), Some(operation.deadline - now));
-        let recalled = (Request::Strong { request, timeout }, operation.reply_limit);
-        self.forget(id);
-        Some(recalled)
+    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        let unwritten = self.open.unwritten(whose);
+        let withdraw = |id| {
+            let Operation { origin, request, deadline, reply_limit, .. } = *self.forget(id)?;
+            let request = Request::Strong { request, timeout: Some(deadline - now) };
+            Some(Withdrawn { origin, request, reply_limit })
+        };
+        unwritten.into_iter().filter_map(withdraw).collect()
+    }
+
+    pub(super) fn check_invariants(&self) {
+        self.open.check_invariants();
+        let watches = self.open.iter().filter(|(_, it)| it.is_watch());
+        invariant!(watches.count() == self.watches, "each open watch is counted once");
+        invariant!(self.attempts.values().all(|id| self.is_open(*id)), "attempts end with their operation");
     }
 
     pub(super) fn is_open(&self, id: CorrelationId) -> bool {
@@ -362,8 +370,8 @@ impl Operations {
         self.finish(env, id, Err(StrongRefusal::Error(error)));
     }
 
-    fn forget(&mut self, id: CorrelationId) {
-        let Some(operation) = self.open.remove(&id) else { return };
+    fn forget(&mut self, id: CorrelationId) -> Option<Box<Operation>> {
+        let operation = self.open.remove(&id)?;
         self.watches -= usize::from(operation.is_watch());
         for attempt in &operation.overdue {
             self.attempts.remove(attempt);
@@ -373,7 +381,8 @@ impl Operations {
         }
         if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
             self.retries.remove(&(at, id));
-        }
+}
+Some(operation)
     }
 
     fn answer(&mut self, env: &mut Env<'_>, origin: Origin, lane: Lane, result: Answer) {

@@ -24,17 +24,17 @@ use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOp
 use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
-use crate::requests::{OpenRequest, Origin, Requests};
+use crate::requests::{OpenRequest, Origin, InFlight};
 use crate::util::hash;
 
-/// An entry in the table of open operations.
+/// A read or write that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
+pub(super) struct Operation {
     pub(super) call: Call,
-    pub(super) operation: Operation,
+    pub(super) state: State,
 }
 
-/// What a request keeps from its start to its answer, whichever operations it goes through.
+/// What a request keeps from its start to its answer, whichever states it goes through.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
     pub(super) origin: Origin,
@@ -48,7 +48,7 @@ pub(super) struct Call {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Operation {
+pub(super) enum State {
     Read(Read),
     /// Only a batch waits here, for the reads that find out what its writes replace.
     Draft {
@@ -90,16 +90,20 @@ pub(super) enum Phase {
 }
 
 pub(super) fn find(
-    open: &mut Requests<Box<Entry>>,
+    open: &mut InFlight<Box<Operation>>,
     correlation: CorrelationId,
-) -> Option<(&mut Call, &mut Operation)> {
-    open.get_mut(&correlation).map(|entry| (&mut entry.call, &mut entry.operation))
+) -> Option<(&mut Call, &mut State)> {
+    open.get_mut(&correlation).map(|operation| (&mut operation.call, &mut operation.state))
 }
 
-impl OpenRequest for Box<Entry> {
-    fn origin(&mut self) -> &mut Origin {
-        &mut self.call.origin
-    }
+impl OpenRequest for Box<Operation> {
+    fn origin(&self) -> Origin { self.call.origin }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.call.origin }
+
+    fn is_unwritten(&self) -> bool {
+ self.unwritten().is_some()
+}
 
     fn deadline(&self) -> Mono {
         self.call.plan.deadline
@@ -166,22 +170,31 @@ impl Call {
     }
 }
 
-impl Entry {
+impl Operation {
+    /// Its writes, while they wait to learn what they replace.
+    pub(super) fn unwritten(&self) -> Option<&[KeyWrite]> {
+        match &self.state {
+            State::Read(Read { purpose: Purpose::Write(writes), phase: Phase::Asking, .. })
+            | State::Draft { writes, .. } => Some(writes),
+            _ => None,
+        }
+    }
+
     pub(super) fn is_answered(&self) -> bool {
-        matches!(self.operation, Operation::Read(Read { phase: Phase::Answered, .. }))
+        matches!(self.state, State::Read(Read { phase: Phase::Answered, .. }))
     }
 
     pub(super) fn is_restore(&self) -> bool {
-        matches!(self.operation, Operation::Read(Read { purpose: Purpose::Restore, .. }))
+        matches!(self.state, State::Read(Read { purpose: Purpose::Restore, .. }))
     }
 
     /// Whether the answer waits for readers, or for their repair.
     pub(super) fn is_reading(&self) -> bool {
-        matches!(self.operation, Operation::Read(_)) && !self.is_answered()
+        matches!(self.state, State::Read(_)) && !self.is_answered()
     }
 
     pub(super) fn is_forwarded_to(&self, node: NodeId) -> bool {
-        matches!(self.operation, Operation::Forwarded { to, .. } if to == node)
+        matches!(self.state, State::Forwarded { to, .. } if to == node)
     }
 
     /// When the spare readers are asked. They may also stand in for a stale reader that does not confirm its repair.
@@ -195,7 +208,7 @@ impl Entry {
 
     /// Asks the spare readers, if the read still waits.
     pub(super) fn hedge(&mut self, env: &mut Env<'_>, correlation: CorrelationId) {
-        if let (Some(_), Operation::Read(read)) = (self.hedges_at(), &mut self.operation) {
+        if let (Some(_), State::Read(read)) = (self.hedges_at(), &mut self.state) {
             let Call { readers, plan, .. } = &mut self.call;
             read.receipt.asked.extend(readers.ask_spare(env, correlation, plan));
             env.out.event(EventKind::Hedged { key: hash::of(&plan.key) });
@@ -204,16 +217,16 @@ impl Entry {
 
     /// The error for an operation that ends because this node is no longer a member, unless it is answered.
     pub(super) fn removal_error(&self) -> Option<RequestError> {
-        (!self.is_answered()).then(|| match self.operation {
-            Operation::Read(_) | Operation::Draft { .. } => Unavailable::Removed.into(),
-            Operation::Write(_) | Operation::Forwarded { .. } => Unknown::Removed.into(),
+        (!self.is_answered()).then(|| match self.state {
+            State::Read(_) | State::Draft { .. } => Unavailable::Removed.into(),
+            State::Write(_) | State::Forwarded { .. } => Unknown::Removed.into(),
         })
     }
 
     /// The error for an operation that has timed out, unless it is answered.
     pub(super) fn timeout_error(&self) -> Option<RequestError> {
-        Some(match &self.operation {
-            Operation::Read(read) => match &read.phase {
+        Some(match &self.state {
+            State::Read(read) => match &read.phase {
                 Phase::Asking => {
                     self.call.plan.read_error(self.call.readers.timeout_error()).into()
                 }
@@ -223,9 +236,9 @@ impl Entry {
                 }
                 Phase::Answered => return None,
             },
-            Operation::Draft { .. } => Unavailable::TooFewAnswers.into(),
-            Operation::Write(write) => write.timeout_error(&self.call.plan),
-            Operation::Forwarded { .. } => Unknown::CoordinatorTimeout.into(),
+            State::Draft { .. } => Unavailable::TooFewAnswers.into(),
+            State::Write(write) => write.timeout_error(&self.call.plan),
+            State::Forwarded { .. } => Unknown::CoordinatorTimeout.into(),
         })
     }
 }

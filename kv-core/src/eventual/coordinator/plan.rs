@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::stand_ins::StandIns;
+use crate::requests::rules;
 use crate::eventual::Env;
 use crate::eventual::replica::changes::ObjectLimits;
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
@@ -14,8 +15,6 @@ use crate::model::request::eventual::QuorumOptions;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 
-/// The maximum timeout, whatever a client asks for.
-const TIMEOUT_MAX: Micros = Micros::from_millis(600_000);
 
 /// The key, settings and options of an operation. They never change.
 #[derive(Clone, Debug)]
@@ -47,7 +46,7 @@ impl Plan {
         Ok(Self {
             key: key.clone(),
             partition: env.layout.ring.partition_of(key),
-            deadline: env.now.mono + timeout(env, options.timeout),
+            deadline: env.now.mono + rules::timeout(options.timeout, settings),
             reply_limit,
             put_reads_until: None,
             quorums: QuorumSizes::new(options, settings, env.layout.replicas)?,
@@ -194,8 +193,3 @@ pub(crate) fn check_nodes(
     Err(Invalid::Quorum { option, nodes, replicas }.into())
 }
 
-/// How long an operation may take, if its client asks for this timeout.
-pub(crate) fn timeout(env: &Env<'_>, asked: Option<Micros>) -> Micros {
-    let default = env.settings.span(Setting::RequestTimeoutMs);
-    asked.unwrap_or(default).min(TIMEOUT_MAX)
-}

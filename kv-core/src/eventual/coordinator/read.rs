@@ -15,7 +15,7 @@ use core::mem;
 use bytes::Bytes;
 
 use super::Steps;
-use super::operation::{Call, Entry, Operation, Phase, Purpose, Read, find};
+use super::operation::{Call, Operation, State, Phase, Purpose, Read, find};
 use super::plan::{Plan, ReadRepair};
 use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
@@ -38,14 +38,14 @@ use crate::util::injected_bugs::{Bug, is_injected};
 impl Steps<'_, '_> {
     pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {
         let read = Read { purpose, phase: Phase::Asking, receipt: self.new_receipt() };
-        self.open.insert(correlation, Box::new(Entry { call, operation: Operation::Read(read) }));
+        self.open.insert(correlation, Box::new(Operation { call, state: State::Read(read) }));
         self.begin_read(correlation);
     }
 
     /// Asks the current readers, including this node if it is one.
     pub(super) fn begin_read(&mut self, correlation: CorrelationId) {
         let (env, me, open) = (&mut *self.env, self.replica.id(), self.open.len());
-        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
         let is_restore = matches!(read.purpose, Purpose::Restore);
         let Call { plan, readers, .. } = call;
         read.phase = Phase::Asking;
@@ -86,12 +86,12 @@ impl Steps<'_, '_> {
 
     /// Handles a refusal. A read beyond its reply limit ends, and its client asks again with a higher one.
     fn on_refused_read(&mut self, correlation: CorrelationId, refusal: Refusal) {
-        let Some(entry) = self.open.get_mut(&correlation) else { return };
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
         // A reader that refuses the epoch also sends its layout, and the read starts again under that.
         let Refusal::ReplyTooLarge(bytes) = refusal else {
-            return entry.hedge(self.env, correlation);
+            return operation.hedge(self.env, correlation);
         };
-        if !entry.is_answered() {
+        if !operation.is_answered() {
             self.finish(correlation, Err(Unavailable::ReplyTooLarge { bytes }.into()));
         }
         self.forget(correlation);
@@ -104,12 +104,12 @@ impl Steps<'_, '_> {
             return;
         }
         for correlation in self.open.select(|it| it.hedges_at().is_some_and(|at| at <= now)) {
-            let Some(entry) = self.open.get_mut(&correlation) else { continue };
-            let readers = &entry.call.readers;
+            let Some(operation) = self.open.get_mut(&correlation) else { continue };
+            let readers = &operation.call.readers;
             for node in readers.asked().filter(|node| !readers.has_answered(*node)) {
                 self.hedging.note_late(node, now - readers.asked_at(node));
             }
-            entry.hedge(self.env, correlation);
+            operation.hedge(self.env, correlation);
         }
         for correlation in self.open.select(|it| it.cut_short_at().is_some_and(|at| at <= now)) {
             let Some((call, _)) = find(self.open, correlation) else { continue };
@@ -145,7 +145,7 @@ impl Steps<'_, '_> {
         object: Result<Option<Object>, Refusal>,
         seen: Clock,
     ) {
-        let Some((call, operation)) = find(self.open, correlation) else { return };
+        let Some((call, state)) = find(self.open, correlation) else { return };
         let object = match object {
             _ if !call.readers.is_asked(from) => return,
             Ok(object) => object,
@@ -158,7 +158,7 @@ impl Steps<'_, '_> {
             self.hedging.answered(from, self.env.now.mono - call.readers.asked_at(from));
         }
         let copy = Copy { object, seen };
-        let Operation::Read(read) = operation else { return call.readers.record(from, copy) };
+        let State::Read(read) = state else { return call.readers.record(from, copy) };
         let is_complete = match &read.phase {
             Phase::Repairing(repair) => copy.is_up_to_date(repair.merged()),
             _ => false,
@@ -188,8 +188,8 @@ impl Steps<'_, '_> {
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
     fn check_read(&mut self, correlation: CorrelationId) {
-        let Some((call, operation)) = find(self.open, correlation) else { return };
-        let Operation::Read(read) = operation else { return };
+        let Some((call, state)) = find(self.open, correlation) else { return };
+        let State::Read(read) = state else { return };
         if !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
             return;
         }
@@ -207,7 +207,7 @@ impl Steps<'_, '_> {
             Purpose::Write(writes) => {
                 let seen = Context::of(&call.plan.key, call.readers.seen_in(&merged));
                 let (writes, receipt) = (mem::take(writes), mem::take(&mut read.receipt));
-                *operation = Operation::Draft { writes, receipt };
+                *state = State::Draft { writes, receipt };
                 return self.begin_write(correlation, Some(seen));
             }
         }
@@ -229,7 +229,7 @@ impl Steps<'_, '_> {
 
     /// Answers once enough replicas hold what was found.
     pub(super) fn check_repair(&mut self, correlation: CorrelationId) {
-        let Some((_, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let Some((_, State::Read(read))) = find(self.open, correlation) else { return };
         let Phase::Repairing(repair) = &read.phase else { return };
         if let Some((merged, seen)) = repair.outcome() {
             self.answer_read(correlation, &merged, seen);
@@ -238,7 +238,7 @@ impl Steps<'_, '_> {
 
     /// Compares all answers again when no more are expected, and repairs stale replicas.
     pub(super) fn repair_late_answers(&mut self, correlation: CorrelationId) {
-        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
         if call.plan.repair == ReadRepair::Off || are_equivalent(call.readers.answers().values()) {
             return;
         }
@@ -252,7 +252,7 @@ impl Steps<'_, '_> {
 
     /// Answers with the merged object. `seen` is what the client knows of the key from now on.
     fn answer_read(&mut self, correlation: CorrelationId, merged: &Object, seen: Clock) {
-        let Some((call, Operation::Read(read))) = find(self.open, correlation) else { return };
+        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
         let values = values_of(merged, self.env.time.earliest);
         let receipt = Box::new(read.receipt.clone());
         let context = Context::of(&call.plan.key, seen);
@@ -283,7 +283,7 @@ impl Steps<'_, '_> {
             return;
         }
         if let Ok(at) = self.store_or_restore(&[(key, object)])
-            && let Some((call, Operation::Read(read))) = find(self.open, correlation)
+            && let Some((call, State::Read(read))) = find(self.open, correlation)
         {
             call.after = call.after.max(at);
             if let Phase::Repairing(repair) = &mut read.phase {
@@ -338,8 +338,8 @@ impl Steps<'_, '_> {
 
     /// Writes the merged answers of all other replicas.
     fn end_restore(&mut self, correlation: CorrelationId, merged: &Object) {
-        let Some(entry) = self.open.remove(&correlation) else { return };
-        let Plan { key, partition, .. } = entry.call.plan;
+        let Some(operation) = self.open.remove(&correlation) else { return };
+        let Plan { key, partition, .. } = operation.call.plan;
         let Some(waiting) = self.replica.restores.end(&key, correlation) else { return };
         let stored = match load(self.env, partition, &key) {
             Ok(_) => self.store_or_restore(&[(key.clone(), merged.clone())]),
@@ -356,13 +356,13 @@ impl Steps<'_, '_> {
 
     /// Continues the reads of this node that lack its own copy of a key.
     fn resume_reads(&mut self, key: &Bytes) {
-        let lacks_own_copy = |entry: &Entry| {
-            entry.call.plan.key == *key
-                && matches!(entry.operation, Operation::Read(Read { phase: Phase::Asking, .. }))
-                && !entry.is_restore()
-                && entry.call.readers.awaits(self.replica.id())
+        let lacks_own_copy = |operation: &Operation| {
+            operation.call.plan.key == *key
+                && matches!(operation.state, State::Read(Read { phase: Phase::Asking, .. }))
+                && !operation.is_restore()
+                && operation.call.readers.awaits(self.replica.id())
         };
-        for correlation in self.open.select(|entry| lacks_own_copy(entry)) {
+        for correlation in self.open.select(|operation| lacks_own_copy(operation)) {
             let Some((call, _)) = find(self.open, correlation) else { continue };
             let Ok(found) = load(self.env, call.plan.partition, key) else { return };
             call.add_own_copy(self.replica, found);

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::Steps;
-use super::operation::{Call, Entry, Operation, Phase, Purpose, Read, find};
+use super::operation::{Call, Operation, State, Phase, Purpose, Read, find};
 use super::plan::Plan;
 use super::stand_ins::StandIns;
 use super::write_quorum::{Write, outrun, reachable_quorums};
@@ -47,8 +47,8 @@ impl Steps<'_, '_> {
             }
             Ok(Some(to)) => {
                 forward(self.env, correlation, &call.plan, request, to);
-                let operation = Operation::Forwarded { writes, to, refused: Vec::new() };
-                self.open.insert(correlation, Box::new(Entry { call, operation }));
+                let state = State::Forwarded { writes, to, refused: Vec::new() };
+                self.open.insert(correlation, Box::new(Operation { call, state }));
             }
             Ok(None) if must_wait(self.env, &call.plan, call.bytes) => {
                 self.refuse(call.origin, RequestError::Busy)
@@ -65,8 +65,8 @@ impl Steps<'_, '_> {
         let options = call.plan.options(self.env.now.mono);
         let unread = writes.iter().enumerate().filter(|(_, write)| reads_first(write));
         let unread: Vec<_> = unread.map(|(number, write)| (number, write.key.clone())).collect();
-        let operation = Operation::Draft { writes, receipt: self.new_receipt() };
-        self.open.insert(correlation, Box::new(Entry { call, operation }));
+        let state = State::Draft { writes, receipt: self.new_receipt() };
+        self.open.insert(correlation, Box::new(Operation { call, state }));
         if unread.is_empty() {
             return self.begin_write(correlation, None);
         }
@@ -78,7 +78,7 @@ impl Steps<'_, '_> {
 
     /// Handles the result of one of these reads. After the last one, writes the batch.
     pub(super) fn on_context(&mut self, correlation: CorrelationId, write: usize, result: Outcome) {
-        let Some((_, Operation::Draft { writes, .. })) = find(self.open, correlation) else {
+        let Some((_, State::Draft { writes, .. })) = find(self.open, correlation) else {
             return;
         };
         match result {
@@ -95,8 +95,8 @@ impl Steps<'_, '_> {
     /// Writes to the local copy, then asks the other owners to store the result. `seen` is what a read
     /// quorum held, if one was asked first.
     pub(super) fn begin_write(&mut self, correlation: CorrelationId, seen: Option<Context>) {
-        let Some((call, operation)) = find(self.open, correlation) else { return };
-        let Operation::Draft { writes, receipt } = operation else { return };
+        let Some((call, state)) = find(self.open, correlation) else { return };
+        let State::Draft { writes, receipt } = state else { return };
         let Plan { partition, limits, .. } = call.plan;
         let quorums = match reachable_quorums(self.env, &call.plan) {
             Ok(quorums) => quorums,
@@ -121,7 +121,7 @@ impl Steps<'_, '_> {
         }
         let mut write = Write::new(written, quorums, mem::take(receipt));
         write.ask(self.env, correlation, call, |node| Some(node) != outrun);
-        *operation = Operation::Write(write);
+        *state = State::Write(write);
         self.check_write(correlation);
     }
 
@@ -135,20 +135,20 @@ impl Steps<'_, '_> {
         if refused.is_none() {
             self.unconfirmed.confirm(correlation, from);
         }
-        let Some((_, operation)) = find(self.open, correlation) else { return };
-        match (operation, refused) {
-            (Operation::Write(write), None) => {
+        let Some((_, state)) = find(self.open, correlation) else { return };
+        match (state, refused) {
+            (State::Write(write), None) => {
                 write.acknowledge(from);
                 self.check_write(correlation);
             }
             (
-                Operation::Write(write),
+                State::Write(write),
                 Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable),
             ) => {
                 write.refuse(from);
                 self.check_write(correlation);
             }
-            (Operation::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
+            (State::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
                 repair.confirm(from);
                 self.check_repair(correlation);
             }
@@ -159,7 +159,7 @@ impl Steps<'_, '_> {
 
     /// Answers a write that has its quorums, or can no longer get them.
     pub(super) fn check_write(&mut self, correlation: CorrelationId) {
-        if let Some((_, Operation::Write(write))) = find(self.open, correlation)
+        if let Some((_, State::Write(write))) = find(self.open, correlation)
             && let Some(result) = write.outcome()
         {
             self.finish(correlation, result);
@@ -174,7 +174,7 @@ impl Steps<'_, '_> {
         error: RequestError,
         refused: Vec<NodeId>,
     ) {
-        let Some((call, operation)) = find(self.open, correlation) else { return };
+        let Some((call, state)) = find(self.open, correlation) else { return };
         let is_disk = matches!(
             error,
             RequestError::Full
@@ -188,11 +188,11 @@ impl Steps<'_, '_> {
         let Some(to) = next.filter(|_| may_forward) else {
             return self.finish(correlation, Err(error));
         };
-        if let Operation::Draft { writes, .. } | Operation::Forwarded { writes, .. } = operation {
+        if let State::Draft { writes, .. } | State::Forwarded { writes, .. } = state {
             let options = call.plan.options(self.env.now.mono);
             let request = EventualRequest::Batch { writes: writes.clone(), options };
             forward(self.env, correlation, &call.plan, request, to);
-            *operation = Operation::Forwarded { writes: mem::take(writes), to, refused };
+            *state = State::Forwarded { writes: mem::take(writes), to, refused };
         }
     }
 
@@ -202,10 +202,10 @@ impl Steps<'_, '_> {
         correlation: CorrelationId,
         result: Outcome,
     ) {
-        let Some(entry) = self.open.get(&correlation) else {
+        let Some(operation) = self.open.get(&correlation) else {
             return self.replica.feed.pass_on(self.env, correlation, result);
         };
-        let Operation::Forwarded { to, refused, .. } = &entry.operation else { return };
+        let State::Forwarded { to, refused, .. } = &operation.state else { return };
         match result {
             // A repeated refusal says nothing about the owner that has the write now.
             _ if *to != from => {}
@@ -221,10 +221,10 @@ impl Steps<'_, '_> {
     pub(crate) fn on_unsent(&mut self, peer: NodeId, message: EventualMessage) {
         let EventualMessage::Forward { correlation, request, .. } = message else { return };
         if self.open.get(&correlation).is_some_and(|it| it.is_forwarded_to(peer))
-            && let Some(entry) = self.open.remove(&correlation)
+            && let Some(operation) = self.open.remove(&correlation)
         {
-            let time_left = entry.call.plan.deadline - self.env.now.mono;
-            self.start(entry.call.origin, *request, Some(time_left), ReplyLimit::ANY);
+            let time_left = operation.call.plan.deadline - self.env.now.mono;
+            self.start(operation.call.origin, *request, Some(time_left), ReplyLimit::ANY);
         }
     }
 }
@@ -269,7 +269,7 @@ fn forward(
     request: EventualRequest,
     to: NodeId,
 ) {
-    let (epoch, timeout) = (env.layout.epoch, plan.deadline - env.now.mono);
+    let (epoch, timeout) = (env.layout.epoch, rules::forwarded_timeout(plan.deadline - env.now.mono));
     let message =
         EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
     env.out.send(to, Some(plan.partition), LogPosition::START, message);

@@ -24,7 +24,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::model::version::Object;
-use crate::requests::{OpenRequest, Origin, Requests};
+use crate::requests::{OpenRequest, Origin, InFlight};
 use crate::util::hash;
 
 /// The maximum number of keys in one answer.
@@ -50,7 +50,7 @@ pub(crate) struct Feed {
     /// Whether the feed began when the data folder was created.
     is_first: bool,
     state: State,
-    watches: Requests<Watch>,
+    watches: InFlight<Watch>,
     /// When to look at the watches again.
     due: Option<Mono>,
 }
@@ -74,9 +74,9 @@ struct Watch {
 }
 
 impl OpenRequest for Watch {
-    fn origin(&mut self) -> &mut Origin {
-        &mut self.origin
-    }
+    fn origin(&self) -> Origin { self.origin }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
 
     fn deadline(&self) -> Mono {
         self.deadline
@@ -93,7 +93,7 @@ impl Feed {
             repaired: BTreeMap::new(),
             is_first: boot == BootCount(1),
             state: State::Unwatched,
-            watches: Requests::default(),
+            watches: InFlight::default(),
             due: None,
         }
     }

@@ -16,7 +16,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::time::Micros;
 use crate::raft::Group;
-use crate::requests::Origin;
+use crate::requests::{Origin, rules};
 use crate::strong::Env;
 use crate::strong::shard::Shards;
 use crate::util::injected_bugs::{Bug, is_injected};
@@ -92,9 +92,11 @@ impl Operations {
             self.retries.insert((at, id));
         }
         let (request, reply_limit) = (Box::new(operation.request.clone()), operation.reply_limit);
-        // Leave time for the answer that nothing has changed, even on a slow link.
-        let watch_timeout = Micros(left.0 / 2).min(WATCH_WAIT);
-        let timeout = if operation.is_watch() { watch_timeout } else { left };
+        let timeout = match operation.is_watch() {
+            // It usually takes all its time, and its answer must arrive even on a slow link.
+            true => Micros(left.0 / 2).min(WATCH_WAIT),
+            false => rules::forwarded_timeout(left),
+        };
         self.outgoing.push(
             to,
             lane_of_request(env, operation),

@@ -14,14 +14,12 @@ use crate::model::request::strong::{
 };
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::requests::{OpenRequest, Origin};
+use crate::requests::{OpenRequest, Origin, rules};
 use crate::storage::Waits;
 use crate::strong::Env;
 use crate::strong::command::{Change, WriteId};
 use crate::util::injected_bugs::{Bug, is_injected};
 
-/// The maximum timeout that a client may request.
-const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -51,9 +49,13 @@ pub(super) struct Operation {
 }
 
 impl OpenRequest for Box<Operation> {
-    fn origin(&mut self) -> &mut Origin {
-        &mut self.origin
-    }
+    fn origin(&self) -> Origin { self.origin }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+
+    fn is_unwritten(&self) -> bool {
+ self.has_effect() && !self.may_take_effect()
+}
 
     fn deadline(&self) -> Mono {
         self.deadline
@@ -103,8 +105,7 @@ impl Operation {
         validation::check(env, &request)?;
         let shard = validation::shard_of(env, &request)?;
         let bytes = bytes_of(&request);
-        let default = env.settings.span(Setting::RequestTimeoutMs);
-        let timeout = timeout.unwrap_or(default).min(TIMEOUT_MAX);
+        let timeout = rules::timeout(timeout, env.settings);
         Ok(Self {
             origin,
             request,

@@ -20,10 +20,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use self::confirmations::Confirmations;
-pub(super) use self::confirmations::READ_AGAIN;
 use crate::model::id::{Epoch, NodeId};
 use crate::model::time::{Micros, Mono, Now};
-use crate::raft::ReadId;
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a member is awaited that is being dialled, or is about to send its layout.
@@ -37,7 +35,7 @@ pub(super) const DOUBT_MAX: Micros = Micros(SLOW_WAIT.0 + LINK_WAIT.0);
 
 /// What a node knows about the age of its users.
 #[derive(Clone, Debug, Default)]
-pub(super) struct KnownUsers {
+pub(crate) struct KnownUsers {
     /// The other members. Empty unless this node is a member.
     others: BTreeSet<NodeId>,
     /// The epoch of this node's layout.
@@ -62,7 +60,7 @@ struct Awaited {
 
 /// How certain the users are at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Standing {
+pub(crate) struct Standing {
     pub is_current: bool,
     pub is_recent: bool,
     /// The last read that has confirmed them.
@@ -70,36 +68,36 @@ pub(super) struct Standing {
 }
 
 impl Standing {
-    pub(super) fn serves_keys(self) -> bool {
+    pub(crate) fn serves_keys(self) -> bool {
         self.is_current && self.is_recent
     }
 }
 
 impl KnownUsers {
-    pub(super) fn new(rights_delay: Micros) -> Self {
+    pub(crate) fn new(rights_delay: Micros) -> Self {
         Self { reads: Confirmations::new(rights_delay), ..Self::default() }
     }
 
-    pub(super) fn standing(&self) -> Standing {
+    pub(crate) fn standing(&self) -> Standing {
         let (is_recent, last_read) = (self.reads.are_recent(), self.reads.succeeded());
         Standing { is_current: self.is_current(), is_recent, last_read }
     }
 
     /// Records whether this node is a member of a cluster that checks rights. Even a sole member must confirm them: after a
     /// crash, its log may hold a change that its layout has lost.
-    pub(super) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
+    pub(crate) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
         self.reads.set_time(now);
         self.reads.set_needed(checks_rights);
     }
 
     /// Until when the users are current, unless an input changes that. `None` if they are in doubt.
-    pub(super) fn current_until(&self) -> Option<Mono> {
+    pub(crate) fn current_until(&self) -> Option<Mono> {
         let until = if self.others.is_empty() { Mono(u64::MAX) } else { self.runs_until };
         self.is_current().then_some(until)
     }
 
     /// Takes in the first layout of a cluster, after a start or a join. Every member may have a later one.
-    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
+    pub(crate) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         self.before_doubt = self.reads.begun();
         self.reads.forget();
         self.awaited.clear();
@@ -108,7 +106,7 @@ impl KnownUsers {
     }
 
     /// Takes in a later layout of the same cluster.
-    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
+    pub(crate) fn adopt(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         if !self.is_current() {
             let added: Vec<NodeId> =
                 others.iter().copied().filter(|node| !self.others.contains(node)).collect();
@@ -122,12 +120,12 @@ impl KnownUsers {
     }
 
     /// Records that a timer of the node is due at this time.
-    pub(super) fn expect_input(&mut self, at: Mono) {
+    pub(crate) fn expect_input(&mut self, at: Mono) {
         self.runs_until = at + LINK_WAIT;
     }
 
     /// Notices a pause. Call it before each input.
-    pub(super) fn on_input(&mut self, time @ Now { mono: now, .. }: Now) {
+    pub(crate) fn on_input(&mut self, time @ Now { mono: now, .. }: Now) {
         self.reads.set_time(time);
         if now <= self.runs_until {
             return;
@@ -141,33 +139,33 @@ impl KnownUsers {
     }
 
     /// Records that a suspected member is heard again by a node that was cut off. Only a new link has no backlog.
-    pub(super) fn on_return(&mut self, now: Mono, node: NodeId) {
+    pub(crate) fn on_return(&mut self, now: Mono, node: NodeId) {
         if self.others.contains(&node) && !self.awaited.contains_key(&node) {
             self.expect_backlog(now);
         }
     }
 
     /// Records a new link within the cluster. `was_in_touch` says that layouts have reached this node without it.
-    pub(super) fn on_link_up(&mut self, now: Mono, node: NodeId, was_in_touch: bool) {
+    pub(crate) fn on_link_up(&mut self, now: Mono, node: NodeId, was_in_touch: bool) {
         if !(self.others.is_empty() || was_in_touch && self.is_current()) {
             self.await_node(node, now + LINK_WAIT);
         }
     }
 
     /// Records a lost link. If it was closed during a pause, it will be back soon.
-    pub(super) fn on_link_down(&mut self, now: Mono, node: NodeId) {
+    pub(crate) fn on_link_down(&mut self, now: Mono, node: NodeId) {
         if self.backlog_until.is_some() && self.others.contains(&node) {
             self.await_node(node, now + SLOW_WAIT);
         }
     }
 
     /// Records that a node cannot be reached, or knows nothing of this cluster.
-    pub(super) fn give_up(&mut self, node: NodeId) {
+    pub(crate) fn give_up(&mut self, node: NodeId) {
         self.awaited.remove(&node);
     }
 
     /// Takes in the epoch that a node of this cluster has announced.
-    pub(super) fn on_epoch(&mut self, now: Mono, node: NodeId, epoch: Epoch) {
+    pub(crate) fn on_epoch(&mut self, now: Mono, node: NodeId, epoch: Epoch) {
         if epoch <= self.epoch {
             self.awaited.remove(&node);
         } else if !self.is_current() {
@@ -176,28 +174,28 @@ impl KnownUsers {
     }
 
     /// Records that a node has sent its layout, and that this node has nothing more to learn about users from that.
-    pub(super) fn on_layout(&mut self, node: NodeId, epoch: Epoch) {
+    pub(crate) fn on_layout(&mut self, node: NodeId, epoch: Epoch) {
         if self.awaited.get(&node).is_some_and(|awaited| awaited.epoch <= Some(epoch)) {
             self.awaited.remove(&node);
         }
     }
 
-    pub(super) fn reads_begun(&self) -> u64 {
+    pub(crate) fn reads_begun(&self) -> u64 {
         self.reads.begun()
     }
 
     /// Lets the next read for a waiting request begin at once.
-    pub(super) fn hurry(&mut self) {
+    pub(crate) fn hurry(&mut self) {
         self.reads.hurry();
     }
 
     /// The read of the metadata group to begin now, if any.
-    pub(super) fn next_read(&mut self, is_awaited: bool) -> Option<ReadId> {
-        self.reads.begin(is_awaited).map(ReadId)
+    pub(crate) fn next_read(&mut self, is_awaited: bool) -> Option<u64> {
+        self.reads.begin(is_awaited)
     }
 
     /// Records that the layout contains everything that was committed when this read began.
-    pub(super) fn on_read(&mut self, ReadId(read): ReadId) {
+    pub(crate) fn on_read(&mut self, read: u64) {
         self.reads.on_success(read);
         if self.before_doubt < read {
             self.awaited.clear();
@@ -206,7 +204,7 @@ impl KnownUsers {
     }
 
     /// Ends the waits that are over.
-    pub(super) fn expire(&mut self, now: Mono) {
+    pub(crate) fn expire(&mut self, now: Mono) {
         if !self.is_current() {
             self.awaited.retain(|_, awaited| now < awaited.until);
             self.backlog_until.take_if(|until| *until <= now);
@@ -214,7 +212,7 @@ impl KnownUsers {
     }
 
     /// When [`Self::next_read`] is due.
-    pub(super) fn next_deadline(&self, is_awaited: bool) -> Option<Mono> {
+    pub(crate) fn next_deadline(&self, is_awaited: bool) -> Option<Mono> {
         self.reads.due(is_awaited)
     }
 

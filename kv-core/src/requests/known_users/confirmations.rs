@@ -10,7 +10,7 @@ use crate::model::time::{Micros, Mono, Now};
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How often the read is repeated while something waits for it.
-pub(in crate::node) const READ_AGAIN: Micros = Micros::from_millis(100);
+const READ_AGAIN: Micros = Micros::from_millis(100);
 
 /// How often it is repeated otherwise, at least.
 const RENEW_AGAIN: Micros = Micros::from_millis(1_000);

@@ -1,0 +1,201 @@
+//! The three keyspaces as one part of the node: which of them gets an input, and what each borrows for it.
+
+use alloc::vec::Vec;
+
+use crate::causal::{self, Causal};
+use crate::cluster::Cluster;
+use crate::eventual::{self, Eventual};
+use crate::io::outbox::Outbox;
+use crate::model::id::{FileId, NodeId, PrefetchId, RequestId};
+use crate::model::message::Message;
+use crate::model::request::Request;
+use crate::model::ring::layout::Layout;
+use crate::model::settings::Settings;
+use crate::model::time::{HybridClock, Mono, Now};
+use crate::model::timers::earliest;
+use crate::peers::Peers;
+use crate::peers::outdated_folders::FolderChecks;
+use crate::raft::consistency_checks::Checks;
+use crate::raft::groups::Groups;
+use crate::requests::{Call, Lookups, Whose, Withdraw, Withdrawn, Work};
+use crate::storage::disk::Disk;
+use crate::storage::pinned_snapshots::Pins;
+use crate::storage::{Store, Waits};
+use crate::strong::{self, Strong};
+use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::rng::Rng;
+
+#[derive(Clone, Debug)]
+pub(super) struct Keyspaces {
+    pub eventual: Eventual,
+    pub causal: Causal,
+    pub strong: Strong,
+}
+
+/// What the keyspaces borrow from the node. Each sees only a part of it.
+pub(super) struct Env<'a> {
+    pub now: Now,
+    pub cluster: &'a Cluster,
+    pub settings: &'a Settings,
+    pub peers: &'a Peers,
+    pub folder_checks: &'a FolderChecks,
+    pub stalled: bool,
+    pub groups: &'a mut Groups,
+    pub checks: &'a mut Checks,
+    pub rng: &'a mut Rng,
+    pub clock: &'a mut HybridClock,
+    pub pins: &'a mut Pins,
+    pub store: &'a mut Store,
+    pub disk: &'a mut dyn Disk,
+    pub out: &'a mut Outbox,
+}
+
+impl Keyspaces {
+    /// Begins a request that has passed all checks.
+    pub(super) fn on_request(&mut self, env: &mut Env<'_>, call: Call) {
+        let Call { id, request, reply_limit: limit, .. } = call;
+        match *request {
+            Request::Eventual(request) => env.eventual(|env| self.eventual.on_request(env, id, request, limit)),
+            Request::Causal { request, timeout } => env.causal(|env| self.causal.on_request(env, id, request, timeout, limit)),
+            Request::Strong { request, timeout } => env.strong(|env| self.strong.on_request(env, id, request, timeout, limit)),
+            Request::Admin(_) | Request::Export(_) => unreachable!("these are for no keyspace"),
+        }
+    }
+
+    /// If `waits` then awaits a read, the message must be handled again after that.
+    pub(super) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: Message, waits: &mut Waits) {
+        match message {
+            Message::Eventual(it) => env.eventual(|env| self.eventual.on_message(env, from, it, waits)),
+            Message::Causal(it) => env.causal(|env| self.causal.on_message(env, from, it, waits)),
+            Message::Strong(it) => env.strong(|env| self.strong.on_messages(env, from, it)),
+            _ => unreachable!("the others are for no keyspace"),
+        }
+    }
+
+    /// Gives the requests in a message that never left to other nodes.
+    pub(super) fn on_unsent(&mut self, env: &mut Env<'_>, to: NodeId, message: Message) {
+        match message {
+            _ if is_injected(Bug::UnsentReportedAsUnknown) => {}
+            Message::Eventual(it) => env.eventual(|env| self.eventual.on_unsent(env, to, it)),
+            Message::Causal(it) => env.causal(|env| self.causal.on_unsent(env, to, &it)),
+            Message::Strong(it) => env.strong(|env| self.strong.on_unsent(env, to, &it)),
+            // The other protocols repeat their messages.
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_timer(&mut self, env: &mut Env<'_>) {
+        env.eventual(|env| self.eventual.on_timer(env));
+        env.strong(|env| self.strong.on_timer(env));
+        env.causal(|env| self.causal.on_timer(env));
+    }
+
+    pub(super) fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
+        env.strong(|env| self.strong.on_prefetched(env, read));
+        env.eventual(|env| self.eventual.on_prefetched(env, read));
+        env.causal(|env| self.causal.on_prefetched(env, read));
+    }
+
+    pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, peer: NodeId) {
+        env.eventual(|env| self.eventual.on_link_down(env, peer));
+        env.strong(|env| self.strong.on_link_down(env, peer));
+        env.causal(|env| self.causal.on_link_down(env, peer));
+    }
+
+    pub(super) fn on_damaged_file(&mut self, env: &mut Env<'_>, file: FileId) {
+        self.strong.mark_damaged_file(file, env.store);
+        self.eventual.check_file(file, env.store);
+        env.causal(|env| self.causal.on_damaged_file(env, file));
+    }
+
+    /// Continues under a new layout, or ends all requests if this node is no longer a member.
+    pub(super) fn on_layout(&mut self, env: &mut Env<'_>) {
+        if env.cluster.membership().is_some() {
+            env.eventual(|env| self.eventual.on_layout(env));
+            env.causal(|env| self.causal.on_layout(env));
+            env.strong(|env| self.strong.on_layout(env));
+        } else {
+            self.eventual.leave(env.out);
+            self.strong.leave(env.out);
+            self.causal.leave(env.out);
+        }
+    }
+
+    /// Sends no answer to a client that has left.
+    pub(super) fn forget_client(&mut self, id: RequestId) {
+        self.eventual.cancel(id);
+        self.causal.cancel(id);
+        self.strong.cancel(id);
+    }
+
+    /// Whether a request waits for the answer of a member.
+    pub(super) fn awaits(&self, node: NodeId) -> bool {
+        self.eventual.awaits(node) || self.causal.awaits(node) || self.strong.awaits(node)
+    }
+
+    pub(super) fn next_deadline(&self, cluster: &Cluster) -> Option<Mono> {
+        let strong = cluster.layout().and_then(|_| self.strong.next_deadline());
+        earliest(earliest(self.eventual.next_deadline(), self.causal.next_deadline()), strong)
+    }
+}
+
+impl Withdraw for Keyspaces {
+    fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+        let mut writes = self.eventual.withdraw(now, whose);
+        writes.extend(self.causal.withdraw(now, whose));
+        writes.extend(self.strong.withdraw(now, whose));
+        writes
+    }
+}
+
+/// What must be in memory before work begins. `strong` fetches inside its shards, which alone know who reads a key.
+pub(super) fn lookups(layout: &Layout, work: &Work) -> Lookups {
+    let mut lookups = Lookups::default();
+    eventual::lookups::visit(work, |key, bytes| {
+        lookups.add(eventual::object_key(layout.ring.partition_of(key), key), bytes);
+    });
+    causal::lookups::visit(work, |key, bytes| lookups.add(causal::stored::version_key(key), bytes));
+    lookups
+}
+
+impl Env<'_> {
+    /// Does nothing unless this node is a member.
+    pub(super) fn eventual(&mut self, run: impl FnOnce(&mut eventual::Env<'_>)) {
+        let Some(layout) = self.cluster.membership() else { return };
+        run(&mut eventual::Env {
+            now: self.now, layout, settings: self.settings,
+            settings_stamp: self.peers.settings().document().latest(),
+            time: self.peers.agreed_time(self.now),
+            peers: self.peers.view(),
+            unchecked_start: self.folder_checks.unchecked_start(layout),
+            store: self.store, disk: self.disk, clock: self.clock, out: self.out,
+        });
+    }
+
+    /// Does nothing unless this node is a member.
+    pub(super) fn causal(&mut self, run: impl FnOnce(&mut causal::Env<'_>)) {
+        let Some(layout) = self.cluster.membership() else { return };
+        run(&mut causal::Env {
+            now: self.now, linked: self.cluster.linked(), layout, settings: self.settings,
+            peers: self.peers.view(),
+            unchecked_start: self.folder_checks.unchecked_start(layout),
+            store: self.store, disk: self.disk, clock: self.clock, pins: self.pins, out: self.out,
+        });
+    }
+
+    /// Does nothing if this node was never in a cluster. One that was removed must still hand its shards on.
+    pub(super) fn strong(&mut self, run: impl FnOnce(&mut strong::Env<'_>)) {
+        if let Some(layout) = self.cluster.layout() {
+            run(&mut self.strong_in(layout));
+        }
+    }
+
+    /// The layout may be that of a cluster which this node is about to join or found.
+    pub(super) fn strong_in<'a>(&'a mut self, layout: &'a Layout) -> strong::Env<'a> {
+        strong::Env {
+            now: self.now, me: self.cluster.hello().replica(), layout, settings: self.settings,
+            peers: self.peers.view(), stalled: self.stalled, groups: self.groups, checks: self.checks,
+            rng: self.rng, pins: self.pins, store: self.store, disk: self.disk, out: self.out,
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! The open requests of a keyspace: who waits for each, when it times out, and how much room they take.
+//!
+//! A request is found by its correlation id, by its client or by its deadline without looking at the others.
+//!
+//! Left out: how requests are carried out and answered. That differs between the keyspaces.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::mem;
+
+use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
+use crate::model::memory;
+use crate::model::message::{CorrelationId, correlation_base};
+use crate::model::request::{ReplyLimit, Request};
+use crate::util::invariant;
+use crate::model::settings::Settings;
+use crate::model::time::Mono;
+
+/// Requests with values of up to this many bytes are limited only by their number.
+const SMALL_BYTES: u64 = 4 << 10;
+
+/// Open requests, in the order of their correlation ids.
+#[derive(Clone, Debug)]
+pub(crate) struct InFlight<T> {
+    open: BTreeMap<CorrelationId, T>,
+    clients: BTreeMap<RequestId, CorrelationId>,
+    deadlines: BTreeSet<(Mono, CorrelationId)>,
+    bytes: u64,
+    last_correlation: CorrelationId,
+}
+
+/// Who waits for the answer to a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client of this node.
+    Client(RequestId),
+    /// A member that has forwarded the request under this correlation id.
+    Peer(NodeId, CorrelationId),
+    /// A batch on this node, which needs the answer for one of its writes.
+    Batch { correlation: CorrelationId, write: usize },
+    /// Nobody, or nobody any more.
+    Nobody,
+}
+
+/// Whose writes a keyspace gives back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Whose {
+    Client(RequestId),
+    /// Those that other members have forwarded.
+    Peers,
+}
+
+/// A write that its keyspace has given back without any effect.
+pub(crate) struct Withdrawn {
+    pub origin: Origin,
+    pub request: Request,
+    pub reply_limit: ReplyLimit,
+}
+
+/// What [`InFlight`] must know of a request. Its deadline and its size never change.
+pub(crate) trait OpenRequest {
+    /// Who waits for the answer.
+    fn origin(&self) -> Origin;
+
+    /// Only for [`InFlight::detach`].
+    fn origin_mut(&mut self) -> &mut Origin;
+
+    /// Whether it is a write that is neither in a log nor on its way to another node.
+    fn is_unwritten(&self) -> bool {
+        false
+    }
+
+    /// When the request times out.
+    fn deadline(&self) -> Mono;
+
+    /// The size of what the request writes, in bytes.
+    fn bytes(&self) -> u64 {
+        0
+    }
+}
+
+impl<T: OpenRequest> InFlight<T> {
+    pub(crate) fn new(incarnation: Incarnation, boot: BootCount) -> Self {
+        Self { last_correlation: correlation_base(incarnation, boot), ..Self::default() }
+    }
+
+    /// Returns an id that is greater than all earlier ones.
+    pub(crate) fn new_correlation(&mut self) -> CorrelationId {
+        self.last_correlation += 1;
+        self.last_correlation
+    }
+
+
+    /// Whether there is memory for another request with values of this size. There always is for a small one.
+    pub(crate) fn fits(&self, bytes: u64, settings: &Settings) -> bool {
+        bytes <= SMALL_BYTES || self.bytes < settings.share(memory::OPEN_WRITES) as u64
+    }
+
+    /// Adds a request under an id that no open request has.
+    pub(crate) fn insert(&mut self, correlation: CorrelationId, request: T) {
+        if let Origin::Client(id) = request.origin() {
+            self.clients.insert(id, correlation);
+        }
+        self.deadlines.insert((request.deadline(), correlation));
+        self.bytes += request.bytes();
+        let replaced = self.open.insert(correlation, request);
+        assert!(replaced.is_none(), "correlation ids are unique");
+    }
+
+    pub(crate) fn get(&self, correlation: &CorrelationId) -> Option<&T> {
+        self.open.get(correlation)
+    }
+
+    pub(crate) fn get_mut(&mut self, correlation: &CorrelationId) -> Option<&mut T> {
+        self.open.get_mut(correlation)
+    }
+
+    pub(crate) fn remove(&mut self, correlation: &CorrelationId) -> Option<T> {
+        let request = self.open.remove(correlation)?;
+        Some(self.release(*correlation, request))
+    }
+
+    /// Lets a client's request continue without the client, whose id may then be used again.
+    pub(crate) fn detach(&mut self, id: RequestId) -> Option<CorrelationId> {
+        let correlation = self.clients.remove(&id)?;
+        *self.open.get_mut(&correlation)?.origin_mut() = Origin::Nobody;
+        Some(correlation)
+    }
+
+    /// The writes that have had no effect yet.
+    pub(crate) fn unwritten(&self, whose: Whose) -> Vec<CorrelationId> {
+        match whose {
+            Whose::Client(id) => {
+                let own = self.clients.get(&id).filter(|it| self.open[it].is_unwritten());
+                own.copied().into_iter().collect()
+            }
+            Whose::Peers => self.select(|it| matches!(it.origin(), Origin::Peer(..)) && it.is_unwritten()),
+        }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        let is_for = |(id, it): (&RequestId, _)| self.get(it).is_some_and(|it| it.origin() == Origin::Client(*id));
+        let is_due_then = |(at, it): &(Mono, _)| self.get(it).is_some_and(|it| it.deadline() == *at);
+        invariant!(self.clients.iter().all(is_for), "each client waits for its own open request");
+        invariant!(self.deadlines.iter().all(is_due_then), "a request keeps its deadline");
+        invariant!(self.bytes == self.open.values().map(T::bytes).sum(), "only open requests take memory");
+    }
+
+    /// Removes the request of a client, if it has one here.
+    pub(crate) fn cancel(&mut self, id: RequestId) {
+        if let Some(&correlation) = self.clients.get(&id) {
+            self.remove(&correlation);
+        }
+    }
+
+    /// When the next request times out.
+    pub(crate) fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first().map(|(deadline, _)| *deadline)
+    }
+
+    /// Returns each request that has timed out once. It stays open until it is removed.
+    pub(crate) fn pop_expired(&mut self, now: Mono) -> Option<CorrelationId> {
+        self.next_deadline().filter(|deadline| *deadline <= now)?;
+        self.deadlines.pop_first().map(|(_, correlation)| correlation)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (CorrelationId, &T)> {
+        self.open.iter().map(|(correlation, request)| (*correlation, request))
+    }
+
+    /// The ids of the matching requests. It looks at all, for events that may concern all, such as a lost link.
+    pub(crate) fn select(&self, matches: impl Fn(&T) -> bool) -> Vec<CorrelationId> {
+        self.iter().filter(|(_, request)| matches(request)).map(|(id, _)| id).collect()
+    }
+
+    /// Removes the matching requests, and returns them.
+    pub(crate) fn extract(&mut self, matches: &mut dyn FnMut(&mut T) -> bool) -> Vec<T> {
+        let extracted: Vec<_> = self.open.extract_if(.., |_, request| matches(request)).collect();
+        extracted.into_iter().map(|(id, request)| self.release(id, request)).collect()
+    }
+
+    /// Removes all requests, and returns them. Their ids are not used again.
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
+        self.clients.clear();
+        self.deadlines.clear();
+        self.bytes = 0;
+        mem::take(&mut self.open).into_values()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.open.len()
+    }
+
+    /// How many clients of this node wait for an answer.
+    pub(crate) fn clients(&self) -> usize {
+        self.clients.len()
+    }
+
+    /// Updates the indexes and the totals for a request that has left `open`.
+    fn release(&mut self, correlation: CorrelationId, request: T) -> T {
+        if let Origin::Client(id) = request.origin() {
+            self.clients.remove(&id);
+        }
+        self.deadlines.remove(&(request.deadline(), correlation));
+        self.bytes -= request.bytes();
+        request
+    }
+}
+
+/// For a table that takes its correlation ids from elsewhere.
+impl<T> Default for InFlight<T> {
+    fn default() -> Self {
+        Self {
+            open: BTreeMap::new(),
+            clients: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            bytes: 0,
+            last_correlation: 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::limit::Scale;
+
+    struct Write(Origin, Mono);
+
+    impl OpenRequest for Write {
+        fn origin(&self) -> Origin { self.0 }
+
+fn origin_mut(&mut self) -> &mut Origin { &mut self.0 }
+
+        fn deadline(&self) -> Mono {
+            self.1
+        }
+
+        fn bytes(&self) -> u64 {
+            8 << 10
+        }
+    }
+
+    fn add(requests: &mut InFlight<Write>, client: u64, deadline: u64) -> CorrelationId {
+        let correlation = requests.new_correlation();
+        requests.insert(correlation, Write(Origin::Client(RequestId(client)), Mono(deadline)));
+        correlation
+    }
+
+    #[test]
+    fn every_way_of_removing_a_request_frees_its_room() {
+        let state = |it: &InFlight<Write>| (it.len(), it.clients(), it.bytes, it.next_deadline());
+        let mut requests = InFlight::new(Incarnation(1), BootCount(1));
+        let ids = [1, 2, 3, 4].map(|number| add(&mut requests, number, number));
+        let settings = Settings::default().scaled(Scale::Divided(u32::MAX));
+        assert!(
+            requests.fits(SMALL_BYTES, &settings) && !requests.fits(SMALL_BYTES + 1, &settings)
+        );
+        requests.remove(&ids[0]);
+        requests.cancel(RequestId(2));
+        assert_eq!(requests.extract(&mut |write| write.1 == Mono(3)).len(), 1);
+        assert_eq!(state(&requests), (1, 1, 8 << 10, Some(Mono(4))));
+        assert_eq!(requests.take_all().count(), 1);
+        assert_eq!(state(&requests), (0, 0, 0, None));
+        assert!(requests.fits(u64::MAX, &settings), "a single write always fits");
+        assert!(ids[3] < requests.new_correlation());
+    }
+
+    #[test]
+    fn a_detached_request_does_not_disturb_the_next_one_of_its_client() {
+        let mut requests = InFlight::new(Incarnation(1), BootCount(1));
+        let first = add(&mut requests, 7, 1);
+        assert_eq!(requests.detach(RequestId(7)), Some(first));
+        let second = add(&mut requests, 7, 2);
+        assert_eq!(requests.remove(&first).unwrap().0, Origin::Nobody);
+        assert_eq!(requests.detach(RequestId(7)), Some(second));
+    }
+
+    #[test]
+    fn an_answer_to_an_earlier_boot_or_a_lost_disk_matches_no_request() {
+        let [old, new] = [0xdcc5_b67b_4a9f_0f56, 0x6925_b940_b54c_fe00].map(Incarnation);
+        let late = add(&mut InFlight::new(old, BootCount(1)), 1, 1);
+        for (incarnation, boot) in [(old, 2), (new, 1)] {
+            let mut requests = InFlight::new(incarnation, BootCount(boot));
+            add(&mut requests, 1, 1);
+            assert!(requests.get(&late).is_none());
+        }
+    }
+
+    #[test]
+    fn requests_expire_once_and_in_the_order_of_their_deadlines() {
+        let mut requests = InFlight::new(Incarnation(1), BootCount(1));
+        let ids = [6, 5, 4].map(|number| add(&mut requests, number, number));
+        let expired = [(); 3].map(|()| requests.pop_expired(Mono(5)));
+        assert_eq!(expired, [Some(ids[2]), Some(ids[1]), None]);
+    }
+}

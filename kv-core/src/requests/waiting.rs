@@ -1,0 +1,130 @@
+//! The one table of all work that has not begun: why each waits, and until when.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use super::work::{Pending, Work};
+use crate::model::id::{PrefetchId, RequestId};
+use crate::model::memory;
+use crate::model::settings::Settings;
+use crate::model::time::Mono;
+use crate::util::invariant;
+
+/// The most inputs that wait for the disk.
+pub(crate) const DISK_WAITS_MAX: usize = 4_096;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reason {
+    /// Other members must first [check a data folder](crate::peers::outdated_folders).
+    Folders,
+    /// The [users](super::known_users) are not certain enough.
+    Users,
+    /// A block with one of its keys is being read.
+    Disk(PrefetchId),
+}
+
+/// Work with the same reason is kept in the order of its arrival.
+type Position = (Reason, u64);
+
+#[derive(Clone, Debug)]
+struct Entry {
+    pending: Box<Pending>,
+    until: Mono,
+    bytes: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Waiting {
+    entries: BTreeMap<Position, Entry>,
+    deadlines: BTreeSet<(Mono, Position)>,
+    clients: BTreeMap<RequestId, Position>,
+    arrivals: u64,
+    /// How many entries wait for the disk, and their size. The shell limits the others, which all have clients.
+    for_disk: usize,
+    bytes_for_disk: u64,
+}
+
+impl Waiting {
+    pub(super) fn insert(&mut self, reason: Reason, until: Mono, bytes: u64, pending: Pending) {
+        self.arrivals += 1;
+        let position = (reason, self.arrivals);
+        self.deadlines.insert((until, position));
+        self.clients.extend(pending.work.client().map(|id| (id, position)));
+        if let Reason::Disk(_) = reason {
+            self.for_disk += 1;
+            self.bytes_for_disk += bytes;
+        }
+        self.entries.insert(position, Entry { pending: Box::new(pending), until, bytes });
+    }
+
+    /// Makes the chosen work with this reason due at once.
+    pub(super) fn wake(&mut self, reason: Reason, is_chosen: impl Fn(&Work) -> bool) {
+        for (&position, entry) in self.entries.range_mut((reason, 0)..=(reason, u64::MAX)) {
+            if Mono(0) < entry.until && is_chosen(&entry.pending.work) {
+                self.deadlines.remove(&(entry.until, position));
+                entry.until = Mono(0);
+                self.deadlines.insert((entry.until, position));
+            }
+        }
+    }
+
+    /// Removes work that was woken, or has waited as long as it may.
+    pub(super) fn pop_due(&mut self, now: Mono) -> Option<Pending> {
+        let &(_, position) = self.deadlines.first().filter(|(until, _)| *until <= now)?;
+        self.remove(position)
+    }
+
+    pub(super) fn cancel(&mut self, id: RequestId) {
+        if let Some(&position) = self.clients.get(&id) {
+            self.remove(position);
+        }
+    }
+
+    /// Removes the chosen work. It looks at all entries.
+    pub(super) fn take(&mut self, is_chosen: impl Fn(&Work) -> bool) -> Vec<Pending> {
+        let chosen = self.entries.iter().filter(|(_, entry)| is_chosen(&entry.pending.work));
+        let positions: Vec<Position> = chosen.map(|(position, _)| *position).collect();
+        positions.into_iter().filter_map(|position| self.remove(position)).collect()
+    }
+
+    fn remove(&mut self, position: Position) -> Option<Pending> {
+        let Entry { pending, until, bytes } = self.entries.remove(&position)?;
+        self.deadlines.remove(&(until, position));
+        if let Some(id) = pending.work.client() {
+            self.clients.remove(&id);
+        }
+        if let (Reason::Disk(_), _) = position {
+            self.for_disk -= 1;
+            self.bytes_for_disk -= bytes;
+        }
+        Some(*pending)
+    }
+
+    pub(super) fn has(&self, reason: Reason) -> bool {
+        !self.entries.is_empty() && self.entries.range((reason, 0)..=(reason, u64::MAX)).next().is_some()
+    }
+
+    pub(super) fn has_too_many_for_disk(&self, settings: &Settings) -> bool {
+        DISK_WAITS_MAX <= self.for_disk || settings.share(memory::COLD_INPUTS) as u64 <= self.bytes_for_disk
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Mono> {
+        self.deadlines.first().map(|(until, _)| *until)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    pub(super) fn for_disk(&self) -> usize {
+        self.for_disk
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let of_clients = self.entries.values().filter_map(|it| it.pending.work.client());
+        invariant!(of_clients.count() == self.clients.len(), "a request waits in only one place");
+        invariant!(self.deadlines.len() == self.entries.len(), "each wait has one deadline");
+        invariant!(self.for_disk > 0 || self.bytes_for_disk == 0, "a wait that ends frees its memory");
+    }
+}

@@ -1,0 +1,203 @@
+//! What can wait in front of the keyspaces, and how it is refused.
+
+use alloc::boxed::Box;
+
+use smallvec::SmallVec;
+
+use super::access::Read;
+use super::{Origin, Withdrawn, rules};
+use crate::io::outbox::Outbox;
+use crate::model::Keyspace;
+use crate::model::auth::Caller;
+use crate::model::error::RequestError;
+use crate::model::event::DropReason;
+use crate::model::id::{ClusterId, LogPosition, NodeId, Replica, RequestId};
+use crate::model::message::{CorrelationId, Message};
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::message::causal::CausalMessage;
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
+use crate::model::message::eventual::scan::Scanning;
+use crate::model::message::export::ExportMessage;
+use crate::model::request::{Reply, ReplyLimit, Request};
+use crate::model::request::admin::{AdminRequest, Certainty};
+use crate::model::settings::Settings;
+use crate::model::time::{Micros, Mono};
+use crate::storage::{Key, Waits, pinned_snapshots};
+
+/// A request of a client.
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    pub id: RequestId,
+    pub caller: Caller,
+    pub request: Box<Request>,
+    pub reply_limit: ReplyLimit,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Work {
+    Call(Call),
+    /// To its keyspace, a message that has waited looks as if the network had delayed it.
+    Message { cluster: Option<ClusterId>, sender: Replica, message: Message },
+    /// The answer to a read, which may leave only while the users are certain.
+    Answer(RequestId, Read, Box<Reply>),
+}
+
+/// Work, and how it has waited so far.
+#[derive(Clone, Debug)]
+pub(crate) struct Pending {
+    pub work: Work,
+    pub waits: Waits,
+    /// When it times out. `None` until it first waits for the disk.
+    pub(super) deadline: Option<Mono>,
+    pub(super) awaits_users_since: Option<Mono>,
+    /// The last read of the metadata group that began before it arrived.
+    pub(super) after_read: u64,
+}
+
+/// The keys that some work reads from the store, and the memory that it takes while it waits for them.
+#[derive(Default)]
+pub(crate) struct Lookups {
+    pub(super) keys: SmallVec<[Key; 1]>,
+    pub(super) bytes: u64,
+}
+
+impl Lookups {
+    pub(crate) fn add(&mut self, key: Key, value_bytes: usize) {
+        self.bytes += (key.len() + value_bytes) as u64;
+        self.keys.push(key);
+    }
+}
+
+impl Pending {
+    pub(super) fn new(work: Work, after_read: u64) -> Self {
+        Self { work, waits: Waits::default(), deadline: None, awaits_users_since: None, after_read }
+    }
+
+    /// Starts its timeout, unless that runs already. Returns the deadline.
+    pub(super) fn start_timeout(&mut self, now: Mono, settings: &Settings) -> Mono {
+        let usual = if self.work.is_export() { pinned_snapshots::TIMEOUT } else { rules::timeout(None, settings) };
+        let asked = self.work.timeout(usual).map_or(usual, |it| *it);
+        *self.deadline.get_or_insert(now + rules::timeout(Some(asked), settings))
+    }
+
+    /// Leaves its keyspace only the rest of the timeout.
+    pub(super) fn deduct_wait(&mut self, now: Mono) {
+        if let Some(left) = self.deadline.map(|deadline| deadline - now)
+            && let Some(timeout) = self.work.timeout(left)
+        {
+            *timeout = left;
+        }
+    }
+}
+
+impl Work {
+    /// Whether it reads a range of keys. Only its part can then find out whether it must wait.
+    pub(crate) fn reads_range(&self) -> bool {
+        let Self::Message { message, .. } = self else { return self.is_export() };
+        matches!(
+            message,
+            Message::Export(ExportMessage::Read { .. })
+                | Message::Causal(CausalMessage::Copy { .. } | CausalMessage::Page { .. })
+                | Message::Eventual(
+                    EventualMessage::Scanning(Scanning::Scan { .. })
+                        | EventualMessage::HandOffClock { .. }
+                        | EventualMessage::AntiEntropy(AntiEntropy::Versions(Versions {
+                            covers: Some(_),
+                            ..
+                        }))
+                )
+        )
+    }
+
+    /// Whether it may take the node from its cluster to another one. That depends on whether the node holds keys.
+    pub(crate) fn may_leave(&self, mine: ClusterId) -> bool {
+        match self {
+            Self::Call(call) => {
+                matches!(*call.request, Request::Admin(AdminRequest::AddPeer { .. }))
+            }
+            Self::Message { message: Message::Cluster(ClusterMessage::Adopt(it)), .. } => {
+                it.cluster != mine
+            }
+            Self::Message { message, .. } => {
+                matches!(message, Message::Cluster(ClusterMessage::Invite { .. }))
+            }
+            Self::Answer(..) => false,
+        }
+    }
+
+    pub(super) fn is_export(&self) -> bool {
+        matches!(self, Self::Message { message: Message::Export(_), .. })
+            || matches!(self, Self::Call(call) if matches!(*call.request, Request::Export(_)))
+    }
+
+    pub(super) fn needs_confirmation(&self) -> bool {
+        matches!(self, Self::Call(call) if call.request.needs_users() == Certainty::Confirmed)
+    }
+
+    pub(super) fn client(&self) -> Option<RequestId> {
+        match self {
+            Self::Call(Call { id, .. }) | Self::Answer(id, ..) => Some(*id),
+            Self::Message { .. } => None,
+        }
+    }
+
+    /// Who waits for the answer, if this is a request that another member has forwarded.
+    pub(super) fn as_forwarded(&self) -> Option<(Keyspace, Replica, CorrelationId)> {
+        let Self::Message { sender, message, .. } = self else { return None };
+        match message {
+            Message::Eventual(EventualMessage::Forward { correlation, .. }) => Some((Keyspace::Eventual, *sender, *correlation)),
+            Message::Causal(CausalMessage::Forward { correlation, .. }) => Some((Keyspace::Causal, *sender, *correlation)),
+            _ => None,
+        }
+    }
+
+    /// How long the keyspace may take. A request that has no limit of its own gets the `usual` one.
+    fn timeout(&mut self, usual: Micros) -> Option<&mut Micros> {
+        match self {
+            Self::Call(call) => Some(call.request.timeout_mut()?.get_or_insert(usual)),
+            Self::Message {
+                message: Message::Eventual(EventualMessage::Forward { timeout, .. }) | Message::Causal(CausalMessage::Forward { timeout, .. }),
+                ..
+            } => Some(timeout),
+            _ => None,
+        }
+    }
+
+    /// Tells whoever waits that nothing has changed. Other messages count as lost.
+    pub(super) fn refuse(&self, out: &mut Outbox, error: RequestError) {
+        match (self, self.as_forwarded()) {
+            (_, Some((keyspace, from, id))) => refuse_forwarded(out, keyspace, (from.node, id), error),
+            (Self::Call(Call { id, .. }) | Self::Answer(id, ..), _) => out.refuse(*id, error),
+            (Self::Message { sender, .. }, _) => out.dropped(sender.node, DropReason::SlowDisk),
+        }
+    }
+}
+
+/// Answers a write that another member has forwarded.
+pub(super) fn refuse_withdrawn(out: &mut Outbox, write: &Withdrawn, error: RequestError) {
+    let keyspace = match write.request {
+        Request::Eventual(_) => Keyspace::Eventual,
+        Request::Causal { .. } => Keyspace::Causal,
+        _ => Keyspace::Strong,
+    };
+    if let Origin::Peer(from, id) = write.origin {
+        refuse_forwarded(out, keyspace, (from, id), error);
+    }
+}
+
+fn refuse_forwarded(out: &mut Outbox, keyspace: Keyspace, (to, correlation): (NodeId, CorrelationId), error: RequestError) {
+    let message = match keyspace {
+        Keyspace::Eventual => Message::Eventual(EventualMessage::Forwarded { correlation, result: Err(error) }),
+        Keyspace::Causal => {
+            let result = Some(Box::new(Err(error)));
+            Message::Causal(CausalMessage::Answer { correlation, result })
+        }
+        Keyspace::Strong => {
+            let result = Err(StrongRefusal::Error(error));
+            Message::Strong([StrongMessage::Answer { correlation, result }].into())
+        }
+    };
+    out.send_unordered(to, LogPosition::START, message);
+}
