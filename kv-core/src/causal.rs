@@ -329,6 +329,10 @@ let timeout = rules::timeout(Some(timeout), env.settings);
     pub fn is_behind(&self, layout: &Layout, is_up: impl Fn(NodeId) -> bool) -> bool {
         self.replica.lag().is_behind(self.replica.claims(), layout, is_up)
     }
+
+    pub(crate) fn check_invariants(&self) {
+        self.replica.check_invariants();
+    }
 }
 
 /// Sends a message once the log is durable up to `after`.

@@ -45,6 +45,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::Timer;
 use crate::util::collections;
+use crate::util::invariant;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
 const RETRY: Micros = Micros::from_millis(300);
@@ -591,6 +592,35 @@ impl Cluster {
             self.retry_timer.stop();
         } else if self.retry_timer.deadline().is_none() {
             self.retry_timer.set(now + RETRY);
+        }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        let me = &self.me;
+        invariant!(
+            self.member == self.layout().is_some_and(|it| it.is_member(me.node, me.incarnation)),
+            "a node is a member exactly if its layout says so"
+        );
+        let retries = self.retry_timer.deadline().is_some();
+        invariant!(self.member || retries, "a node that is no member keeps its timer running");
+        invariant!(
+            self.pending.is_empty() || retries,
+            "a change that a client waits for can time out"
+        );
+        if let Some(layout) = &self.layout {
+            layout.check_invariants();
+            invariant!(
+                layout.moving.is_none() || retries,
+                "reports are repeated until a move ends"
+            );
+            invariant!(
+                (me.cluster, me.version) == (Some(layout.cluster), layout.version),
+                "a node introduces itself with the cluster and version of its layout"
+            );
+            invariant!(
+                self.partitions == layout.ring.partitions(),
+                "the data and the ring have the same partitions"
+            );
         }
     }
 }

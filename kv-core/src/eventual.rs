@@ -411,6 +411,11 @@ impl Eventual {
         let object = Self::peek(store, disk, partition, key);
         seen.is_some_and(|seen| seen.covers(dot)) || object.is_some_and(|object| object.knows(dot))
     }
+
+    pub(crate) fn check_invariants(&self) {
+        self.replica.check_invariants();
+        self.coordinator.hints.check_invariants();
+    }
 }
 
 /// Like [`deliver`], for a request that has been under way and times out at `deadline`.

@@ -82,6 +82,7 @@ pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 use crate::util::rng::Rng;
 
 /// Identifies a read. The caller chooses the number.
@@ -442,7 +443,7 @@ impl Group {
         if let Role::Leader(leader) = &mut self.role {
             leader.send_all(&mut self.core, now);
         }
-        self.core.assert_invariants();
+        self.core.assert_safety();
     }
 
     /// Reports that the owner's log is durable up to `upto`.
@@ -632,6 +633,21 @@ impl Group {
     #[must_use]
     pub fn counters(&self) -> &BTreeMap<&'static str, u64> {
         &self.core.out.counters
+    }
+
+    /// Panics if this replica contradicts itself. Checks nothing without debug assertions.
+    pub fn check_invariants(&self) {
+        let core = &self.core;
+        core.check_invariants();
+        invariant!(
+            self.is_leader() == (core.leader == Some(core.me)),
+            "a replica names itself as the leader exactly while it leads"
+        );
+        match &self.role {
+            Role::Leader(leader) => leader.check_invariants(core),
+            Role::Candidate(_) => invariant!(core.leader.is_none(), "a candidate knows no leader"),
+            Role::Follower(_) => {}
+        }
     }
 }
 

@@ -330,4 +330,8 @@ impl Strong {
         }
         Ok(false)
     }
+
+    pub(crate) fn check_invariants(&self, groups: &Groups) {
+        self.shards.check_invariants(groups);
+    }
 }

@@ -24,6 +24,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// A repair is large if its size times this exceeds that of a full message.
 const LARGE_PER_MESSAGE: u64 = 16;
@@ -244,6 +245,23 @@ impl Broadcast {
     /// Takes back what [`Self::trim`] has assumed, because its writes could not be stored.
     pub(super) fn forget_early(&mut self) {
         self.backlogs.values_mut().for_each(|backlog| backlog.early = None);
+    }
+
+    pub(super) fn check_invariants(&self, me: Option<Actor>) {
+        for (&actor, Backlog { updates, bytes, .. }) in &self.backlogs {
+            invariant!(
+                me.is_some_and(|me| (me.generation, me.span) == (actor.generation, actor.span)),
+                "a replica keeps only writes of its shard and generation in memory"
+            );
+            invariant!(
+                updates.iter().all(|(&counter, it)| it.version.dot == CausalDot { actor, counter }),
+                "each write is kept under its dot"
+            );
+            invariant!(
+                *bytes == updates.values().map(|it| it.bytes()).sum::<u64>(),
+                "the size of a backlog is that of its writes"
+            );
+        }
     }
 }
 

@@ -164,6 +164,11 @@ impl Replica {
             self.timers.end_turn(env.now.mono);
         }
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.claims.check_invariants();
+        self.broadcast.check_invariants(self.claims.actor());
+    }
 }
 
 /// How many of a replica's own writes another one lacks, including those that it made as a temporary actor.

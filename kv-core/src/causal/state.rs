@@ -25,6 +25,7 @@ use crate::model::ring::sharding::Progress;
 use crate::model::time::Stamp;
 use crate::storage::{Batch, StoreError, Waits};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;
@@ -293,6 +294,29 @@ impl Claims {
             Some((version, at)) => Ok((Some(version?), at)),
             None => Ok((None, LogPosition::START)),
         })
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let state = &self.state;
+        invariant!(self.role != Role::Damaged, "a replica stops as soon as it finds damage");
+        invariant!(self.progress_at <= self.state_at, "progress rests on a state that was written");
+        if self.is_ready() {
+            invariant!(
+                state.damaged < state.generation && state.salvage.is_none(),
+                "after damage, a node takes part only in a later generation"
+            );
+        }
+        if let Some(actor) = self.actor() {
+            invariant!(
+                actor.generation == state.generation,
+                "a replica writes in its current generation"
+            );
+            let Span { start, end } = state.serving;
+            invariant!(
+                end <= start || (actor.span.start <= start && end <= actor.span.end),
+                "a replica serves only partitions of its shard"
+            );
+        }
     }
 }
 

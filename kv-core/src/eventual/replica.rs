@@ -286,4 +286,10 @@ impl Replica {
             }
         }
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.counters.check_invariants();
+        self.trees.check_invariants();
+        self.feed.check_invariants();
+    }
 }

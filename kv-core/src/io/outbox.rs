@@ -25,6 +25,7 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
 use crate::storage::{Job, Prefetch};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// How long a reply may wait for a hung disk after its request has timed out.
 const LAST_SYNC: Micros = Micros::from_millis(200);
@@ -337,6 +338,24 @@ impl Outbox {
             self.held.insert((after, self.emitted), output);
         }
     }
+
+    pub(crate) fn check_invariants(&self) {
+        invariant!(
+            self.held.keys().all(|(after, _)| self.durable < *after),
+            "an output is held only until the log is durable"
+        );
+        invariant!(
+            self.held.values().all(|it| matches!(it, Output::Send { .. } | Output::Reply { .. })),
+            "only messages and replies are held"
+        );
+        let is_held =
+            |at: &LogPosition| self.held.range((*at, 0)..=(*at, u64::MAX)).next().is_some();
+        invariant!(self.flows.values().all(is_held), "a flow waits only behind a held output");
+        invariant!(
+            self.deadlines.values().all(|after| self.durable < *after),
+            "a reply that was released cannot time out"
+        );
+    }
 }
 
 #[cfg(test)]
@@ -344,6 +363,7 @@ mod tests {
     use super::*;
     use crate::model::id::FileId;
     use crate::model::message::eventual::EventualMessage;
+    use crate::util::injected_bugs::{Bugs, Constant};
 
     fn at(offset: u64) -> LogPosition {
         LogPosition { segment: FileId(1), offset }
@@ -356,6 +376,27 @@ mod tests {
                 _ => None,
             })
             .collect()
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "broken invariant: an output is held only until the log is durable")]
+    fn a_forgotten_reply_breaks_an_invariant() {
+        with_forgotten_reply().check_invariants();
+    }
+
+    #[test]
+    fn invariants_are_silent_while_a_bug_is_injected_or_a_constant_altered() {
+        let bug = Bugs::default().with_only([Bug::DotsReused as u8]);
+        for bugs in [bug, Bugs::default().with_constant(Constant::FilterBits, 1)] {
+            bugs.during(|| with_forgotten_reply().check_invariants());
+        }
+    }
+
+    fn with_forgotten_reply() -> Outbox {
+        let mut outbox = Outbox::new(NodeId(1), Incarnation(1), Now::default());
+        outbox.reply(RequestId(1), at(10), Ok(Reply::Done));
+        Outbox { durable: at(10), ..outbox }
     }
 
     #[test]

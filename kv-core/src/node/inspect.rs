@@ -367,4 +367,18 @@ impl Node {
     pub fn outputs_held(&self) -> u64 {
         self.out.held()
     }
+
+    /// Panics if a part of this node contradicts itself. Checks nothing without debug assertions.
+    /// Call it between inputs, and only in tests: it trusts what members have agreed on, and what has a valid checksum.
+    pub fn check_invariants(&self) {
+        if cfg!(debug_assertions) && self.halted.is_none() {
+            self.store.check_invariants();
+            self.out.check_invariants();
+            self.groups.check_invariants();
+            self.cluster.check_invariants();
+            self.eventual.check_invariants();
+            self.causal.check_invariants();
+            self.strong.check_invariants(&self.groups);
+        }
+    }
 }

@@ -20,6 +20,7 @@ use crate::model::message::raft::{
 use crate::model::replication_lag::CatchUp;
 use crate::model::time::{Micros, Mono};
 use crate::util::injected_bugs::{Bug, Constant, altered, is_injected};
+use crate::util::invariant;
 use crate::util::rng::Rng;
 
 /// The fields of a replica that do not depend on its role.
@@ -239,7 +240,7 @@ impl Core {
     }
 
     /// Stops the process if this replica contradicts itself. Going on could spread the error to the others.
-    pub(super) fn assert_invariants(&self) {
+    pub(super) fn assert_safety(&self) {
         let (base, last) = (self.log.base(), self.log.last());
         assert!(self.applied <= self.commit, "only committed entries are applied");
         assert!(base.index <= self.commit, "only committed entries are compacted");
@@ -306,6 +307,27 @@ impl Core {
         self.log.written(at);
         self.unwritten = Unwritten::default();
         self.stuck = false;
+    }
+
+    pub(super) fn check_invariants(&self) {
+        self.log.check_invariants();
+        invariant!(self.log.base().index <= self.applied, "only applied entries are compacted");
+        invariant!(
+            self.state_at <= self.log_at,
+            "to wait for the log is to wait for the vote, too"
+        );
+        invariant!(
+            self.unwritten.entries.is_none_or(|first| self.log.durable() < first),
+            "no entry is durable before it is written"
+        );
+        invariant!(
+            !self.stuck || !self.unwritten.is_empty(),
+            "a stuck replica has a write to retry"
+        );
+        invariant!(
+            self.reads.iter().all(|(index, ..)| self.applied < *index),
+            "a confirmed read waits only for an entry that is not applied"
+        );
     }
 }
 

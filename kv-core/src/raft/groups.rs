@@ -16,6 +16,7 @@ use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
+use crate::util::invariant;
 
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]
@@ -361,6 +362,39 @@ impl Groups {
                 self.deadlines.insert((at, id));
             }
         }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        for (id, group) in &self.groups {
+            group.check_invariants();
+            invariant!(
+                !group.is_unsynced() || self.unsynced.contains(id),
+                "a group that waits for a sync will learn of it"
+            );
+            invariant!(
+                !group.core.stuck || self.refused.contains(id) || self.touched.contains(id),
+                "a group whose write has failed will write again"
+            );
+        }
+        invariant!(self.refused.is_empty() || self.retry_at.is_some(), "a retry has a timer");
+        let listed = [&self.touched, &self.unsynced, &self.refused, &self.active];
+        invariant!(
+            listed
+                .into_iter()
+                .flatten()
+                .chain(self.committed.keys())
+                .all(|id| self.groups.contains_key(id)),
+            "a removed group leaves no work behind"
+        );
+        invariant!(
+            self.deadlines.len() == self.deadline_of.len()
+                && self.deadlines.iter().all(|(at, id)| self.deadline_of.get(id) == Some(at)),
+            "both indexes have the same deadlines"
+        );
+        invariant!(
+            self.committed.values().all(|entries| !entries.is_empty()),
+            "only groups with committed entries wait for their state machines"
+        );
     }
 }
 

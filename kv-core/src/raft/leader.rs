@@ -25,6 +25,7 @@ use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Entry, Manifest, Payload, RaftBody};
 use crate::model::time::Mono;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The state of a leader.
 #[derive(Clone, Debug)]
@@ -227,6 +228,37 @@ impl Leader {
                 false => RaftBody::Heartbeat { commit, leader_commit, read },
             };
             core.send(*peer, After::Nothing, heartbeat);
+        }
+    }
+
+    pub(super) fn check_invariants(&self, core: &Core) {
+        let last = core.log.last();
+        invariant!(core.vote == Some(core.me), "a leader has voted for itself");
+        invariant!(last.term == core.term, "a leader's log ends with an entry of its term");
+        invariant!(
+            core.membership().replicas().all(|it| self.peers.contains_key(&it) == (it != core.me)),
+            "a leader sends to every member but itself"
+        );
+        let first = self.first.max(core.commit.next());
+        invariant!(
+            self.uncommitted.iter().map(|(index, _)| index.0).eq(first.0..=last.index.0),
+            "a leader counts exactly the uncommitted entries of its term"
+        );
+        invariant!(
+            self.uncommitted_bytes == self.uncommitted.iter().map(|(_, size)| size).sum::<u64>(),
+            "the uncommitted bytes are those of the uncommitted entries"
+        );
+        invariant!(
+            self.transfer.is_none() || self.change.is_none(),
+            "leadership and membership never change at the same time"
+        );
+        for progress in self.peers.values() {
+            progress.check_invariants(last.index);
+            invariant!(progress.sent_commit <= core.commit, "a leader announces only real commits");
+            invariant!(
+                progress.read <= self.reads.round(),
+                "no round is confirmed before it begins"
+            );
         }
     }
 }

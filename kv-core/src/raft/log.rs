@@ -14,6 +14,7 @@ use alloc::sync::Arc;
 use crate::model::id::{Index, LogPosition, Term};
 use crate::model::message::raft::{Entry, EntryId, Membership, Payload};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The Raft log of one replica.
 #[derive(Clone, Debug)]
@@ -228,6 +229,33 @@ impl Log {
         while let Some((_, index)) = self.unsynced.pop_front_if(|(at, _)| *at <= upto) {
             self.durable = self.durable.max(index);
         }
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let (mut last, mut bytes) = (self.base, 0);
+        for entry in &self.entries {
+            invariant!(entry.id.index == last.index.next(), "entries follow the base without gaps");
+            invariant!(last.term <= entry.id.term, "terms never decrease in a log");
+            (last, bytes) = (entry.id, bytes + entry.bytes());
+        }
+        invariant!(self.bytes == bytes, "the size of a log is that of its entries");
+        invariant!(
+            self.memberships[0].0 <= self.base.index,
+            "the first membership is that of the base"
+        );
+        for (at, membership) in self.memberships.range(1..) {
+            let payload = self.get(*at).map(|entry| &entry.payload);
+            invariant!(
+                matches!(payload, Some(Payload::Membership(it)) if **it == **membership),
+                "each later membership comes from an entry of the log"
+            );
+        }
+        invariant!(self.durable <= last.index, "only entries of the log are durable");
+        invariant!(self.unsynced.iter().is_sorted(), "writes wait for their sync in order");
+        invariant!(
+            self.unsynced.iter().all(|(_, upto)| *upto <= last.index),
+            "no pending sync covers an entry that was cut off"
+        );
     }
 }
 

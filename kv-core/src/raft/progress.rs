@@ -8,7 +8,7 @@
 //!   └──────────── a message was lost ─────────┘◀────── a reply connects the logs ───────┘
 //! ```
 //!
-//! Invariant: `matched < next`. If nothing moves, a message was lost, or the link is slow. Repeating entries or chunks
+//! If nothing moves, a message was lost, or the link is slow. Repeating entries or chunks
 //! would fill a slow link. So the leader sends a small message behind them, and repeats only what the reply lacks.
 
 use alloc::collections::VecDeque;
@@ -18,6 +18,7 @@ use crate::model::id::Index;
 use crate::model::message::raft::Manifest;
 use crate::model::time::Mono;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// A replica is stuck if it lacks something, and has accepted nothing for this many heartbeats.
 const STUCK_AFTER: u32 = 100;
@@ -236,6 +237,38 @@ impl Progress {
             Flow::Probe { .. } => is_injected(Bug::ProbeNeverRepeated),
             Flow::Replicate(_) => is_injected(Bug::WindowNeverDrains),
             Flow::Snapshot(_) => false,
+        }
+    }
+
+    /// `last` is the end of the leader's log.
+    pub(super) fn check_invariants(&self, last: Index) {
+        invariant!(self.matched < self.next, "acknowledged entries are not sent again");
+        invariant!(self.next <= last.next(), "a leader sends only entries that it has");
+        match &self.flow {
+            Flow::Probe { .. } => {}
+            Flow::Replicate(InFlight { messages, bytes }) => {
+                let ends = messages.iter().map(|(end, _)| *end);
+                invariant!(
+                    [self.matched]
+                        .into_iter()
+                        .chain(ends)
+                        .chain([self.next])
+                        .is_sorted_by(|a, b| a < b),
+                    "the entries in flight lie between the acknowledged and the unsent ones"
+                );
+                invariant!(
+                    *bytes == messages.iter().map(|(_, size)| size).sum::<u64>(),
+                    "the bytes in flight are those of the messages"
+                );
+            }
+            Flow::Snapshot(Transfer { manifest, acked, next, .. }) => {
+                let chunks = manifest.as_ref().map_or(0, |(_, it)| it.chunks.len());
+                invariant!(acked <= next, "acknowledged chunks are not sent again");
+                invariant!(
+                    *next as usize <= chunks,
+                    "a leader sends only chunks that it has offered"
+                );
+            }
         }
     }
 }

@@ -11,6 +11,7 @@ use hashbrown::HashTable;
 use super::table::block::Block;
 use crate::model::id::FileId;
 use crate::model::status::{CacheStatus, Quotient};
+use crate::util::invariant;
 
 /// A cache of blocks.
 #[derive(Clone, Debug, Default)]
@@ -128,6 +129,19 @@ impl Cache {
         }
         // The newest block has taken the free place, and gets a whole round in which to be used.
         self.hand += 1;
+    }
+
+    pub(super) fn check_invariants(&self) {
+        invariant!(self.lent + self.bytes <= self.limit, "the cache keeps to its limit");
+        invariant!(
+            self.bytes == self.ring.iter().map(|it| size(&it.block)).sum::<u64>(),
+            "the size of the cache is that of its blocks"
+        );
+        invariant!(self.places.len() == self.ring.len(), "the index has one entry for each block");
+        invariant!(
+            self.ring.iter().enumerate().all(|(at, it)| self.place(it.key) == Some(at)),
+            "the index finds each block"
+        );
     }
 }
 

@@ -8,6 +8,7 @@ use super::batch::Batch;
 use super::log_record::{FORMAT, SegmentStart, Writer};
 use crate::model::id::{FileId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
+use crate::util::invariant;
 
 /// Why a batch was not appended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -242,5 +243,37 @@ impl Log {
         self.unsynced.push_back(Unsynced { seq: self.last_seq, serials, end: self.end, bytes });
         self.unsynced_bytes += bytes;
         self.appended_bytes += bytes;
+    }
+
+    pub(super) fn check_invariants(&self) {
+        invariant!(self.durable <= self.end, "only written bytes are durable");
+        invariant!(self.durable_seq <= self.last_seq, "only written batches are durable");
+        invariant!(
+            self.recorded_durable_seq <= self.durable_seq,
+            "no record calls a batch durable too early"
+        );
+        invariant!(
+            self.unsynced.iter().is_sorted_by(|a, b| a.seq + 1 == b.seq && a.end < b.end),
+            "batches wait for their sync in order, without gaps"
+        );
+        invariant!(
+            self.unsynced.back().map_or(self.durable, |batch| batch.end) == self.end,
+            "each batch is durable or waits for a sync"
+        );
+        invariant!(
+            self.unsynced_bytes == self.unsynced.iter().map(|batch| batch.bytes).sum::<u64>(),
+            "the unsynced bytes are those of the unsynced batches"
+        );
+        if let Some((&segment, last)) = self.segments.last_key_value() {
+            invariant!(
+                self.end == LogPosition { segment, offset: last.bytes },
+                "the log ends where its last segment does"
+            );
+            invariant!(segment.number() < self.next_segment, "no segment number is used twice");
+        }
+        invariant!(
+            self.unverified.iter().all(|(file, _)| self.segments.contains_key(file)),
+            "only segments of the log wait to be verified"
+        );
     }
 }

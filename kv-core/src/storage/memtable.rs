@@ -20,6 +20,7 @@ use serde::{Serialize, Serializer};
 
 use self::arena::{Arena, Place};
 use super::range_tombstones::Ranges;
+use crate::util::invariant;
 
 /// Versions of keys and removed ranges, in memory.
 #[derive(Clone, Default)]
@@ -235,6 +236,33 @@ impl Memtable {
             Some(slots) if slots.len() <= cursor.slot => Cursor { leaf: cursor.leaf + 1, slot: 0 },
             _ => cursor,
         }
+    }
+
+    /// The arguments are the serial numbers of the store before and after the changes in this memtable.
+    pub(super) fn check_invariants(&self, after: u64, upto: u64) {
+        invariant!(
+            self.is_empty() || (after < self.oldest && self.newest == upto),
+            "a memtable has the changes since the one before it"
+        );
+        invariant!(
+            self.leaves.iter().all(|leaf| (1..=LEAF).contains(&leaf.len())),
+            "no leaf is empty or too large"
+        );
+        invariant!(
+            self.entries == self.leaves.iter().map(|leaf| leaf.len() as u64).sum::<u64>(),
+            "each version has one slot"
+        );
+        invariant!(
+            self.leaves
+                .iter()
+                .map(|leaf| leaf[0].head)
+                .eq(self.firsts.iter().map(|slot| slot.head)),
+            "the index has the first slot of each leaf"
+        );
+        invariant!(
+            self.leaves.is_sorted_by(|a, b| a[a.len() - 1].head <= b[0].head),
+            "leaves are in the order of their keys"
+        );
     }
 }
 

@@ -24,6 +24,7 @@ use super::table::section::checksum;
 use crate::model::id::{FileId, FileKind};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::util::codec;
+use crate::util::invariant;
 
 /// The files that belong to a store, and where its log begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -207,6 +208,27 @@ impl Root {
 
     pub(super) fn encode(&self) -> Bytes {
         Bytes::from(codec::encode(self))
+    }
+
+    pub(super) fn check_invariants(&self) {
+        for tables in &self.levels[1..] {
+            invariant!(
+                tables.is_sorted_by(|a, b| a.properties.end <= b.properties.first),
+                "below level 0, the tables of a level are sorted and do not overlap"
+            );
+        }
+        for (_, table) in self.tables() {
+            invariant!(table.file.number() < self.next_table, "no table number is used twice");
+            invariant!(table.properties.newest <= self.serial, "tables have only flushed changes");
+            invariant!(
+                !self.damaged.contains(&table.file),
+                "a table that was set aside is in no level"
+            );
+        }
+        invariant!(
+            self.log_start.1 <= self.flushed_seq + 1,
+            "each batch is in a table or in the log"
+        );
     }
 }
 

@@ -41,6 +41,7 @@ use super::prefetcher::Prefetcher;
 use super::root::{self, Flushed};
 use crate::model::id::LogPosition;
 use crate::storage::disk::{Disk, DiskError};
+use crate::util::invariant;
 
 /// All durable state of a node. Clones share memtables, tables and cached blocks until one of them changes.
 #[derive(Clone, Debug)]
@@ -476,5 +477,36 @@ impl Store {
     fn fail(&mut self, error: DiskError) -> StoreError {
         self.failure.get_or_insert_with(|| error.clone());
         StoreError::Failed(error)
+    }
+
+    /// Panics if the store contradicts itself. Checks nothing without debug assertions.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) {
+        if !cfg!(debug_assertions) || self.failure.is_some() {
+            return;
+        }
+        let root = &self.tables.root;
+        root.check_invariants();
+        self.log.check_invariants();
+        self.cache.check_invariants();
+        self.work.check_invariants(self);
+        let mut serial = root.serial;
+        for frozen in &self.frozen {
+            frozen.memtable.check_invariants(serial, frozen.flushed.serial);
+            serial = frozen.flushed.serial;
+        }
+        self.active.check_invariants(serial, self.serial);
+        for (open, listed) in self.tables.levels.iter().zip(&root.levels) {
+            invariant!(
+                open.iter().map(|it| it.meta.file).eq(listed.iter().map(|it| it.file)),
+                "the open tables are those that the root lists"
+            );
+        }
+        invariant!(root.flushed_seq <= self.log.durable_seq, "tables have only durable batches");
+        invariant!(!self.has_open_batch, "a batch ends in the turn in which it begins");
+        invariant!(
+            self.snapshots.iter().chain([&self.serial]).is_sorted(),
+            "snapshots are in order, and none is ahead of the store"
+        );
     }
 }

@@ -19,6 +19,7 @@ use crate::model::id::Index;
 use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
 use crate::model::time::{LogTime, Micros};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
 const SESSIONS_MAX: usize = 10_000;
@@ -137,6 +138,27 @@ impl Sessions {
     /// The names of all sessions.
     pub(super) fn ids(&self) -> impl Iterator<Item = Index> + '_ {
         self.all.keys().copied()
+    }
+
+    pub(super) fn check_invariants(&self, clock: LogTime) {
+        invariant!(
+            self.all.len() == self.idle.len(),
+            "both indexes have the same number of sessions"
+        );
+        for (id, session) in &self.all {
+            invariant!(
+                self.idle.contains(&(session.has_answers(), session.last_active, *id)),
+                "each session expires by its last use"
+            );
+            invariant!(session.last_active <= clock, "no session is ahead of the clock of the log");
+            invariant!(
+                session
+                    .replies
+                    .keys()
+                    .all(|seq| (1..=SESSION_WINDOW).contains(&seq.saturating_sub(session.floor))),
+                "a session keeps only the answers in its window"
+            );
+        }
     }
 }
 

@@ -46,9 +46,11 @@ use crate::model::request::strong::Condition;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
 use crate::model::timers::earliest;
+use crate::raft::groups::Groups;
 use crate::raft::{Group, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::util::invariant;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;
@@ -304,6 +306,26 @@ impl Shards {
             let others = self.replicas.iter_mut().filter(|(other, _)| **other != shard);
             others.for_each(|(_, replica)| replica.feed.trim(share, None));
         }
+    }
+
+    pub(super) fn check_invariants(&self, groups: &Groups) {
+        for (shard, replica) in &self.replicas {
+            replica.state().check_invariants();
+            if !replica.awaits_snapshot() {
+                replica.feed.check_invariants(replica.state().revision());
+            }
+            invariant!(groups.get(shard.group()).is_some(), "each replica has a Raft group");
+            invariant!(
+                self.gathered.contains(shard)
+                    || !(replica.reads.has_queued() || replica.proposals.has_queued()),
+                "a shard with queued work gets a turn"
+            );
+        }
+        let listed = [&self.gathered, &self.ticking, &self.transferring];
+        invariant!(
+            listed.into_iter().flatten().all(|shard| self.replicas.contains_key(shard)),
+            "a removed shard leaves no work behind"
+        );
     }
 }
 

@@ -52,6 +52,7 @@ use crate::model::time::LogTime;
 use crate::model::timers::earliest;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
+use crate::util::invariant;
 
 /// The most bytes of a transaction's answer that a session keeps.
 const SESSION_REPLY_BYTES: u64 = 8 << 10;
@@ -401,6 +402,20 @@ impl State {
         self.next_expiry =
             earliest(self.next_expiry.filter(|_| !draft.knows_all_expiries), draft.next_expiry);
         Ok(Applied { changes: draft.changes, deferred, freed, ..Applied::default() })
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let Info { revision, history, clock, .. } = self.info;
+        self.sessions.check_invariants(clock);
+        invariant!(
+            self.unwritten.is_none(),
+            "a shard's position is stored together with its changes"
+        );
+        invariant!(history.oldest <= revision.next(), "only revisions that exist are compacted");
+        invariant!(
+            self.deletions.open.iter().map(|it| it.revision).chain([revision]).is_sorted(),
+            "large deletes are in order, and none is ahead of its shard"
+        );
     }
 }
 

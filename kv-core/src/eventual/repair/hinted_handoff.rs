@@ -30,6 +30,7 @@ use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::storage::Waits;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// How long an owner may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(2_000);
@@ -354,6 +355,23 @@ impl Hints {
         let loss = if has_own_writes { Loss::AnyWrites } else { Loss::WritesOfOthers };
         if replica.write_with_clock(env, changes, partition, Some(loss), None).is_ok() {
             env.out.event(EventKind::UnownedRemoved { partition, objects: removed });
+        }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        invariant!(
+            self.missed.values().all(|keys| !keys.is_empty()),
+            "a delivery is due only to an owner that has missed a write"
+        );
+        if let Some(Delivery { awaited, owners, attempts, .. }) = &self.delivery {
+            invariant!(
+                awaited.iter().all(|it| owners.contains(it)),
+                "a delivery waits only for its owners"
+            );
+            invariant!(
+                (1..=ATTEMPTS).contains(attempts),
+                "a delivery is tried a limited number of times"
+            );
         }
     }
 }

@@ -26,6 +26,7 @@ use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 use crate::util::hash;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The number of counters in one reservation.
 const RESERVED: u64 = 1_024;
@@ -206,6 +207,17 @@ impl Counters {
 
     fn reservation(&self, partition: PartitionId) -> Reservation {
         self.reservations.get(&partition).copied().unwrap_or_default()
+    }
+
+    pub(super) fn check_invariants(&self) {
+        invariant!(
+            self.reservations.values().all(|it| it.used <= it.end),
+            "a counter is reserved before it is used"
+        );
+        invariant!(
+            self.unclaimed.keys().all(|it| self.reservations.contains_key(it)),
+            "only reserved counters wait to be claimed"
+        );
     }
 }
 

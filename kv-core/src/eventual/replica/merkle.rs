@@ -21,6 +21,7 @@ use crate::model::id::PartitionId;
 use crate::model::time::Wall;
 use crate::model::version::Object;
 use crate::util::hash::{self, Rolling};
+use crate::util::invariant;
 
 /// The number of leaves of a tree, and the maximum number of buckets.
 pub(super) const LEAVES: usize = 1_024;
@@ -289,6 +290,25 @@ impl Trees {
     /// Uses a complete tree from now on.
     pub(super) fn built(&mut self, building: Building) {
         self.complete.insert(building.partition, building.tree);
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let building = self.building.as_ref().map(|it| &it.partition);
+        invariant!(
+            !self.due.iter().chain(building).any(|it| self.complete.contains_key(it)),
+            "no tree is in use while it must be built"
+        );
+        for tree in self.complete.values() {
+            invariant!(
+                tree.live > 0 || tree.root == 0,
+                "only live values count for the hash of a tree"
+            );
+            invariant!(tree.expiring.len() as u64 <= tree.live, "only live values expire");
+            invariant!(
+                tree.tombstones.len() <= TOMBSTONES_MAX && tree.expiring.len() <= EXPIRING_MAX,
+                "a tree remembers a limited number of keys"
+            );
+        }
     }
 }
 

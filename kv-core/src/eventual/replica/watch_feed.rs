@@ -26,6 +26,7 @@ use crate::model::timers::earliest;
 use crate::model::version::Object;
 use crate::requests::{OpenRequest, Origin, InFlight};
 use crate::util::hash;
+use crate::util::invariant;
 
 /// The maximum number of keys in one answer.
 const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };
@@ -266,6 +267,11 @@ impl Feed {
         }
         page.is_last = page.upto == self.end;
         page
+    }
+
+    pub(super) fn check_invariants(&self) {
+        invariant!(self.keys.len() as u64 <= self.end.changes, "each key in a feed has a position");
+        invariant!(self.state != State::Paused || self.keys.is_empty(), "a paused feed is empty");
     }
 }
 

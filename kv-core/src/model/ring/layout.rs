@@ -33,6 +33,7 @@ use crate::model::settings::Setting;
 use crate::model::settings::Settings;
 use crate::util::collections;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
 const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);
@@ -575,5 +576,38 @@ impl Layout {
             && Setting::Replicas.check(self.replicas).is_ok()
             && !self.members.is_empty()
             && SHARDS.contains(&(self.shards.len() as u32))
+    }
+
+    /// What every change of a layout preserves.
+    pub(crate) fn check_invariants(&self) {
+        invariant!(self.is_valid(), "other nodes accept the layout");
+        invariant!(self.staying().next().is_some(), "the last member never leaves");
+        invariant!(self.ring_epoch <= self.epoch, "the ring is not from a later epoch");
+        invariant!(self.eras.is_sorted_by(|a, b| a < b), "each recovery begins a later era");
+        invariant!(
+            self.causal.settled <= self.causal.generation,
+            "no generation settles before it begins"
+        );
+        for member in self.members.values() {
+            invariant!(member.since <= self.epoch, "no member is from a later epoch");
+            invariant!(
+                member.since <= self.ring_epoch || member.leaving || self.moving.is_some(),
+                "partitions move until each new member has its part"
+            );
+        }
+        if let Some(moving) = &self.moving {
+            invariant!(moving.ring_epoch < self.ring_epoch, "a move leads to a newer ring");
+            invariant!(
+                (self.ring_epoch..=self.epoch).contains(&moving.since),
+                "reports about an earlier ring do not count for a move"
+            );
+        }
+        for shard in &self.shards {
+            invariant!(shard.since <= self.epoch, "no placement is from a later epoch");
+            invariant!(
+                !shard.settled || shard.survivor.is_none(),
+                "a recovery ends when its shard settles"
+            );
+        }
     }
 }

@@ -22,6 +22,7 @@ use super::blocked_jobs::{Shortages, Space};
 use super::{FlushState, Store};
 use crate::model::id::{FileId, JobId, LogPosition};
 use crate::storage::disk::{Disk, DiskError};
+use crate::util::invariant;
 
 /// The running jobs, and the edits that wait to be installed.
 #[derive(Clone, Debug)]
@@ -593,5 +594,33 @@ impl Work {
 
     pub(super) fn running(&self) -> u64 {
         self.running.len() as u64
+    }
+
+    pub(super) fn check_invariants(&self, store: &Store) {
+        let memtables = |state| store.frozen.iter().filter(|it| it.state == state).count();
+        let flushes = self.running.values().filter(|it| matches!(it, Running::Flush)).count();
+        invariant!(flushes <= 1, "one flush runs at a time");
+        invariant!(
+            memtables(FlushState::Running) == flushes,
+            "a memtable that is being flushed has a job"
+        );
+        invariant!(
+            memtables(FlushState::Written)
+                == self.pending.iter().filter(|it| it.edit.flushed.is_some()).count(),
+            "a flushed memtable stays until the root lists its table"
+        );
+        let compactions = self
+            .running
+            .values()
+            .filter(|it| matches!(it, Running::Compact(_) | Running::Sweep(_)));
+        let edits = self.pending.iter().filter(|it| it.compaction);
+        invariant!(
+            compactions.count() + edits.count() == usize::from(self.compacting),
+            "a compaction is the only one until the root lists its output"
+        );
+        invariant!(
+            !self.garbage.iter().any(|file| store.needs(*file)),
+            "no file in use is removed"
+        );
     }
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::model::auth::KeyRange;
 use crate::model::id::Revision;
 use crate::model::request::strong::KeyChange;
+use crate::util::invariant;
 
 /// The approximate memory of a change without its key and value.
 const CHANGE_BYTES: u64 = 144;
@@ -89,6 +90,18 @@ impl Feed {
             }
         }
         Some((found, upto))
+    }
+
+    pub(super) fn check_invariants(&self, current: Revision) {
+        let revisions = self.changes.iter().map(|change| change.revision);
+        invariant!(
+            [self.floor].into_iter().chain(revisions).chain([current]).is_sorted(),
+            "a feed is in order, and not ahead of its shard"
+        );
+        invariant!(
+            self.bytes == self.changes.iter().map(bytes_of).sum::<u64>(),
+            "the size of a feed is that of its changes"
+        );
     }
 }
 
