@@ -46,12 +46,12 @@ use crate::model::id::{
 use crate::model::limit::Limit;
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::correlation_base;
-use crate::model::message::{CorrelationId, Hello, Message};
+use crate::model::message::{Hello, Message};
+use crate::model::request::ReplyLimit;
 use crate::model::request::causal::CausalRequest;
-use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::ShardingChange;
-use crate::model::settings::{Setting, Settings};
+use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::peers;
 use crate::requests::{Origin, Whose, Withdrawn, rules};
@@ -135,7 +135,6 @@ impl Causal {
         }
     }
 
-
     /// Handles a message from a member. If `waits`
     /// then [awaits](Waits::awaited) a read, nothing was done, and the message must be handled again after that.
     pub fn on_message(
@@ -151,7 +150,7 @@ impl Causal {
         match message {
             CausalMessage::Forward { correlation, request, timeout, reply_limit } => {
                 let origin = Origin::Peer(from, correlation);
-let timeout = rules::timeout(Some(timeout), env.settings);
+                let timeout = rules::timeout(Some(timeout), env.settings);
                 if router.start(env, replica, origin, *request, timeout, reply_limit) {
                     changes.start_keyspace();
                 }
@@ -332,6 +331,7 @@ let timeout = rules::timeout(Some(timeout), env.settings);
 
     pub(crate) fn check_invariants(&self) {
         self.replica.check_invariants();
+        self.router.check_invariants();
     }
 }
 

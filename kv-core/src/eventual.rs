@@ -414,7 +414,7 @@ impl Eventual {
 
     pub(crate) fn check_invariants(&self) {
         self.replica.check_invariants();
-        self.coordinator.hints.check_invariants();
+        self.coordinator.check_invariants();
     }
 }
 

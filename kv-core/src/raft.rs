@@ -480,6 +480,10 @@ impl Group {
         if is_waiting || self.core.applicable() <= self.core.applied {
             return None;
         }
+        invariant!(
+            self.core.log.base().index <= self.core.applied,
+            "the next entry is not compacted"
+        );
         let entry = self.core.log.get(self.core.applied.next())?.clone();
         self.core.applied = entry.id.index;
         self.core.release_reads();

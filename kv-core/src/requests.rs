@@ -27,7 +27,6 @@ pub mod watch;
 mod work;
 
 use alloc::boxed::Box;
-use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::access::Access;
@@ -40,10 +39,11 @@ pub(crate) use self::work::{Call, Lookups, Pending, Work};
 use crate::io::Output;
 use crate::io::outbox::Outbox;
 use crate::model::Keyspace;
-use crate::model::auth::{AccessRules, Auth};
+use crate::model::auth::AccessRules;
 use crate::model::error::{RequestError, Unavailable};
-use crate::model::id::{NodeId, PrefetchId, RequestId};
+use crate::model::id::{NodeId, PrefetchId, Replica, RequestId};
 use crate::model::request::Request;
+use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Mono, Now};
 use crate::model::timers::earliest;
@@ -97,7 +97,11 @@ impl Requests {
     pub(crate) fn submit(&mut self, env: &mut Env<'_>, work: Work) -> Option<Pending> {
         // A repetition must be recognized before other requests can overtake this one.
         if let Some((keyspace, from, correlation)) = work.as_forwarded()
-            && !self.forwarded[usize::from(keyspace == Keyspace::Causal)].note(from.node, from.incarnation, correlation)
+            && !self.forwarded[usize::from(keyspace == Keyspace::Causal)].note(
+                from.node,
+                from.incarnation,
+                correlation,
+            )
         {
             return None;
         }
@@ -117,7 +121,11 @@ impl Requests {
     }
 
     /// All that must hold before work begins. Returns what it must wait for, if anything.
-    fn check(&self, env: &mut Env<'_>, pending: &mut Pending) -> Result<Option<Reason>, RequestError> {
+    fn check(
+        &self,
+        env: &mut Env<'_>,
+        pending: &mut Pending,
+    ) -> Result<Option<Reason>, RequestError> {
         if pending.deadline.is_some_and(|deadline| deadline <= env.now) {
             return Err(RequestError::Busy);
         }
@@ -143,7 +151,9 @@ impl Requests {
         let until = match reason {
             Reason::Folders => Mono(u64::MAX),
             Reason::Users => {
-                if pending.awaits_users_since.is_none() && (pending.work.needs_confirmation() || !self.waiting.has(reason)) {
+                if pending.awaits_users_since.is_none()
+                    && (pending.work.needs_confirmation() || !self.waiting.has(reason))
+                {
                     self.users.hurry();
                 }
                 let (limit, error) = self.access.wait_limit(env.settings);
@@ -154,7 +164,10 @@ impl Requests {
                 until
             }
             // A backup reads one page at a time, and would fail without it.
-            Reason::Disk(_) if self.waiting.has_too_many_for_disk(env.settings) && !pending.work.is_export() => {
+            Reason::Disk(_)
+                if self.waiting.has_too_many_for_disk(env.settings)
+                    && !pending.work.is_export() =>
+            {
                 return pending.work.refuse(env.out, RequestError::Busy);
             }
             Reason::Disk(_) => pending.start_timeout(env.now, env.settings),
@@ -171,7 +184,8 @@ impl Requests {
 
     /// The next work that has waited and may now begin.
     pub(crate) fn next_ready(&mut self, env: &mut Env<'_>) -> Option<Pending> {
-        let may_go_on = |work: &Work| matches!(work, Work::Call(call) if !(env.awaits_folders)(&call.request));
+        let may_go_on =
+            |work: &Work| matches!(work, Work::Call(call) if !(env.awaits_folders)(&call.request));
         self.waiting.wake(Reason::Folders, may_go_on);
         while let Some(pending) = self.waiting.pop_due(env.now) {
             if let ready @ Some(_) = self.advance(env, pending) {
@@ -199,7 +213,16 @@ impl Requests {
     }
 
     /// Takes in the users of a new layout. If they differ, no earlier check of rights holds any more.
-    pub(crate) fn set_users(&mut self, now: Now, users: &Arc<Auth>, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
+    pub(crate) fn on_layout(
+        &mut self,
+        now: Now,
+        (layout, me): (&Layout, Replica),
+        is_first: bool,
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) {
+        let users = &layout.auth;
+        self.users.follow_layout(now, layout, me, is_first);
         self.follow_users(now, keyspaces);
         if !self.access.set_users(users) {
             return;
@@ -231,7 +254,9 @@ impl Requests {
             return;
         }
         for (id, caller) in self.access.open_writes() {
-            if let Some(Withdrawn { request, reply_limit, .. }) = keyspaces.withdraw(now, Whose::Client(id)).pop() {
+            if let Some(Withdrawn { request, reply_limit, .. }) =
+                keyspaces.withdraw(now, Whose::Client(id)).pop()
+            {
                 self.access.forget(id);
                 let call = Call { id, caller, request: Box::new(request), reply_limit };
                 self.waiting.insert(Reason::Users, now, 0, Pending::new(Work::Call(call), 0));
@@ -245,7 +270,8 @@ impl Requests {
 
     /// Drops the messages of a peer, like those that were still on the link.
     pub(crate) fn on_link_down(&mut self, peer: NodeId) {
-        self.waiting.take(|work| matches!(work, Work::Message { sender, .. } if sender.node == peer));
+        self.waiting
+            .take(|work| matches!(work, Work::Message { sender, .. } if sender.node == peer));
     }
 
     /// Ends all waits, because the node halts or is no longer a member.

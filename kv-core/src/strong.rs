@@ -63,8 +63,8 @@ use crate::model::id::{
 };
 use crate::model::message::cluster::ReplicaReport;
 use crate::model::message::strong::StrongMessage;
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::StrongRequest;
-use crate::model::request::{ReplyLimit, Request};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
@@ -333,5 +333,6 @@ impl Strong {
 
     pub(crate) fn check_invariants(&self, groups: &Groups) {
         self.shards.check_invariants(groups);
+        self.operations.check_invariants();
     }
 }

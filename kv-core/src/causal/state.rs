@@ -136,6 +136,7 @@ impl Claims {
 
     /// Enters the generation of the layout, if that is possible yet. Returns the one in which the node was last.
     pub(super) fn enter(&mut self, env: &mut Env<'_>) -> Option<Generation> {
+        invariant!(!self.is_ready(), "a node leaves one generation before it enters the next");
         let sharding = &env.layout.causal;
         if sharding.shards.is_empty() || !self.open(env) {
             return None;

@@ -15,16 +15,15 @@ use crate::io::outbox::Outbox;
 use crate::model::causality::{PARTITIONS, Seen, partition_of};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PrefetchId, RequestId};
+use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
-use crate::model::message::{CorrelationId, Lane};
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::request::{ReplyLimit, Request};
-use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
-use crate::requests::{OpenRequest, Origin, Whose, Withdrawn, InFlight, rules};
+use crate::requests::{InFlight, OpenRequest, Origin, Whose, Withdrawn, rules};
 use crate::storage::Waits;
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -46,13 +45,17 @@ struct Operation {
 }
 
 impl OpenRequest for Operation {
-    fn origin(&self) -> Origin { self.origin }
+    fn origin(&self) -> Origin {
+        self.origin
+    }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+    fn origin_mut(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
 
     fn is_unwritten(&self) -> bool {
- self.is_write() && self.waits_here()
-}
+        self.is_write() && self.waits_here()
+    }
 
     fn deadline(&self) -> Mono {
         self.deadline
@@ -81,7 +84,6 @@ pub(super) struct Router {
 }
 
 impl Router {
-
     pub(super) fn len(&self) -> usize {
         self.operations.len()
     }
@@ -93,7 +95,8 @@ impl Router {
     pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
         let unwritten = self.operations.unwritten(whose);
         let withdraw = |id| {
-            let Operation { origin, request, deadline, reply_limit, .. } = self.operations.remove(id)?;
+            let Operation { origin, request, deadline, reply_limit, .. } =
+                self.operations.remove(id)?;
             let request = Request::Causal { request, timeout: Some(deadline - now) };
             Some(Withdrawn { origin, request, reply_limit })
         };
@@ -101,8 +104,8 @@ impl Router {
     }
 
     pub(super) fn check_invariants(&self) {
- self.operations.check_invariants();
-}
+        self.operations.check_invariants();
+    }
 
     pub(super) fn give_up_all(&mut self, out: &mut Outbox) {
         self.operations.take_all().for_each(|operation| operation.give_up(out));

@@ -19,6 +19,7 @@ use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard
 use crate::model::ring::sharding::{Sharding, ShardingChange};
 use crate::model::settings::Setting;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// The maximum number of members of a cluster.
 pub const MEMBERS_MAX: usize = 200;
@@ -271,6 +272,10 @@ fn move_partitions(layout: &mut Layout, next: Epoch) {
 
 /// Begins a move after which each partition has this many replicas.
 fn move_to_replicas(layout: &mut Layout, replicas: u64, next: Epoch) {
+    invariant!(
+        stage(layout) != Some(Stage::Switch),
+        "a move keeps its target once reads switch over"
+    );
     let replicas = core::mem::replace(&mut layout.replicas, replicas);
     let filled = layout.moving.as_ref().map_or(&layout.ring, |moving| &moving.ring);
     let target = ring_for_members(layout, Some(filled));
@@ -316,6 +321,10 @@ fn is_done(layout: &Layout, moving: &Move) -> bool {
 }
 
 fn finish_stage(layout: &mut Layout, next: Epoch) {
+    invariant!(
+        layout.moving.as_ref().is_some_and(|moving| is_done(layout, moving)),
+        "a stage ends only when all members have done their part"
+    );
     let Some(moving) = &mut layout.moving else { return };
     match moving.stage {
         Stage::Copy => {

@@ -16,11 +16,11 @@ mod unconfirmed;
 mod write;
 mod write_quorum;
 
-use alloc::vec::Vec;
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use self::hedging::Hedging;
-use self::operation::{Call, Operation, State, Phase, Purpose, find};
+use self::operation::{Call, Operation, Phase, Purpose, State, find};
 use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
@@ -28,13 +28,12 @@ use super::{Env, OPERATIONS_MAX, Outcome, deliver, deliver_by};
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unknown};
 use crate::model::id::{LogPosition, NodeId, RequestId};
-use crate::model::message::{CorrelationId, Lane};
+use crate::model::message::CorrelationId;
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
-use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::requests::{Origin, Whose, Withdrawn, InFlight};
+use crate::requests::{InFlight, Origin, Whose, Withdrawn};
 use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +69,8 @@ impl Coordinator {
         let unwritten = self.open.unwritten(whose);
         let withdraw = |id| {
             let operation = self.open.remove(id)?;
-            let (writes, options) = (operation.unwritten()?.to_vec(), operation.call.plan.options(now));
+            let (writes, options) =
+                (operation.unwritten()?.to_vec(), operation.call.plan.options(now));
             let request = EventualRequest::Batch { writes, options }.into();
             Some(Withdrawn { origin: operation.call.origin, request, reply_limit: ReplyLimit::ANY })
         };
@@ -78,8 +78,9 @@ impl Coordinator {
     }
 
     pub(super) fn check_invariants(&self) {
- self.open.check_invariants();
-}
+        self.open.check_invariants();
+        self.hints.check_invariants();
+    }
 
     pub(super) fn operations(&self) -> usize {
         self.open.len()
@@ -104,7 +105,9 @@ impl Coordinator {
 
     pub(super) fn leave(&mut self, out: &mut Outbox) {
         for operation in self.open.take_all() {
-            if let (Origin::Client(id), Some(error)) = (operation.call.origin, operation.removal_error()) {
+            if let (Origin::Client(id), Some(error)) =
+                (operation.call.origin, operation.removal_error())
+            {
                 out.reply(id, operation.call.after, Err(error));
             }
         }

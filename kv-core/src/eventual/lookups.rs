@@ -20,9 +20,12 @@ pub(crate) fn visit(work: &Work, mut visit: impl FnMut(&Bytes, usize)) {
             EventualMessage::StoreBatch { objects, .. }
             | EventualMessage::HandOff { objects, .. }
             | EventualMessage::AntiEntropy(
-                AntiEntropy::Objects(objects) | AntiEntropy::Versions(Versions { objects, covers: None, .. }),
+                AntiEntropy::Objects(objects)
+                | AntiEntropy::Versions(Versions { objects, covers: None, .. }),
             ) => objects.iter().for_each(|(key, object)| visit(key, object.value_bytes())),
-            EventualMessage::AntiEntropy(AntiEntropy::Missing { keys, .. }) => keys.iter().for_each(|key| visit(key, 0)),
+            EventualMessage::AntiEntropy(AntiEntropy::Missing { keys, .. }) => {
+                keys.iter().for_each(|key| visit(key, 0))
+            }
             _ => {}
         },
         _ => {}

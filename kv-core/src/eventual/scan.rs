@@ -19,7 +19,7 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::coordinator::plan::{check_nodes};
+use super::coordinator::plan::check_nodes;
 use super::merge_copies::{Copy, merge_all, values_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
@@ -36,7 +36,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
-use crate::requests::{rules, OpenRequest, Origin, InFlight};
+use crate::requests::{InFlight, OpenRequest, Origin, rules};
 use crate::storage::Waits;
 use crate::util::hash;
 use crate::util::injected_bugs::{Bug, is_injected};
@@ -93,9 +93,13 @@ struct Scan {
 }
 
 impl OpenRequest for Scan {
-    fn origin(&self) -> Origin { self.origin }
+    fn origin(&self) -> Origin {
+        self.origin
+    }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+    fn origin_mut(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
 
     fn deadline(&self) -> Mono {
         self.deadline

@@ -120,6 +120,13 @@ impl Admin {
         self.exports.read(env, &mut self.last_id, id, page, waits);
     }
 
+    /// Sends no answer to a client that has left. What it has asked for goes on.
+    pub(super) fn forget_client(&mut self, env: &mut Env<'_>, id: RequestId) {
+        env.cluster.forget_change(id);
+        env.upkeep.cancel(id);
+        self.surveys.cancel(id);
+    }
+
     pub(super) fn review(&mut self, env: &mut Env<'_>) {
         self.exports.review(env);
         if self.surveys.review(env) {

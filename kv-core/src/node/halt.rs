@@ -36,7 +36,9 @@ pub(super) fn follow_verdict(node: &mut Node, now: Now) -> bool {
     let verdict = node.with_folder_checks(now, FolderChecks::verdict);
     match verdict {
         Some(Verdict::Outdated { by, has_run }) => as_outdated(node, by, has_run),
-        Some(Verdict::Stray) => node.halt_with(Halt::Stray, &"its data folder is a stray copy"),
+        Some(Verdict::Stray) => {
+            node.halt(Halt::Stray, "its data folder is a stray copy".to_string(), None)
+        }
         None => {}
     }
     verdict.is_some()
@@ -51,7 +53,7 @@ pub(super) fn as_outdated(node: &mut Node, by: NodeId, has_run: bool) {
         None => layout.map_or_else(|| other.to_string(), |it| it.name_of(other)),
     };
     let has_diverged = has_run || node.opened_logs != ends_of_logs(&node.groups);
-    node.halt(Halt::Outdated { has_diverged }, event.describe(name), event);
+    node.halt(Halt::Outdated { has_diverged }, event.describe(name), Some(event));
 }
 
 /// The last entry of each shard.
@@ -68,7 +70,7 @@ pub(super) fn check_version(node: &mut Node, version: ClusterVersion) -> bool {
         let name = &release.name;
         let reason =
             format!("the cluster has version {version}, which release {name} does not support");
-        node.halt_with(Halt::TooOld, &reason);
+        node.halt(Halt::TooOld, reason, None);
     }
     is_supported
 }

@@ -17,7 +17,7 @@ use crate::raft::{Group, GroupView};
 const LAG_MIN: u64 = 32;
 
 pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
-    let Node { cluster, peers, groups, causal, condition, .. } = node;
+    let Node { cluster, peers, groups, keyspaces, watchdog, .. } = node;
     let view = node.view(now);
     let name = |peer: &PeerView| layout.name_of(peer.node);
     let detour =
@@ -33,7 +33,8 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
     let is_copying = layout.causal.shard_of(view.node).is_some()
         && !layout.causal.is_settled()
         && !layout.causal.progress.contains_key(&view.node);
-    let lags = is_copying || causal.is_behind(layout, |node| peers.gossip().is_trusted(node));
+    let lags =
+        is_copying || keyspaces.causal.is_behind(layout, |node| peers.gossip().is_trusted(node));
     let linked = cluster.linked().values().filter(|peer| layout.members.contains_key(&peer.node));
     let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
     let elsewhere = cluster.linked().values().filter(|peer| node.is_in_other_cluster(peer));
@@ -45,10 +46,10 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         placement_changed: (layout.members.get(&view.node))
             .is_some_and(|it| it.placement != cluster.hello().placement),
         just_started: now < node.started + Micros::from_millis(MemberReport::RESTART_MS),
-        stopping: condition.is_stopping() || node.halted.is_some(),
-        refuses_keys: !node.known_users.standing().is_recent,
-        disk_hangs: condition.is_stalled(),
-        disk_full: condition.is_full(),
+        stopping: watchdog.is_stopping() || node.halted.is_some(),
+        refuses_keys: !node.requests.users().standing().is_recent,
+        disk_hangs: watchdog.is_stalled(),
+        disk_full: watchdog.is_full(),
         lacks_files: node.store.lacks_files(),
         impaired: peers.performance().still_does_worse(now),
         settings_digest: format!("{:016x}", view.choices.digest()),

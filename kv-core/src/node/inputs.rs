@@ -3,7 +3,6 @@
 
 use core::task::Poll;
 
-use super::Node;
 use super::metadata::METADATA;
 use crate::causal;
 use crate::cluster::Cluster;
@@ -19,8 +18,9 @@ use crate::model::request::eventual::EventualRequest;
 use crate::model::request::strong::StrongRequest;
 use crate::model::status::Agreement;
 use crate::raft::consistency_checks::Checks;
-use crate::storage::Waits;
 use crate::storage::disk::Disk;
+use crate::storage::{Store, Waits};
+use crate::strong::Strong;
 
 /// Why a request is refused, if it is. A wrong layout makes any answer doubtful. While nobody knows which layout
 /// is right, only changes of the cluster wait.
@@ -144,7 +144,9 @@ pub(super) fn operation_of(request: &Request) -> Operation {
 
 /// Tells the cluster machine whether a node would lose keys by joining another cluster.
 pub(super) fn look_for_keys(
-    Node { cluster, store, strong, .. }: &mut Node,
+    cluster: &mut Cluster,
+    store: &mut Store,
+    strong: &Strong,
     waits: &mut Waits,
     disk: &dyn Disk,
 ) -> Poll<()> {

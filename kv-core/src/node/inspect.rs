@@ -5,10 +5,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::metadata::METADATA;
-use super::{
-    Halt, Node, NodeView, NotReady, Queue, REVIEW, health_report, queues, readiness, step_aside,
-};
+use super::{Halt, Node, NodeView, NotReady, Queue, health_report, queues, readiness, step_aside};
 use crate::causal;
 use crate::cluster::health::MemberReport;
 use crate::eventual::{self, Eventual, TreeView};
@@ -20,7 +17,7 @@ use crate::model::message::folder::{Mark, Past};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::status::NodeStatus;
-use crate::model::time::{Micros, Mono};
+use crate::model::time::Mono;
 use crate::model::version::{Dot, Object};
 use crate::peers::gossip::HeartbeatView;
 use crate::raft::Group;
@@ -101,8 +98,8 @@ impl Node {
     pub fn has_handed_over(&self) -> bool {
         let reachable = self.peers.reachable();
         let mut groups = self.groups.iter();
-        self.condition.is_stopping()
-            && self.dependents().next().is_none()
+        self.watchdog.is_stopping()
+            && self.watchdog.dependents(&self.cluster, &self.peers).next().is_none()
             && groups.all(|group| group.successor(|node| reachable.contains(&node)).is_none())
             || step_aside::skips_hand_over()
     }
@@ -119,50 +116,7 @@ impl Node {
     #[must_use]
     pub fn users_current_until(&self) -> Option<Mono> {
         self.cluster.layout()?;
-        self.known_users.current_until()
-    }
-
-    /// The members that may still wait for an answer of this stopping node.
-    pub(super) fn dependents(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let is_member = self.cluster.membership().is_some();
-        let me = self.cluster.hello().node;
-        self.peers
-            .reachable()
-            .iter()
-            .copied()
-            .filter(move |node| is_member && *node != me && self.condition.awaits_release(*node))
-    }
-
-    /// Whether new layouts reach this node: it reaches most members, and the leader among them.
-    pub(super) fn is_in_touch(&self) -> bool {
-        let (reachable, layout) = (self.peers.reachable(), self.cluster.layout());
-        let leader = self.groups.get(METADATA).and_then(Group::leader);
-        leader.is_some_and(|leader| reachable.contains(&leader.node))
-            && layout.is_some_and(|layout| layout.members.len() < 2 * reachable.len())
-    }
-
-    /// The time until the next review. It is urgent only for leaders, and most members of a large cluster lead
-    /// nothing.
-    pub(super) fn review_interval(&self) -> Micros {
-        let is_large = self.cluster.layout().is_some_and(|layout| layout.is_large(&self.settings));
-        if is_large && !self.groups.iter().any(Group::is_leader) {
-            Micros(10 * REVIEW.0)
-        } else {
-            REVIEW
-        }
-    }
-
-    /// Whether the Raft groups have no work of their own.
-    pub(super) fn groups_are_idle(&self) -> bool {
-        self.groups.is_idle()
-            && !self.cluster.has_proposals()
-            && !self.metadata.wants_review()
-            && !self.strong.wants_review()
-    }
-
-    /// This node with its data folder, as Raft groups identify it.
-    pub(super) fn replica(&self) -> Replica {
-        self.cluster.hello().replica()
+        self.requests.users().current_until()
     }
 }
 
@@ -221,7 +175,7 @@ impl Node {
     /// The number of causal writes that this node holds back until it has what they depend on.
     #[must_use]
     pub fn causal_held(&self) -> usize {
-        self.causal.held()
+        self.keyspaces.causal.held()
     }
 
     /// The past of its data folder.
@@ -254,7 +208,7 @@ impl Node {
     /// How many revisions this node can read in the strong shard of a key. `None` if it does not hold that shard.
     #[must_use]
     pub fn revisions_kept(&self, key: &[u8]) -> Option<u64> {
-        self.strong.revisions_kept(self.cluster.layout()?.shard_of(key)?)
+        self.keyspaces.strong.revisions_kept(self.cluster.layout()?.shard_of(key)?)
     }
 
     /// The revision and the value that this node itself has applied under a key of the strong keyspace.
@@ -293,14 +247,14 @@ impl Node {
     #[must_use]
     pub fn shards(&self, disk: &dyn Disk) -> Vec<(ShardId, Index, u64)> {
         let digest = |shard| strong::digest(shard, &self.store, disk).ok();
-        let shard = |shard| Some((shard, self.strong.applied(shard)?, digest(shard)?));
-        self.strong.shards().filter_map(shard).collect()
+        let shard = |shard| Some((shard, self.keyspaces.strong.applied(shard)?, digest(shard)?));
+        self.keyspaces.strong.shards().filter_map(shard).collect()
     }
 
     /// The shards whose local state is damaged, until a snapshot replaces it.
     #[must_use]
     pub fn damaged_shards(&self) -> &BTreeSet<ShardId> {
-        self.strong.damaged()
+        self.keyspaces.strong.damaged()
     }
 
     /// The layout that the node knows, if it has ever been in a cluster.
@@ -336,19 +290,19 @@ impl Node {
     /// The node's Merkle tree of a partition, with this number of buckets.
     #[must_use]
     pub fn merkle_tree(&self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
-        self.eventual.tree(partition, buckets)
+        self.keyspaces.eventual.tree(partition, buckets)
     }
 
     /// The number of live eventual keys that the node stores in a partition.
     #[must_use]
     pub fn live_keys(&self, partition: PartitionId) -> u64 {
-        self.eventual.live_keys(partition)
+        self.keyspaces.eventual.live_keys(partition)
     }
 
     /// How many hints the node keeps for each owner that has missed writes.
     #[must_use]
     pub fn hints(&self) -> Vec<(NodeId, u64)> {
-        self.eventual.missed_writes()
+        self.keyspaces.eventual.missed_writes()
     }
 
     /// The node's gossip table, beginning with its own heartbeat.
@@ -374,11 +328,12 @@ impl Node {
         if cfg!(debug_assertions) && self.halted.is_none() {
             self.store.check_invariants();
             self.out.check_invariants();
+            self.requests.check_invariants();
             self.groups.check_invariants();
             self.cluster.check_invariants();
-            self.eventual.check_invariants();
-            self.causal.check_invariants();
-            self.strong.check_invariants(&self.groups);
+            self.keyspaces.eventual.check_invariants();
+            self.keyspaces.causal.check_invariants();
+            self.keyspaces.strong.check_invariants(&self.groups);
         }
     }
 }

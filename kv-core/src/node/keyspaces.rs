@@ -38,7 +38,7 @@ pub(super) struct Env<'a> {
     pub cluster: &'a Cluster,
     pub settings: &'a Settings,
     pub peers: &'a Peers,
-    pub folder_checks: &'a FolderChecks,
+    pub folder_checks: &'a mut FolderChecks,
     pub stalled: bool,
     pub groups: &'a mut Groups,
     pub checks: &'a mut Checks,
@@ -55,20 +55,33 @@ impl Keyspaces {
     pub(super) fn on_request(&mut self, env: &mut Env<'_>, call: Call) {
         let Call { id, request, reply_limit: limit, .. } = call;
         match *request {
-            Request::Eventual(request) => env.eventual(|env| self.eventual.on_request(env, id, request, limit)),
-            Request::Causal { request, timeout } => env.causal(|env| self.causal.on_request(env, id, request, timeout, limit)),
-            Request::Strong { request, timeout } => env.strong(|env| self.strong.on_request(env, id, request, timeout, limit)),
+            Request::Eventual(request) => {
+                env.eventual(|env| self.eventual.on_request(env, id, request, limit))
+            }
+            Request::Causal { request, timeout } => {
+                env.causal(|env| self.causal.on_request(env, id, request, timeout, limit))
+            }
+            Request::Strong { request, timeout } => {
+                env.strong(|env| self.strong.on_request(env, id, request, timeout, limit))
+            }
             Request::Admin(_) | Request::Export(_) => unreachable!("these are for no keyspace"),
         }
     }
 
     /// If `waits` then awaits a read, the message must be handled again after that.
-    pub(super) fn on_message(&mut self, env: &mut Env<'_>, from: NodeId, message: Message, waits: &mut Waits) {
+    pub(super) fn on_message(
+        &mut self,
+        env: &mut Env<'_>,
+        from: NodeId,
+        message: Message,
+        waits: &mut Waits,
+    ) {
         match message {
-            Message::Eventual(it) => env.eventual(|env| self.eventual.on_message(env, from, it, waits)),
+            Message::Eventual(it) => {
+                env.eventual(|env| self.eventual.on_message(env, from, it, waits))
+            }
             Message::Causal(it) => env.causal(|env| self.causal.on_message(env, from, it, waits)),
-            Message::Strong(it) => env.strong(|env| self.strong.on_messages(env, from, it)),
-            _ => unreachable!("the others are for no keyspace"),
+            _ => unreachable!("other messages never wait"),
         }
     }
 
@@ -163,12 +176,17 @@ impl Env<'_> {
     pub(super) fn eventual(&mut self, run: impl FnOnce(&mut eventual::Env<'_>)) {
         let Some(layout) = self.cluster.membership() else { return };
         run(&mut eventual::Env {
-            now: self.now, layout, settings: self.settings,
+            now: self.now,
+            layout,
+            settings: self.settings,
             settings_stamp: self.peers.settings().document().latest(),
             time: self.peers.agreed_time(self.now),
             peers: self.peers.view(),
             unchecked_start: self.folder_checks.unchecked_start(layout),
-            store: self.store, disk: self.disk, clock: self.clock, out: self.out,
+            store: self.store,
+            disk: self.disk,
+            clock: self.clock,
+            out: self.out,
         });
     }
 
@@ -176,10 +194,17 @@ impl Env<'_> {
     pub(super) fn causal(&mut self, run: impl FnOnce(&mut causal::Env<'_>)) {
         let Some(layout) = self.cluster.membership() else { return };
         run(&mut causal::Env {
-            now: self.now, linked: self.cluster.linked(), layout, settings: self.settings,
+            now: self.now,
+            linked: self.cluster.linked(),
+            layout,
+            settings: self.settings,
             peers: self.peers.view(),
             unchecked_start: self.folder_checks.unchecked_start(layout),
-            store: self.store, disk: self.disk, clock: self.clock, pins: self.pins, out: self.out,
+            store: self.store,
+            disk: self.disk,
+            clock: self.clock,
+            pins: self.pins,
+            out: self.out,
         });
     }
 
@@ -193,9 +218,19 @@ impl Env<'_> {
     /// The layout may be that of a cluster which this node is about to join or found.
     pub(super) fn strong_in<'a>(&'a mut self, layout: &'a Layout) -> strong::Env<'a> {
         strong::Env {
-            now: self.now, me: self.cluster.hello().replica(), layout, settings: self.settings,
-            peers: self.peers.view(), stalled: self.stalled, groups: self.groups, checks: self.checks,
-            rng: self.rng, pins: self.pins, store: self.store, disk: self.disk, out: self.out,
+            now: self.now,
+            me: self.cluster.hello().replica(),
+            layout,
+            settings: self.settings,
+            peers: self.peers.view(),
+            stalled: self.stalled,
+            groups: self.groups,
+            checks: self.checks,
+            rng: self.rng,
+            pins: self.pins,
+            store: self.store,
+            disk: self.disk,
+            out: self.out,
         }
     }
 }

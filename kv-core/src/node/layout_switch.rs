@@ -3,12 +3,11 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{METADATA, Node, SettingsInForce, halt, metadata};
-use crate::causal::Causal;
+use super::{Keyspaces, METADATA, Node, SettingsInForce, halt, metadata};
 use crate::cluster::{Adoption, Cluster};
-use crate::eventual::Eventual;
 use crate::format::keys;
 use crate::io::outbox::Outbox;
+use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
 use crate::model::id::{NodeId, Replica};
 use crate::model::ring::layout::{FOUNDED_AT, Layout};
@@ -17,7 +16,7 @@ use crate::model::time::Now;
 use crate::raft::groups::Groups;
 use crate::storage::Batch;
 use crate::storage::disk::Disk;
-use crate::strong::{self, Strong};
+use crate::strong::{self};
 
 /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
 /// if the disk is full. The layout will arrive again.
@@ -25,6 +24,7 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     if !halt::check_version(node, adoption.layout.version) {
         return false;
     }
+    let me = node.cluster.hello().replica();
     let mut batch = batch(node.cluster.layout(), &adoption);
     node.cluster.keep_promise(&adoption, &mut batch);
 
@@ -36,9 +36,13 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     if adoption.switched {
         node.with_strong(now, disk, |it, env| it.forget_shards(env, &mut batch));
     }
-    let founds = adoption.switched && is_founder(&adoption.layout, node.replica());
-    let shards = node.with_strong_in(now, Some(&adoption.layout), disk, |_, env| {
-        if founds { strong::create_shards(env, &mut batch) } else { Vec::new() }
+    let founds = adoption.switched && is_founder(&adoption.layout, me);
+    let shards = node.with_keyspaces(now, disk, |_, env| {
+        if founds {
+            strong::create_shards(&mut env.strong_in(&adoption.layout), &mut batch)
+        } else {
+            Vec::new()
+        }
     });
     let Ok(at) = node.store.apply_always(&batch, disk) else { return false };
     if let Some(mut group) = group {
@@ -46,8 +50,8 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
         node.groups.remove(METADATA);
         node.groups.insert(group);
     }
-    node.with_strong_in(now, Some(&adoption.layout), disk, |strong, env| {
-        strong.insert_shards(env, shards.unwrap_or_default(), at);
+    node.with_keyspaces(now, disk, |it, env| {
+        it.strong.insert_shards(&mut env.strong_in(&adoption.layout), shards, at);
     });
     let (layout, switched) = (adoption.layout.clone(), adoption.switched);
     let newcomers = newcomers(&layout, &node.cluster, &node.groups);
@@ -55,10 +59,10 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     if switched && node.cluster.layout().is_some() {
         node.peers.settings_mut().replace(SettingsDocument::default());
     }
-    report(node.cluster.layout(), &adoption, node.replica().node, &mut node.out);
+    report(node.cluster.layout(), &adoption, me.node, &mut node.out);
     node.cluster.adopted(now, adoption, at, &mut node.out);
-    node.is_refilling |= layout.is_refilling(node.replica().node);
-    node.note_users(now, switched);
+    node.is_refilling |= layout.is_refilling(me.node);
+    node.requests.on_layout(now, (&layout, me), switched, &mut node.keyspaces, &mut node.out);
     for newcomer in newcomers {
         // Sent right behind the layout, so that the new member uses no other settings.
         node.peers.settings().send(newcomer, false, &mut node.out);
@@ -66,22 +70,12 @@ pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dy
     node.metadata.request_review();
     node.with_settings(now, SettingsInForce::refresh);
     node.peers.adopt(now, &layout, &node.settings);
-    tell_keyspaces(node, now, disk);
-    true
-}
-
-fn tell_keyspaces(node: &mut Node, now: Now, disk: &mut dyn Disk) {
-    if node.cluster.membership().is_some() {
-        node.with_eventual(now, disk, Eventual::on_layout);
-        node.with_causal(now, disk, Causal::on_layout);
-        node.with_strong(now, disk, Strong::on_layout);
-    } else {
+    if node.cluster.membership().is_none() {
         node.peers.stop();
-        node.cold_inputs.give_up_all(&mut node.out);
-        node.eventual.leave(&mut node.out);
-        node.strong.leave(&mut node.out);
-        node.causal.leave(&mut node.out);
+        node.requests.refuse_all(&Unavailable::Removed, &mut node.out);
     }
+    node.with_keyspaces(now, disk, Keyspaces::on_layout);
+    true
 }
 
 /// Stores the layout, and removes what belongs to the time before its cluster.

@@ -241,6 +241,17 @@ pub(super) fn is_leader(groups: &Groups) -> bool {
     groups.get(METADATA).is_some_and(Group::is_leader)
 }
 
+/// Whether new layouts reach this node: it reaches most members, and the leader among them.
+pub(super) fn is_in_touch(
+    groups: &Groups,
+    cluster: &Cluster,
+    reachable: &BTreeSet<NodeId>,
+) -> bool {
+    let leader = groups.get(METADATA).and_then(Group::leader);
+    leader.is_some_and(|leader| reachable.contains(&leader.node))
+        && cluster.layout().is_some_and(|layout| layout.members.len() < 2 * reachable.len())
+}
+
 /// Appends the commands of this node, and those that it was sent as the leader, to the log.
 fn propose(env: &mut Env<'_>) {
     for (epoch, command) in env.cluster.take_proposals() {

@@ -11,9 +11,8 @@ use core::fmt;
 
 use serde::de::DeserializeOwned;
 
-use super::cold_inputs::ColdInputs;
 use super::metadata::{self, Metadata};
-use super::{Admin, Condition, EarlyRequests, KnownUsers, Node, SettingsInForce, Upkeep};
+use super::{Admin, Keyspaces, Node, Requests, SettingsInForce, Upkeep, Watchdog};
 use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
@@ -217,26 +216,25 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let mut node = Node {
         detours: Detours::new(&hello),
         folder_checks: FolderChecks::new(record, now.mono, &hello, layout.as_ref()),
-        early_requests: EarlyRequests::default(),
-        cold_inputs: ColdInputs::default(),
         peers: Peers::new(hello.replica(), count, document, Rng::new(rng.any())),
         cluster: Cluster::new(now, hello, boot, rng.any(), layout).after_renewal(former),
-        eventual: Eventual::new(me, incarnation, count, counters, clocks),
-        strong: Strong::new(me, incarnation, count, now.mono),
-        causal: Causal::new(me, incarnation, count),
+        keyspaces: Keyspaces {
+            eventual: Eventual::new(me, incarnation, count, counters, clocks),
+            strong: Strong::new(me, incarnation, count, now.mono),
+            causal: Causal::new(me, incarnation, count),
+        },
         groups: Groups::default(),
         checks: Checks::new(correlation),
         metadata: Metadata::default(),
-        known_users: KnownUsers::new(boot.access.rights_delay),
-        access: super::Access::new(boot.access.has_secret),
+        requests: Requests::new(boot.access),
         store,
         out,
         clock: HybridClock::default(),
         rng,
         settings: SettingsInForce::new(settings),
-        review_at: now.mono,
+        review_at: now.mono + super::REVIEW,
         started: now.mono,
-        condition: Condition::default(),
+        watchdog: Watchdog::default(),
         upkeep: Upkeep::new(now.mono),
         pins: Pins::new(me, correlation),
         admin: Admin::new(correlation),
@@ -248,7 +246,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         node.cluster.restore(description, *has_causal_keys);
     }
     open_groups(&mut node, now, disk)?;
-    node.set_review_timer(now.mono + super::REVIEW);
+    node.requests.users_mut().expect_input(node.review_at);
     resume(&mut node, now, at, disk).map(|()| node)
 }
 
@@ -330,15 +328,16 @@ fn restored(store: &mut Store, disk: &dyn Disk) -> Result<Option<(Description, b
 /// Opens the metadata group and the shards of which the node has a replica.
 fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), OpenError> {
     if let Some(layout) = node.cluster.layout() {
-        let opened = metadata::read(node.replica(), layout, &node.store, &*disk)?;
+        let opened = metadata::read(node.cluster.hello().replica(), layout, &node.store, &*disk)?;
         let limits = metadata::limits(&node.settings, Some(layout));
         node.groups.insert(raft::Group::open(opened, limits, node.rng.any(), now.mono));
     }
     // The shards of a renewed folder rest until the node is admitted.
     if node.cluster.layout().is_some() || node.cluster.waits_for_readmission() {
-        let (me, limits) = (node.replica(), strong::limits(&node.settings, node.cluster.layout()));
+        let (me, limits) =
+            (node.cluster.hello().replica(), strong::limits(&node.settings, node.cluster.layout()));
         let start = |opened| raft::Group::open(opened, limits, node.rng.any(), now.mono);
-        for group in node.strong.open(me, &mut node.store, disk, start)? {
+        for group in node.keyspaces.strong.open(me, &mut node.store, disk, start)? {
             node.groups.insert(group);
         }
     }
@@ -366,13 +365,14 @@ fn resume(
     let promise = read(&mut node.store, &*disk, PROMISE, "the promise made to a founding node")?;
     node.cluster.resume(promise, at);
     node.peers.settings_mut().written(at);
-    node.note_users(now, true);
+    if let Some(layout) = node.cluster.layout() {
+        let me = node.cluster.hello().replica();
+        node.requests.on_layout(now, (layout, me), true, &mut node.keyspaces, &mut node.out);
+    }
     node.is_refilling = super::readiness::is_refilling(node);
     if let Some(layout) = node.cluster.membership().cloned() {
         node.peers.adopt(now, &layout, &node.settings);
-        node.with_eventual(now, disk, |eventual, env| eventual.on_layout(env));
-        node.with_causal(now, disk, |causal, env| causal.on_layout(env));
-        node.with_strong(now, disk, Strong::on_layout);
+        node.with_keyspaces(now, disk, Keyspaces::on_layout);
     } else {
         let entropy = node.rng.any();
         let replicas = node.settings.get(Setting::Replicas);

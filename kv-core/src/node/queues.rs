@@ -1,7 +1,7 @@
 //! The queues of a node and their limits: every queue that load or faults can fill has one.
 
-use super::Node;
-use super::cold_inputs::WAITING_MAX;
+use super::{Keyspaces, Node};
+use crate::requests::DISK_WAITS_MAX;
 use crate::{causal, eventual, storage, strong};
 
 /// A queue in a node.
@@ -21,7 +21,8 @@ pub struct Queue {
 const HELD_MAX: usize = 10_000;
 
 pub(super) fn all(node: &Node) -> [Queue; 9] {
-    let Node { eventual, strong, causal, store, out, access, cold_inputs, .. } = node;
+    let Node { keyspaces: Keyspaces { eventual, strong, causal }, store, out, .. } = node;
+    let [for_disk, others] = node.requests.lengths();
     let queue = |name, length, limit, drains| Queue { name, length, limit, drains };
     let [frozen, level_0] = store.waiting_for_jobs();
     let frozen_max = storage::MEMTABLES_HARD_LIMIT + 1;
@@ -30,8 +31,8 @@ pub(super) fn all(node: &Node) -> [Queue; 9] {
         queue("strong operations", strong.operations(), strong::OPERATIONS_MAX, true),
         queue("causal operations", causal.operations(), causal::OPERATIONS_MAX, true),
         queue("watches", strong.watches(), strong::WATCHES_MAX, true),
-        queue("requests with callers", access.len(), 2 * strong::WATCHES_MAX, true),
-        queue("inputs waiting for a block", cold_inputs.len(), WAITING_MAX, true),
+        queue("requests with callers", others, 2 * strong::WATCHES_MAX, true),
+        queue("inputs waiting for a block", for_disk, DISK_WAITS_MAX, true),
         queue("outputs waiting for a sync", out.held() as usize, HELD_MAX, true),
         queue("memtables to be flushed", frozen, frozen_max, false),
         // Each memtable that is still to be flushed becomes another table.

@@ -102,7 +102,7 @@ impl NodeView {
 
 /// Finds the first reason why a node is not ready.
 pub(super) fn check(node: &Node) -> Result<(), NotReady> {
-    let Node { condition, halted, cluster, peers, groups, checks, causal, .. } = node;
+    let Node { watchdog, halted, cluster, peers, groups, checks, keyspaces, .. } = node;
     let Some(layout) = cluster.membership() else {
         return Err(match cluster.layout() {
             None => NotReady::Joining { waits_for: cluster.waits_for().into() },
@@ -113,10 +113,10 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if layout.leaving().any(|node| node == cluster.hello().node) {
         return Err(NotReady::Leaving);
     }
-    if condition.is_stopping() || halted.is_some() {
+    if watchdog.is_stopping() || halted.is_some() {
         return Err(NotReady::Stopping);
     }
-    if condition.is_stalled() {
+    if watchdog.is_stalled() {
         return Err(NotReady::DiskStalled);
     }
     if cluster.older_cluster().is_some() {
@@ -144,10 +144,10 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
             ShardId::of_group(group.id()).map_or(NotReady::MetadataBehind, NotReady::ShardBehind)
         );
     }
-    if causal.is_behind(layout, |node| peers.gossip().is_trusted(node)) {
+    if keyspaces.causal.is_behind(layout, |node| peers.gossip().is_trusted(node)) {
         return Err(NotReady::CausalBehind);
     }
-    if !node.known_users.standing().is_recent {
+    if !node.requests.users().standing().is_recent {
         return Err(NotReady::UsersUnconfirmed);
     }
     Ok(())
@@ -155,7 +155,9 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
 
 /// Whether a node has come back as a new incarnation, and lacks a copy or a vote that it should have.
 pub(super) fn is_refilling(node: &Node) -> bool {
-    let (me, Some(layout)) = (node.replica(), node.cluster.membership()) else { return false };
+    let (me, Some(layout)) = (node.cluster.hello().replica(), node.cluster.membership()) else {
+        return false;
+    };
     let has_former_voter = |group: &Group| {
         let Membership { voters, outgoing, .. } = group.membership();
         voters.iter().chain(outgoing).any(|voter| voter.node == me.node && *voter != me)

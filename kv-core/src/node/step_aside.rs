@@ -9,14 +9,16 @@
 
 use alloc::collections::BTreeSet;
 
+use crate::cluster::Cluster;
 use crate::io::outbox::Outbox;
 use crate::model::error::Unknown;
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, NodeId, PrefetchId};
-use crate::model::message::gossip::Condition as Announced;
+use crate::model::message::gossip::Condition;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::{self, Timer};
+use crate::peers::Peers;
 use crate::storage::Store;
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -38,7 +40,7 @@ const PROBE_MIN: Micros = Micros::from_millis(100);
 
 /// What keeps a node from working as usual, if anything.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Condition {
+pub(super) struct Watchdog {
     phase: Phase,
     sync: SyncState,
     /// When the last sync was requested.
@@ -78,7 +80,7 @@ enum SyncState {
     Stalled,
 }
 
-impl Condition {
+impl Watchdog {
     pub(super) fn is_stopping(&self) -> bool {
         matches!(self.phase, Phase::Stopping(_))
     }
@@ -105,7 +107,21 @@ impl Condition {
         }
     }
 
-    pub(super) fn awaits_release(&self, by: NodeId) -> bool {
+    /// The members that may still wait for an answer of this stopping node.
+    pub(super) fn dependents(
+        &self,
+        cluster: &Cluster,
+        peers: &Peers,
+    ) -> impl Iterator<Item = NodeId> {
+        let (is_member, me) = (cluster.membership().is_some(), cluster.hello().node);
+        peers
+            .reachable()
+            .iter()
+            .copied()
+            .filter(move |it| is_member && *it != me && self.awaits_release(*it))
+    }
+
+    fn awaits_release(&self, by: NodeId) -> bool {
         matches!(&self.phase, Phase::Stopping(released_by) if !released_by.contains(&by))
     }
 
@@ -228,15 +244,15 @@ impl Condition {
     }
 
     /// What the heartbeats say.
-    pub(super) fn announced(&self, now: Mono, is_isolated: bool, is_impaired: bool) -> Announced {
+    pub(super) fn announced(&self, now: Mono, is_isolated: bool, is_impaired: bool) -> Condition {
         match self.behind_since {
-            _ if self.is_stopping() => Announced::Stopping,
-            _ if self.is_stalled() => Announced::Stalled,
-            _ if is_isolated => Announced::Isolated,
-            _ if self.is_full => Announced::Full,
-            Some(since) if now < since + BEHIND_MAX => Announced::Behind,
-            _ if is_impaired => Announced::Impaired,
-            _ => Announced::Working,
+            _ if self.is_stopping() => Condition::Stopping,
+            _ if self.is_stalled() => Condition::Stalled,
+            _ if is_isolated => Condition::Isolated,
+            _ if self.is_full => Condition::Full,
+            Some(since) if now < since + BEHIND_MAX => Condition::Behind,
+            _ if is_impaired => Condition::Impaired,
+            _ => Condition::Working,
         }
     }
 }
@@ -258,19 +274,19 @@ mod tests {
     #[test]
     fn a_disk_counts_as_hung_until_its_sync_ends() {
         let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
-        let mut condition = Condition::default();
+        let mut condition = Watchdog::default();
         condition.sync(Mono(0), LogPosition::START, &Settings::default(), out);
         condition.on_timer(Mono(0), out);
         let late = condition.next_deadline().unwrap();
         condition.on_timer(late, out);
-        assert_eq!(condition.announced(late, false, false), Announced::Stalled);
+        assert_eq!(condition.announced(late, false, false), Condition::Stalled);
         condition.on_synced(late, out);
-        assert_eq!(condition.announced(late, false, false), Announced::Working);
+        assert_eq!(condition.announced(late, false, false), Condition::Working);
     }
 
     #[test]
     fn the_time_that_opening_takes_does_not_count_as_a_hung_sync() {
-        let (mut condition, settings) = (Condition::default(), Settings::default());
+        let (mut condition, settings) = (Watchdog::default(), Settings::default());
         let out = &mut Outbox::new(NodeId(1), Incarnation(1), Now::default());
         condition.sync(Mono(0), LogPosition::START, &settings, out);
         let opened = Mono(0) + Micros::from_millis(60_000);

@@ -94,7 +94,8 @@ impl PeerView {
 
 impl NodeView {
     pub(super) fn of(node: &Node, now: Mono) -> Self {
-        let Node { cluster, detours, peers, groups, eventual, strong, causal, .. } = node;
+        let Node { cluster, detours, peers, groups, .. } = node;
+        let super::Keyspaces { eventual, strong, causal } = &node.keyspaces;
         let (hello, reachable) = (cluster.hello(), peers.reachable());
         let group_view = |group: &Group| {
             let mut view = group.view();

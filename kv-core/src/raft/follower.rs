@@ -12,6 +12,7 @@ use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
 use crate::model::time::Mono;
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// A replica that neither leads nor wants to.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +46,7 @@ impl Follower {
             Appended::UpTo(core.commit)
         } else if prev.index < core.commit || core.log.matches(prev) {
             append_missing(core, entries);
+            invariant!(last.index <= core.log.last().index, "a follower has what it acknowledges");
             self.common = self.common.max(last.index);
             core.commit_to(commit.min(last.index).max(core.commit));
             Appended::UpTo(last.index)

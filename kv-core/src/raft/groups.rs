@@ -178,6 +178,7 @@ impl Groups {
     /// Reports that the node's log is durable up to `upto`.
     pub fn synced(&mut self, now: Mono, upto: LogPosition) {
         for id in core::mem::take(&mut self.unsynced) {
+            invariant!(self.groups.contains_key(&id), "a removed group waits for no sync");
             let Some(group) = self.groups.get_mut(&id) else { continue };
             group.synced(now, upto);
             if group.is_unsynced() {
@@ -202,6 +203,10 @@ impl Groups {
     pub fn settle(&mut self, now: Mono, store: &mut Store, disk: &mut dyn Disk, out: &mut Outbox) {
         while !self.touched.is_empty() {
             let touched = core::mem::take(&mut self.touched);
+            invariant!(
+                touched.iter().all(|id| self.groups.contains_key(id)),
+                "a removed group is no longer touched"
+            );
             self.write(now, &touched, store, disk);
             let mut frames = Frames::default();
             for id in touched {

@@ -64,6 +64,8 @@ pub(super) enum Leadership {
 impl Leader {
     /// Starts the term of a new leader with an empty entry.
     pub(super) fn elected(core: &mut Core, now: Mono) -> Self {
+        invariant!(core.vote == Some(core.me), "only a candidate is elected");
+        invariant!(core.log.last().term < core.term, "a term has no entries before its election");
         let first = core.log.last().index.next();
         let mut leader = Self {
             peers: BTreeMap::new(),
@@ -142,6 +144,7 @@ impl Leader {
         // `on_commit` has work only when two entries have become committed: that of the current membership
         // and the first of this term.
         let settled = core.log.membership().0.max(self.first) <= core.commit;
+        invariant!(self.first <= reached, "a leader counts replicas only for its own entries");
         core.commit_to(reached);
         while let Some((_, bytes)) = self.uncommitted.pop_front_if(|(index, _)| *index <= reached) {
             self.uncommitted_bytes -= bytes;

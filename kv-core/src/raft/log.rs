@@ -195,8 +195,9 @@ impl Log {
         }
     }
 
-    /// Removes the entries up to `upto`, which becomes the new base. Does nothing if the log lacks it.
+    /// Removes the entries up to `upto`, which becomes the new base.
     pub(super) fn compact(&mut self, upto: Index) {
+        invariant!(self.term(upto).is_some(), "callers compact only up to an entry of the log");
         let Some(term) = self.term(upto) else { return };
         while self.memberships.get(1).is_some_and(|(at, _)| *at <= upto) {
             self.memberships.pop_front();

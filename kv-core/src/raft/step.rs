@@ -11,6 +11,7 @@ use super::{DropReason, Group, RaftEvent, Role, snapshot};
 use crate::model::id::{Replica, Term};
 use crate::model::message::raft::{RaftBody, RaftMessage};
 use crate::model::time::Mono;
+use crate::util::invariant;
 
 /// How far the term of a message may be ahead of this replica's term. No series of elections gets this far
 /// while a replica is away.
@@ -172,6 +173,10 @@ impl Group {
         let sleeps = matches!(body, RaftBody::Sleep { .. });
         self.core.last_contact = if sleeps { now + self.core.sleep_pause() } else { now };
         self.core.draw_deadline(self.core.last_contact);
+        invariant!(
+            matches!(self.role, Role::Follower(_)),
+            "a replica that knows another leader follows"
+        );
         let Role::Follower(follower) = &mut self.role else { return };
         let core = &mut self.core;
         match body {

@@ -112,7 +112,11 @@ impl Access {
     }
 
     /// Returns the next output that may leave. Answers that must wait for the users go to `hold`.
-    pub(super) fn poll(&mut self, out: &mut Outbox, mut hold: impl FnMut(Mono, Work)) -> Option<Output> {
+    pub(super) fn poll(
+        &mut self,
+        out: &mut Outbox,
+        mut hold: impl FnMut(Mono, Work),
+    ) -> Option<Output> {
         loop {
             let (id, result) = match out.poll() {
                 Some(Output::Reply { id, result }) => (id, result),
@@ -123,7 +127,9 @@ impl Access {
                 (Some(Open::Read(read)), Ok(reply)) if self.standing.serves_keys() => {
                     return Some(self.answer(id, &read, reply));
                 }
-                (Some(Open::Read(read)), Ok(reply)) => hold(self.now.mono, Work::Answer(id, read, Box::new(reply))),
+                (Some(Open::Read(read)), Ok(reply)) => {
+                    hold(self.now.mono, Work::Answer(id, read, Box::new(reply)))
+                }
                 (_, result) => return Some(Output::Reply { id, result }),
             }
         }
@@ -170,10 +176,10 @@ impl Access {
     fn permissions<'a>(&self, caller: &'a Caller) -> Permissions<'a> {
         Permissions::new(caller, self.users.as_ref(), self.now.wall)
     }
-
 }
 
 /// The shell needs no rights, but may ask to wait for the users.
 fn is_checked(call: &Call) -> bool {
-    call.caller != Caller::Node || matches!(*call.request, Request::Admin(AdminRequest::CheckUsers(_)))
+    call.caller != Caller::Node
+        || matches!(*call.request, Request::Admin(AdminRequest::CheckUsers(_)))
 }

@@ -12,9 +12,9 @@ use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
 use crate::model::memory;
 use crate::model::message::{CorrelationId, correlation_base};
 use crate::model::request::{ReplyLimit, Request};
-use crate::util::invariant;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
+use crate::util::invariant;
 
 /// Requests with values of up to this many bytes are limited only by their number.
 const SMALL_BYTES: u64 = 4 << 10;
@@ -90,7 +90,6 @@ impl<T: OpenRequest> InFlight<T> {
         self.last_correlation
     }
 
-
     /// Whether there is memory for another request with values of this size. There always is for a small one.
     pub(crate) fn fits(&self, bytes: u64, settings: &Settings) -> bool {
         bytes <= SMALL_BYTES || self.bytes < settings.share(memory::OPEN_WRITES) as u64
@@ -134,16 +133,24 @@ impl<T: OpenRequest> InFlight<T> {
                 let own = self.clients.get(&id).filter(|it| self.open[it].is_unwritten());
                 own.copied().into_iter().collect()
             }
-            Whose::Peers => self.select(|it| matches!(it.origin(), Origin::Peer(..)) && it.is_unwritten()),
+            Whose::Peers => {
+                self.select(|it| matches!(it.origin(), Origin::Peer(..)) && it.is_unwritten())
+            }
         }
     }
 
     pub(crate) fn check_invariants(&self) {
-        let is_for = |(id, it): (&RequestId, _)| self.get(it).is_some_and(|it| it.origin() == Origin::Client(*id));
-        let is_due_then = |(at, it): &(Mono, _)| self.get(it).is_some_and(|it| it.deadline() == *at);
+        let is_for = |(id, it): (&RequestId, _)| {
+            self.get(it).is_some_and(|it| it.origin() == Origin::Client(*id))
+        };
+        let is_due_then =
+            |(at, it): &(Mono, _)| self.get(it).is_some_and(|it| it.deadline() == *at);
         invariant!(self.clients.iter().all(is_for), "each client waits for its own open request");
         invariant!(self.deadlines.iter().all(is_due_then), "a request keeps its deadline");
-        invariant!(self.bytes == self.open.values().map(T::bytes).sum(), "only open requests take memory");
+        invariant!(
+            self.bytes == self.open.values().map(T::bytes).sum(),
+            "only open requests take memory"
+        );
     }
 
     /// Removes the request of a client, if it has one here.
@@ -228,9 +235,13 @@ mod tests {
     struct Write(Origin, Mono);
 
     impl OpenRequest for Write {
-        fn origin(&self) -> Origin { self.0 }
+        fn origin(&self) -> Origin {
+            self.0
+        }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.0 }
+        fn origin_mut(&mut self) -> &mut Origin {
+            &mut self.0
+        }
 
         fn deadline(&self) -> Mono {
             self.1

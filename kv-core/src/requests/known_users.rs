@@ -20,7 +20,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use self::confirmations::Confirmations;
-use crate::model::id::{Epoch, NodeId};
+use crate::model::id::{Epoch, NodeId, Replica};
+use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
 use crate::util::injected_bugs::{Bug, is_injected};
 
@@ -85,7 +86,7 @@ impl KnownUsers {
 
     /// Records whether this node is a member of a cluster that checks rights. Even a sole member must confirm them: after a
     /// crash, its log may hold a change that its layout has lost.
-    pub(crate) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
+    pub(super) fn set_checks_rights(&mut self, now: Now, checks_rights: bool) {
         self.reads.set_time(now);
         self.reads.set_needed(checks_rights);
     }
@@ -96,8 +97,20 @@ impl KnownUsers {
         self.is_current().then_some(until)
     }
 
+    /// Takes in a new layout, which may be the first since a start or a join.
+    pub(super) fn follow_layout(&mut self, now: Now, layout: &Layout, me: Replica, is_first: bool) {
+        let is_member = layout.is_member(me.node, me.incarnation);
+        let others =
+            layout.members.keys().copied().filter(|it| is_member && *it != me.node).collect();
+        match is_first {
+            true => self.begin(now.mono, layout.epoch, others),
+            false => self.adopt(now.mono, layout.epoch, others),
+        }
+        self.set_checks_rights(now, is_member && layout.auth.enabled);
+    }
+
     /// Takes in the first layout of a cluster, after a start or a join. Every member may have a later one.
-    pub(crate) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
+    pub(super) fn begin(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         self.before_doubt = self.reads.begun();
         self.reads.forget();
         self.awaited.clear();
@@ -106,7 +119,7 @@ impl KnownUsers {
     }
 
     /// Takes in a later layout of the same cluster.
-    pub(crate) fn adopt(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
+    pub(super) fn adopt(&mut self, now: Mono, epoch: Epoch, others: BTreeSet<NodeId>) {
         if !self.is_current() {
             let added: Vec<NodeId> =
                 others.iter().copied().filter(|node| !self.others.contains(node)).collect();
@@ -180,17 +193,17 @@ impl KnownUsers {
         }
     }
 
-    pub(crate) fn reads_begun(&self) -> u64 {
+    pub(super) fn reads_begun(&self) -> u64 {
         self.reads.begun()
     }
 
     /// Lets the next read for a waiting request begin at once.
-    pub(crate) fn hurry(&mut self) {
+    pub(super) fn hurry(&mut self) {
         self.reads.hurry();
     }
 
     /// The read of the metadata group to begin now, if any.
-    pub(crate) fn next_read(&mut self, is_awaited: bool) -> Option<u64> {
+    pub(super) fn next_read(&mut self, is_awaited: bool) -> Option<u64> {
         self.reads.begin(is_awaited)
     }
 
@@ -212,7 +225,7 @@ impl KnownUsers {
     }
 
     /// When [`Self::next_read`] is due.
-    pub(crate) fn next_deadline(&self, is_awaited: bool) -> Option<Mono> {
+    pub(super) fn next_deadline(&self, is_awaited: bool) -> Option<Mono> {
         self.reads.due(is_awaited)
     }
 

@@ -1,8 +1,8 @@
 //! The rules that all keyspaces follow. `request_rules.rs` among the protocol tests tries each of them on each keyspace.
 
-use crate::model::time::Micros;
-use crate::model::settings::{Setting, Settings};
 use crate::model::id::NodeId;
+use crate::model::settings::{Setting, Settings};
+use crate::model::time::Micros;
 use crate::peers::{Size, View};
 use crate::storage::Store;
 

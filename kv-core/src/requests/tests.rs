@@ -1,11 +1,11 @@
 //! When users are current, recent and confirmed, and what waits for that: one situation at a time.
 
 use super::*;
-use crate::model::id::{Epoch, Incarnation, LogPosition};
-use crate::model::time::{Micros, Wall};
 use crate::model::auth::Caller;
-use crate::model::request::{Reply, ReplyLimit};
+use crate::model::id::{Epoch, Incarnation, LogPosition};
 use crate::model::request::admin::{AdminRequest, Certainty};
+use crate::model::request::{Reply, ReplyLimit};
+use crate::model::time::{Micros, Wall};
 use crate::storage::StoreOptions;
 use crate::storage::disk::memory::MemoryDisk;
 
@@ -39,7 +39,11 @@ impl Checks {
     }
 
     /// Answers the check that `next` returns, if any.
-    fn answer(&mut self, now: Now, next: impl FnOnce(&mut Requests, &mut Env<'_>) -> Option<Pending>) -> bool {
+    fn answer(
+        &mut self,
+        now: Now,
+        next: impl FnOnce(&mut Requests, &mut Env<'_>) -> Option<Pending>,
+    ) -> bool {
         let disk = &mut MemoryDisk::default();
         let env = &mut Env {
             now: now.mono,
@@ -122,10 +126,7 @@ fn a_later_layout_that_does_not_arrive_keeps_clients_out() {
     let mut checks = Checks::new(known);
     checks.begin(time(0), ID, Certainty::Current);
     checks.0.users.on_epoch(at(5_000), A, Epoch(6));
-    assert_eq!(
-        checks.answers(time(8_000)),
-        [(ID, Err(Unavailable::UsersOutdated.into()))]
-    );
+    assert_eq!(checks.answers(time(8_000)), [(ID, Err(Unavailable::UsersOutdated.into()))]);
 }
 
 #[test]

@@ -102,11 +102,13 @@ impl Waiting {
     }
 
     pub(super) fn has(&self, reason: Reason) -> bool {
-        !self.entries.is_empty() && self.entries.range((reason, 0)..=(reason, u64::MAX)).next().is_some()
+        !self.entries.is_empty()
+            && self.entries.range((reason, 0)..=(reason, u64::MAX)).next().is_some()
     }
 
     pub(super) fn has_too_many_for_disk(&self, settings: &Settings) -> bool {
-        DISK_WAITS_MAX <= self.for_disk || settings.share(memory::COLD_INPUTS) as u64 <= self.bytes_for_disk
+        DISK_WAITS_MAX <= self.for_disk
+            || settings.share(memory::COLD_INPUTS) as u64 <= self.bytes_for_disk
     }
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
@@ -125,6 +127,9 @@ impl Waiting {
         let of_clients = self.entries.values().filter_map(|it| it.pending.work.client());
         invariant!(of_clients.count() == self.clients.len(), "a request waits in only one place");
         invariant!(self.deadlines.len() == self.entries.len(), "each wait has one deadline");
-        invariant!(self.for_disk > 0 || self.bytes_for_disk == 0, "a wait that ends frees its memory");
+        invariant!(
+            self.for_disk > 0 || self.bytes_for_disk == 0,
+            "a wait that ends frees its memory"
+        );
     }
 }

@@ -12,16 +12,16 @@ use crate::model::auth::Caller;
 use crate::model::error::RequestError;
 use crate::model::event::DropReason;
 use crate::model::id::{ClusterId, LogPosition, NodeId, Replica, RequestId};
-use crate::model::message::{CorrelationId, Message};
-use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::message::eventual::scan::Scanning;
 use crate::model::message::export::ExportMessage;
-use crate::model::request::{Reply, ReplyLimit, Request};
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::message::{CorrelationId, Message};
 use crate::model::request::admin::{AdminRequest, Certainty};
+use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::storage::{Key, Waits, pinned_snapshots};
@@ -39,7 +39,11 @@ pub(crate) struct Call {
 pub(crate) enum Work {
     Call(Call),
     /// To its keyspace, a message that has waited looks as if the network had delayed it.
-    Message { cluster: Option<ClusterId>, sender: Replica, message: Message },
+    Message {
+        cluster: Option<ClusterId>,
+        sender: Replica,
+        message: Message,
+    },
     /// The answer to a read, which may leave only while the users are certain.
     Answer(RequestId, Read, Box<Reply>),
 }
@@ -77,7 +81,11 @@ impl Pending {
 
     /// Starts its timeout, unless that runs already. Returns the deadline.
     pub(super) fn start_timeout(&mut self, now: Mono, settings: &Settings) -> Mono {
-        let usual = if self.work.is_export() { pinned_snapshots::TIMEOUT } else { rules::timeout(None, settings) };
+        let usual = if self.work.is_export() {
+            pinned_snapshots::TIMEOUT
+        } else {
+            rules::timeout(None, settings)
+        };
         let asked = self.work.timeout(usual).map_or(usual, |it| *it);
         *self.deadline.get_or_insert(now + rules::timeout(Some(asked), settings))
     }
@@ -147,8 +155,12 @@ impl Work {
     pub(super) fn as_forwarded(&self) -> Option<(Keyspace, Replica, CorrelationId)> {
         let Self::Message { sender, message, .. } = self else { return None };
         match message {
-            Message::Eventual(EventualMessage::Forward { correlation, .. }) => Some((Keyspace::Eventual, *sender, *correlation)),
-            Message::Causal(CausalMessage::Forward { correlation, .. }) => Some((Keyspace::Causal, *sender, *correlation)),
+            Message::Eventual(EventualMessage::Forward { correlation, .. }) => {
+                Some((Keyspace::Eventual, *sender, *correlation))
+            }
+            Message::Causal(CausalMessage::Forward { correlation, .. }) => {
+                Some((Keyspace::Causal, *sender, *correlation))
+            }
             _ => None,
         }
     }
@@ -158,7 +170,9 @@ impl Work {
         match self {
             Self::Call(call) => Some(call.request.timeout_mut()?.get_or_insert(usual)),
             Self::Message {
-                message: Message::Eventual(EventualMessage::Forward { timeout, .. }) | Message::Causal(CausalMessage::Forward { timeout, .. }),
+                message:
+                    Message::Eventual(EventualMessage::Forward { timeout, .. })
+                    | Message::Causal(CausalMessage::Forward { timeout, .. }),
                 ..
             } => Some(timeout),
             _ => None,
@@ -168,7 +182,9 @@ impl Work {
     /// Tells whoever waits that nothing has changed. Other messages count as lost.
     pub(super) fn refuse(&self, out: &mut Outbox, error: RequestError) {
         match (self, self.as_forwarded()) {
-            (_, Some((keyspace, from, id))) => refuse_forwarded(out, keyspace, (from.node, id), error),
+            (_, Some((keyspace, from, id))) => {
+                refuse_forwarded(out, keyspace, (from.node, id), error)
+            }
             (Self::Call(Call { id, .. }) | Self::Answer(id, ..), _) => out.refuse(*id, error),
             (Self::Message { sender, .. }, _) => out.dropped(sender.node, DropReason::SlowDisk),
         }
@@ -187,9 +203,16 @@ pub(super) fn refuse_withdrawn(out: &mut Outbox, write: &Withdrawn, error: Reque
     }
 }
 
-fn refuse_forwarded(out: &mut Outbox, keyspace: Keyspace, (to, correlation): (NodeId, CorrelationId), error: RequestError) {
+fn refuse_forwarded(
+    out: &mut Outbox,
+    keyspace: Keyspace,
+    (to, correlation): (NodeId, CorrelationId),
+    error: RequestError,
+) {
     let message = match keyspace {
-        Keyspace::Eventual => Message::Eventual(EventualMessage::Forwarded { correlation, result: Err(error) }),
+        Keyspace::Eventual => {
+            Message::Eventual(EventualMessage::Forwarded { correlation, result: Err(error) })
+        }
         Keyspace::Causal => {
             let result = Some(Box::new(Err(error)));
             Message::Causal(CausalMessage::Answer { correlation, result })

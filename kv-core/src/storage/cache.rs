@@ -110,6 +110,7 @@ impl Cache {
         if self.ring.len() <= self.hand {
             self.hand = 0;
         }
+        invariant!(!self.ring.is_empty(), "an empty cache has room for a block");
         let Some(cached) = self.ring.get_mut(self.hand) else { return };
         if core::mem::take(&mut cached.used) {
             self.hand += 1;

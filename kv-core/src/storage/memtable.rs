@@ -100,6 +100,7 @@ impl Memtable {
             self.firsts.push(slot);
         }
         let last_leaf = leaf + 1 == self.leaves.len();
+        invariant!(leaf < self.leaves.len(), "a search ends in a leaf");
         let Some(slots) = self.leaves.get_mut(leaf).map(Arc::make_mut) else { return };
         if slots.len() < LEAF {
             slots.insert(at, slot);

@@ -176,6 +176,7 @@ impl Root {
             }
         }
         for (level, table) in edit.add {
+            invariant!(level < LEVELS as u64, "no compaction writes below the last level");
             let Some(tables) = self.levels.get_mut(level as usize) else { continue };
             let at = match level {
                 0 => 0,

@@ -420,6 +420,7 @@ impl Store {
         segment_bytes: u64,
         disk: &mut dyn Disk,
     ) -> Result<LogPosition, StoreError> {
+        invariant!(!self.has_open_batch, "nothing is logged between the parts of a batch");
         let serials = (self.serial + 1, self.serial + batch.len());
         let appended = self.log.append(batch, serials, segment_bytes, disk);
         self.note_append(appended)

@@ -24,7 +24,6 @@ use self::outgoing::{Outgoing, lane_of_answer};
 use self::watch_sources::{Probe, Sources};
 use super::Env;
 use super::shard::Shards;
-use crate::util::invariant;
 use crate::io::outbox::Outbox;
 use crate::model::error::{ReadFault, RequestError, Unavailable};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId, ShardId};
@@ -35,7 +34,8 @@ use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::requests::{Origin, ReplayWindow, Whose, Withdrawn, InFlight};
+use crate::requests::{InFlight, Origin, ReplayWindow, Whose, Withdrawn};
+use crate::util::invariant;
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;
@@ -74,7 +74,7 @@ impl Operations {
             attempts: BTreeMap::new(),
             ask_first: BTreeMap::new(),
             forwarded: Default::default(),
-outgoing: Outgoing::default(),
+            outgoing: Outgoing::default(),
         }
     }
 
@@ -274,7 +274,10 @@ outgoing: Outgoing::default(),
         self.open.check_invariants();
         let watches = self.open.iter().filter(|(_, it)| it.is_watch());
         invariant!(watches.count() == self.watches, "each open watch is counted once");
-        invariant!(self.attempts.values().all(|id| self.is_open(*id)), "attempts end with their operation");
+        invariant!(
+            self.attempts.values().all(|id| self.is_open(*id)),
+            "attempts end with their operation"
+        );
     }
 
     pub(super) fn is_open(&self, id: CorrelationId) -> bool {
@@ -381,8 +384,8 @@ outgoing: Outgoing::default(),
         }
         if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
             self.retries.remove(&(at, id));
-}
-Some(operation)
+        }
+        Some(operation)
     }
 
     fn answer(&mut self, env: &mut Env<'_>, origin: Origin, lane: Lane, result: Answer) {

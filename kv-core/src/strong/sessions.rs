@@ -174,6 +174,10 @@ impl Session {
 
     /// Stores the answer to a write.
     pub(super) fn remember(&mut self, clock: LogTime, seq: u64, reply: StrongReply) {
+        invariant!(
+            self.floor < seq && !self.replies.contains_key(&seq),
+            "a session carries out each write once"
+        );
         self.last_active = clock;
         self.replies.insert(seq, reply);
     }

@@ -216,6 +216,7 @@ impl Shards {
         let mut proposals = Vec::new();
         let mut bytes = 0;
         for shard in &self.gathered {
+            invariant!(self.replicas.contains_key(shard), "a removed shard has no queued work");
             let Some(replica) = self.replicas.get_mut(shard) else { continue };
             let (stamp, keeps_history) = (replica.stamp(env.now), !is_out_of_space(env, *shard));
             while bytes < TURN_BYTES

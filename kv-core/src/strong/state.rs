@@ -384,6 +384,7 @@ impl State {
 
     /// Writes a draft to the store, and then updates the state in memory.
     fn commit(&mut self, mut draft: Draft, store: &mut Store) -> Result<Applied, NotApplied> {
+        invariant!(self.info.clock <= draft.info.clock, "the clock of a log never goes back");
         draft.complete(&self.deletions);
         store.apply_unlogged_part(&draft.batch, draft.shared).map_err(NotApplied::Refused)?;
         let freed = draft.freed + draft.removed_history;

@@ -24,7 +24,7 @@ use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOp
 use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
-use crate::requests::{OpenRequest, Origin, InFlight};
+use crate::requests::{InFlight, OpenRequest, Origin};
 use crate::util::hash;
 
 /// A read or write that this node coordinates or has forwarded.
@@ -97,13 +97,17 @@ pub(super) fn find(
 }
 
 impl OpenRequest for Box<Operation> {
-    fn origin(&self) -> Origin { self.call.origin }
+    fn origin(&self) -> Origin {
+        self.call.origin
+    }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.call.origin }
+    fn origin_mut(&mut self) -> &mut Origin {
+        &mut self.call.origin
+    }
 
     fn is_unwritten(&self) -> bool {
- self.unwritten().is_some()
-}
+        self.unwritten().is_some()
+    }
 
     fn deadline(&self) -> Mono {
         self.call.plan.deadline

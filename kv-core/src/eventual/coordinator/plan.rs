@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::stand_ins::StandIns;
-use crate::requests::rules;
 use crate::eventual::Env;
 use crate::eventual::replica::changes::ObjectLimits;
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
@@ -13,8 +12,8 @@ use crate::model::id::{NodeId, PartitionId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::QuorumOptions;
 use crate::model::settings::{Setting, Settings};
-use crate::model::time::{Micros, Mono};
-
+use crate::model::time::Mono;
+use crate::requests::rules;
 
 /// The key, settings and options of an operation. They never change.
 #[derive(Clone, Debug)]
@@ -192,4 +191,3 @@ pub(crate) fn check_nodes(
     }
     Err(Invalid::Quorum { option, nodes, replicas }.into())
 }
-

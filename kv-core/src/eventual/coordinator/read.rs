@@ -15,7 +15,7 @@ use core::mem;
 use bytes::Bytes;
 
 use super::Steps;
-use super::operation::{Call, Operation, State, Phase, Purpose, Read, find};
+use super::operation::{Call, Operation, Phase, Purpose, Read, State, find};
 use super::plan::{Plan, ReadRepair};
 use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::Steps;
-use super::operation::{Call, Operation, State, Phase, Purpose, Read, find};
+use super::operation::{Call, Operation, Phase, Purpose, Read, State, find};
 use super::plan::Plan;
 use super::stand_ins::StandIns;
 use super::write_quorum::{Write, outrun, reachable_quorums};
@@ -141,10 +141,7 @@ impl Steps<'_, '_> {
                 write.acknowledge(from);
                 self.check_write(correlation);
             }
-            (
-                State::Write(write),
-                Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable),
-            ) => {
+            (State::Write(write), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
                 write.refuse(from);
                 self.check_write(correlation);
             }
@@ -269,7 +266,8 @@ fn forward(
     request: EventualRequest,
     to: NodeId,
 ) {
-    let (epoch, timeout) = (env.layout.epoch, rules::forwarded_timeout(plan.deadline - env.now.mono));
+    let (epoch, timeout) =
+        (env.layout.epoch, rules::forwarded_timeout(plan.deadline - env.now.mono));
     let message =
         EventualMessage::Forward { correlation, epoch, request: Box::new(request), timeout };
     env.out.send(to, Some(plan.partition), LogPosition::START, message);

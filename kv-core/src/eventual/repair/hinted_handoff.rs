@@ -267,6 +267,7 @@ impl Hints {
     /// Asks all owners of the current delivery what they lack.
     fn ask_what_is_missing(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
         let correlation = replica.new_correlation();
+        invariant!(self.delivery.is_some(), "owners are asked only during a delivery");
         let Some(delivery) = &mut self.delivery else { return };
         delivery.correlation = correlation;
         delivery.attempts += 1;
@@ -324,6 +325,7 @@ impl Hints {
     }
 
     fn forget_missed(&mut self, env: &mut Env<'_>, owner: NodeId, delivery: &Delivery) {
+        invariant!(self.missed.contains_key(&owner), "hints stay while they are being delivered");
         let Some(keys) = self.missed.get_mut(&owner) else { return };
         for (key, _) in &delivery.objects {
             keys.remove(&(delivery.partition, key.clone()));

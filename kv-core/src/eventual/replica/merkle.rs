@@ -139,6 +139,10 @@ impl Tree {
         for (leaf, hash) in self.leaves.iter().enumerate() {
             buckets[leaf * number / LEAVES] ^= hash;
         }
+        invariant!(
+            buckets.iter().fold(0, |all, hash| all ^ hash) == self.root,
+            "the buckets add up to the root"
+        );
         buckets
     }
 
@@ -289,6 +293,10 @@ impl Trees {
 
     /// Uses a complete tree from now on.
     pub(super) fn built(&mut self, building: Building) {
+        invariant!(
+            !self.complete.contains_key(&building.partition),
+            "only a missing tree is built"
+        );
         self.complete.insert(building.partition, building.tree);
     }
 

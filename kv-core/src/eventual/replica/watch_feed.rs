@@ -24,7 +24,7 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::model::version::Object;
-use crate::requests::{OpenRequest, Origin, InFlight};
+use crate::requests::{InFlight, OpenRequest, Origin};
 use crate::util::hash;
 use crate::util::invariant;
 
@@ -75,9 +75,13 @@ struct Watch {
 }
 
 impl OpenRequest for Watch {
-    fn origin(&self) -> Origin { self.origin }
+    fn origin(&self) -> Origin {
+        self.origin
+    }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+    fn origin_mut(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
 
     fn deadline(&self) -> Mono {
         self.deadline

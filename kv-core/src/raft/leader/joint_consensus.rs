@@ -21,6 +21,7 @@ use crate::model::time::Mono;
 use crate::raft::core::{After, Core};
 use crate::raft::{ChangeError, RaftEvent};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 /// A requested membership change.
 #[derive(Clone, Debug)]
@@ -142,6 +143,7 @@ impl Leader {
 
     /// Appends the requested membership, as a joint one if the voters change.
     fn enter_change(&mut self, core: &mut Core, now: Mono) {
+        invariant!(self.change.is_some(), "newcomers catch up only during a change");
         let Some(change) = &mut self.change else { return };
         change.stage = ChangeStep::Entered;
         let current = core.log.membership().1;

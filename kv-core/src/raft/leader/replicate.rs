@@ -15,6 +15,7 @@ use crate::raft::core::{After, Core};
 use crate::raft::progress::{Flow, Progress};
 use crate::raft::{DropReason, RaftEvent};
 use crate::util::injected_bugs::{Bug, is_injected};
+use crate::util::invariant;
 
 impl Leader {
     /// Sends every replica what it may get now. Called once at the end of a turn, so that all proposals of
@@ -307,6 +308,7 @@ impl Leader {
 /// entry before them is compacted.
 fn send_entries(core: &mut Core, peer: Replica, progress: &mut Progress, count_max: usize) -> bool {
     let before = progress.next.previous();
+    invariant!(before <= core.log.last().index, "a leader lacks an entry only if it is compacted");
     let Some(term) = core.log.term(before) else { return false };
     let prev = EntryId { term, index: before };
     let (mut count, mut bytes) = (0, 0);

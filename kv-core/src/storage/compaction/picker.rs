@@ -6,6 +6,7 @@ use super::super::options::StoreOptions;
 use super::super::root::{LEVELS, Root};
 use super::super::table::TableMeta;
 use crate::model::id::FileId;
+use crate::util::invariant;
 
 /// The next compaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +34,7 @@ pub(in super::super) fn pick(
     if everything {
         return pick_everything(root);
     }
+    invariant!(!root.levels.is_empty(), "a root without levels is refused when it is read");
     let [upper, ..] = &root.levels[..] else { return None };
     // By how much a level exceeds its target, in thousandths. Level 0 must not always come first: under a steady load,
     // level 1 would grow without limit, and each compaction of level 0 would rewrite all of it.

@@ -463,6 +463,10 @@ impl Store {
     fn flushed(&mut self, table: Option<TableMeta>) -> Outcome {
         let bytes = table.as_ref().map_or(0, |table| table.bytes);
         self.counts.table_bytes += bytes;
+        invariant!(
+            self.frozen.iter().any(|frozen| frozen.state == FlushState::Running),
+            "a memtable stays while it is being flushed"
+        );
         let running = |frozen: &&mut super::Frozen| frozen.state == FlushState::Running;
         if let Some(frozen) = self.frozen.iter_mut().find(running) {
             frozen.state = FlushState::Written;
@@ -512,7 +516,15 @@ impl Store {
             self.repay();
         }
         for pending in self.work.pending.drain(..edits) {
+            invariant!(
+                pending.after <= self.log.durable,
+                "the root never gets ahead of the durable log"
+            );
             if pending.edit.flushed.is_some() {
+                invariant!(
+                    self.frozen.front().is_some_and(|oldest| oldest.state == FlushState::Written),
+                    "memtables are flushed in order"
+                );
                 self.frozen.pop_front();
             }
             if pending.compaction {

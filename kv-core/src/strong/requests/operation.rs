@@ -12,14 +12,12 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
 };
-use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::requests::{OpenRequest, Origin, rules};
 use crate::storage::Waits;
 use crate::strong::Env;
 use crate::strong::command::{Change, WriteId};
 use crate::util::injected_bugs::{Bug, is_injected};
-
 
 /// An open request.
 #[derive(Clone, Debug)]
@@ -49,13 +47,17 @@ pub(super) struct Operation {
 }
 
 impl OpenRequest for Box<Operation> {
-    fn origin(&self) -> Origin { self.origin }
+    fn origin(&self) -> Origin {
+        self.origin
+    }
 
-fn origin_mut(&mut self) -> &mut Origin { &mut self.origin }
+    fn origin_mut(&mut self) -> &mut Origin {
+        &mut self.origin
+    }
 
     fn is_unwritten(&self) -> bool {
- self.has_effect() && !self.may_take_effect()
-}
+        self.has_effect() && !self.may_take_effect()
+    }
 
     fn deadline(&self) -> Mono {
         self.deadline

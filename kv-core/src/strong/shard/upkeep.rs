@@ -12,6 +12,7 @@ use crate::model::timers::earliest;
 use crate::storage::Batch;
 use crate::strong::Env;
 use crate::strong::state::NotApplied;
+use crate::util::invariant;
 
 /// The minimum time between two ticks.
 const INTERVAL_MIN: Micros = Micros::from_millis(10);
@@ -87,6 +88,7 @@ impl Shards {
             return;
         }
         for &shard in &self.ticking {
+            invariant!(self.replicas.contains_key(&shard), "a removed shard needs no ticks");
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             if replica.leader() == Some(env.me.node) {
                 replica.tick_if_due(env);
@@ -114,6 +116,7 @@ impl Shards {
     /// Hashes one more chunk of each snapshot that is being made.
     pub(crate) fn make_snapshots(&mut self, env: &mut Env<'_>) {
         for shard in self.transferring.iter().copied().collect::<Vec<_>>() {
+            invariant!(self.replicas.contains_key(&shard), "a removed shard has no transfer");
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
             match replica.transfer.hash_chunk(env, shard) {
                 Ok(false) => {}

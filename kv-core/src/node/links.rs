@@ -1,0 +1,150 @@
+//! Tells the parts of the node when a link comes up or goes down.
+//!
+//! A link reaches the protocols only after the [check of folders](crate::peers::outdated_folders). They do not know
+//! whether it is a [detour](crate::peers::detours).
+
+use super::metadata::{self};
+use super::{Node, halt};
+use crate::cluster::BadClaim;
+use crate::model::event::{DropReason, EventKind};
+use crate::model::id::Replica;
+use crate::model::message::Hello;
+use crate::model::time::{Micros, Mono, Now};
+use crate::peers::detours::Change;
+use crate::storage::disk::Disk;
+
+impl Node {
+    /// Says how long running members need to link to this node, including those that its folder does not know. After
+    /// a restart, it waits that long for a proof that the folder is outdated. Call this before the first input.
+    pub fn expect_links_within(&mut self, now: Now, wait: Micros) {
+        self.with_folder_checks(now, |it, env| it.wait_at_start(env, wait));
+    }
+
+    /// Passes on what has happened on links and detours, and then the links that have passed their check.
+    pub(super) fn follow_links(&mut self, now: Now, disk: &mut dyn Disk) {
+        while let Some(change) = self.detours.next_change() {
+            match change {
+                Change::Link { peer, up } => self.on_link(now, peer, up, disk),
+                // For the peer, the link may be a new one.
+                Change::Direct(peer) => {
+                    self.out.event(EventKind::LinkUp(peer));
+                    self.with_folder_checks(now, |it, env| it.send_check(env, peer, false));
+                    self.with_strong(now, disk, |it, env| it.on_new_path(env, peer));
+                }
+                Change::Load(peer, load, has) => self.peers.set_load(peer, load, has),
+                Change::Doubt(to) => {
+                    self.with_peers(now, |it, env| it.send_heartbeats(env, to));
+                }
+                Change::Arrived(envelope) => self.on_message(now, *envelope, disk),
+            }
+        }
+        while self.halted.is_none()
+            && let Some(peer) = self.folder_checks.next_link()
+        {
+            self.on_link_up(now, peer, disk);
+        }
+    }
+
+    fn on_link(&mut self, now: Now, peer: Hello, up: bool, disk: &mut dyn Disk) {
+        let node = peer.node;
+        self.doubt_users_at_link(now, &peer, up);
+        if node == self.cluster.hello().node {
+            self.out.dropped(node, DropReason::ProtocolViolation);
+        } else if up {
+            self.out.event(match self.detours.between(node) {
+                [] => EventKind::LinkUp(node),
+                [through, ..] => EventKind::Detour { to: node, through: *through },
+            });
+            self.cluster.on_hello(&peer);
+            self.with_folder_checks(now, |it, env| it.on_link_up(env, peer));
+            halt::follow_verdict(self, now);
+        } else {
+            self.out.event(EventKind::LinkDown(node));
+            self.with_folder_checks(now, |it, env| it.on_link_down(env, node, disk));
+            self.cluster.link(peer, false);
+            self.peers.link(node, false);
+            self.groups.doubt_leader(now.mono, node);
+            self.requests.on_link_down(node);
+            self.admin.exports.on_link_down(node, &mut self.out);
+            self.with_keyspaces(now, disk, |it, env| it.on_link_down(env, node));
+        }
+    }
+
+    /// Handles the change of a link, before the view of the peers has it.
+    fn doubt_users_at_link(&mut self, now: Now, peer: &Hello, up: bool) {
+        let is_in_touch =
+            metadata::is_in_touch(&self.groups, &self.cluster, self.peers.reachable());
+        let users = self.requests.users_mut();
+        match up {
+            false => users.on_link_down(now.mono, peer.node),
+            true if peer.cluster != self.cluster.hello().cluster => users.give_up(peer.node),
+            true => users.on_link_up(now.mono, peer.node, is_in_touch),
+        }
+    }
+
+    fn on_link_up(&mut self, now: Now, peer: Hello, disk: &mut dyn Disk) {
+        let node = peer.node;
+        // The check of the folders may have outlasted the wait for this node's epoch.
+        self.doubt_users_at_link(now, &peer, true);
+        self.peers.link(node, true);
+        if !self.detours.between(node).is_empty() {
+            self.groups.ask_again(now.mono, node);
+        }
+        let member = self.cluster.has_member(peer.replica());
+        let is_elsewhere = peer.cluster != self.cluster.hello().cluster;
+        if member && !is_elsewhere && !halt::check_version(self, peer.version) {
+            return;
+        }
+        if self.is_in_other_cluster(&peer) && !member {
+            self.send_layout(node); // So that both sides know which cluster is the older one.
+        }
+        self.cluster.link(peer, true);
+        self.cluster.on_link_up(now.mono, node, &mut self.out);
+        if member {
+            self.with_peers(now, |it, env| it.send_heartbeats(env, node));
+            if is_elsewhere {
+                // It was admitted but does not know that yet, because one of the two nodes was not running
+                // then.
+                self.send_layout(node);
+            }
+            self.with_keyspaces(now, disk, |it, env| {
+                env.eventual(|env| it.eventual.on_link_up(env, node))
+            });
+        }
+    }
+}
+
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+impl Node {
+    /// Whether a peer may have a link. If it [claims the place](super::claims_place) of a member, the shell first dials
+    /// the address that it states, and passes the node that it has `found` there.
+    ///
+    /// # Errors
+    ///
+    /// If it claims the place of a member, but is not the node that was `found`. The failed claim is remembered.
+    pub fn check_claim(
+        &mut self,
+        now: Mono,
+        peer: &Hello,
+        found: Option<Replica>,
+    ) -> Result<(), BadClaim> {
+        self.cluster.check_claim(now, peer, found)
+    }
+
+    /// Whether a peer that has dialled this node may have a link yet. If not, it must dial again.
+    #[must_use]
+    pub fn takes_call_from(&self, peer: &Hello) -> bool {
+        self.cluster.takes_call_from(peer)
+    }
+
+    /// Tells the node that a member has refused it as [`BadClaim::Unproven`]. It says so, and founds no cluster.
+    pub fn note_unreached(&mut self) {
+        self.cluster.note_unreached();
+    }
+
+    /// Tells the node that the shell has refused a link, because another machine with the same name still answers. The
+    /// node reports that, and does not let the peer take the place of that member.
+    pub fn note_namesake(&mut self, now: Mono, peer: &Hello) {
+        self.cluster.note_namesake(now, peer);
+    }
+}

@@ -1,0 +1,283 @@
+//! Passes the messages of other nodes to the parts that they are for, and drops the rest.
+
+use alloc::boxed::Box;
+
+use super::metadata::{self, METADATA};
+use super::{Node, halt, layout_switch};
+use crate::eventual::OBJECTS;
+use crate::io::Frame;
+use crate::model::event::{Cause, DropReason, EventKind, raft};
+use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, Replica};
+use crate::model::message::cluster::ClusterMessage;
+use crate::model::message::gossip::{Condition, GossipMessage};
+use crate::model::message::{Envelope, Hello, Message};
+use crate::model::ring::layout::Layout;
+use crate::model::time::Now;
+use crate::raft::RaftEvent;
+use crate::requests::Work;
+use crate::storage::disk::Disk;
+
+impl Node {
+    pub(super) fn on_message(&mut self, now: Now, envelope: Envelope, disk: &mut dyn Disk) {
+        let me = self.cluster.hello();
+        if envelope.to != me.node || envelope.from == me.node {
+            self.out.dropped(envelope.from, DropReason::Misdirected);
+            return;
+        }
+        let is_accepted = self.folder_checks.accepts(now.mono, &envelope);
+        let Envelope { cluster, from, incarnation, message, .. } = envelope;
+        if !is_accepted && !matches!(message, Message::Folder(_)) {
+            return; // For the protocols, the link is not up yet.
+        }
+        let sender = Replica { node: from, incarnation };
+        let is_own_cluster = cluster == self.cluster.hello().cluster;
+        if is_own_cluster
+            && let Message::Gossip(peers) = &message
+            && let Some(epoch) = peers.epoch()
+        {
+            self.on_epoch(now, sender, epoch);
+        }
+        match message {
+            Message::Folder(check) => {
+                self.with_folder_checks(now, |it, env| it.on_check(env, sender, &check));
+                halt::follow_verdict(self, now);
+            }
+            Message::Cluster(_) => {
+                self.submit(now, Work::Message { cluster, sender, message }, disk);
+            }
+            Message::Raft(mut messages) if is_own_cluster && cluster.is_some() => {
+                self.with_strong(now, disk, |it, env| {
+                    it.filter_raft_messages(env, sender, &mut messages)
+                });
+                // Each group checks the senders itself, because a new member and the others may not know each other yet.
+                for _ in 0..self.groups.step(now.mono, sender, messages) {
+                    self.out.event(misdirected(sender));
+                }
+            }
+            Message::Raft(_) => self.out.event(misdirected(sender)),
+            // Like a link, a detour outlasts the removal of a member on its path.
+            Message::Detour(message) if is_own_cluster && cluster.is_some() => {
+                self.with_detours(|it, env| it.on_message(env, from, *message));
+            }
+            Message::Detour(_) => self.out.dropped(from, DropReason::ForeignCluster),
+            // The other protocols accept messages only from members.
+            _ if !self.is_from_member(cluster, sender) => {}
+            Message::Check(message) => {
+                self.with_checks(now, disk, |it, env| it.on_message(env, sender, *message));
+            }
+            Message::Gossip(message) => {
+                self.cluster.note_same_cluster(sender);
+                self.folder_checks.set_forked(from, false);
+                self.on_gossip(now, from, message, disk);
+            }
+            Message::Causal(message) if self.keyspaces.causal.proves_loss(&message) => {
+                halt::as_outdated(self, from, false);
+            }
+            Message::Eventual(_) | Message::Causal(_) | Message::Export(_) => {
+                self.submit(now, Work::Message { cluster, sender, message }, disk);
+            }
+            Message::Strong(messages) => {
+                self.with_strong(now, disk, |it, env| it.on_messages(env, from, messages));
+            }
+        }
+    }
+
+    pub(super) fn on_frame(&mut self, now: Now, Frame(envelopes): Frame, disk: &mut dyn Disk) {
+        self.with_keyspaces(now, disk, |it, env| env.eventual(|_| it.eventual.gather_stores()));
+        for envelope in envelopes {
+            self.out.begin(now, Cause::Message { from: envelope.from, id: envelope.id });
+            self.on_message(now, *envelope, disk);
+        }
+        self.with_keyspaces(now, disk, |it, env| {
+            env.eventual(|env| it.eventual.store_gathered(env))
+        });
+    }
+
+    pub(super) fn on_cluster_message(
+        &mut self,
+        now: Now,
+        cluster: Option<ClusterId>,
+        sender: Replica,
+        message: ClusterMessage,
+        disk: &mut dyn Disk,
+    ) {
+        let from = sender.node;
+        match message {
+            ClusterMessage::Join { who, .. } if !is_authentic(&who, sender) => {
+                self.out.dropped(from, DropReason::ProtocolViolation);
+            }
+            ClusterMessage::Join { who, size } => {
+                self.cluster.on_join(now.mono, &who, size, self.peers.reachable(), &mut self.out);
+                if self.cluster.has_member(sender) {
+                    // Sent right behind the layout, so that the new member does not serve requests under
+                    // other settings.
+                    self.peers.settings().send(from, false, &mut self.out);
+                }
+            }
+            ClusterMessage::JoinRefused(reason) => {
+                self.cluster.on_join_refused(from, cluster, reason, &mut self.out);
+            }
+            ClusterMessage::Invite { size } => {
+                self.cluster.on_invite(now, from, cluster, size, &mut self.out);
+            }
+            ClusterMessage::Found { round, list } => {
+                if self.cluster.on_found(from, round, list, &mut self.out) {
+                    self.cluster.write_promise(&mut self.store, disk, &mut self.out);
+                }
+            }
+            ClusterMessage::Promised { round } => {
+                self.cluster.on_promised(now.mono, from, round, &mut self.out);
+            }
+            ClusterMessage::Released { round } => {
+                if self.cluster.on_released(from, round) {
+                    self.cluster.write_promise(&mut self.store, disk, &mut self.out);
+                }
+            }
+            ClusterMessage::Adopt(layout) => self.on_layout(now, sender, *layout, disk),
+            ClusterMessage::Replicas { correlation, reports } => {
+                self.with_admin(now, disk, |it, env| {
+                    it.surveys.on_reports(env, sender, correlation, reports)
+                });
+            }
+            _ if !self.is_from_member(cluster, sender) => {}
+            ClusterMessage::Survey { correlation } => {
+                let reports = self.keyspaces.strong.report_replicas(&self.groups);
+                let answer = ClusterMessage::Replicas { correlation, reports };
+                self.out.send(from, None, self.store.end(), answer);
+            }
+            ClusterMessage::Propose { epoch, command } if metadata::is_leader(&self.groups) => {
+                self.cluster.on_propose(epoch, command);
+            }
+            ClusterMessage::Propose { .. } => self.out.dropped(from, DropReason::Misdirected),
+        }
+    }
+
+    /// Adopts a later layout. A sender that has missed a recovery gets this node's layout instead.
+    fn on_layout(&mut self, now: Now, sender: Replica, layout: Layout, disk: &mut dyn Disk) {
+        let is_before_recovery = self.cluster.layout().is_some_and(|mine| {
+            mine.cluster == layout.cluster
+                && mine.eras != layout.eras
+                && mine.replaces(&layout, sender)
+        });
+        let is_rival = self.cluster.layout().is_some_and(|mine| {
+            mine.cluster == layout.cluster
+                && mine.eras != layout.eras
+                && !layout.replaces(mine, self.cluster.hello().replica())
+        });
+        self.folder_checks.set_forked(sender.node, is_rival && !is_before_recovery);
+        let has_same_users = self.cluster.layout().is_some_and(|mine| mine.auth == layout.auth);
+        let (epoch, mut lacks_users) = (layout.epoch, false);
+        let has_objects = || !matches!(self.store.scan_prefix(OBJECTS, &[]).next(&*disk), Ok(None));
+        if is_before_recovery {
+            self.send_layout(sender.node);
+        } else if self.cluster.note_other_cluster(now.mono, sender.node, &layout, has_objects) {
+            return;
+        } else if let Some(adoption) = self.cluster.consider(layout) {
+            // A later incarnation has run at this address, so the machine has returned to an earlier folder.
+            let me = self.cluster.hello();
+            let listed = adoption.layout.members.get(&me.node);
+            if listed.is_some_and(|it| it.incarnation != me.incarnation && it.address == me.address)
+            {
+                return halt::as_outdated(self, sender.node, false);
+            }
+            // While layouts are in doubt, the greater epoch proves nothing. A recovery ends the doubt.
+            let is_new_era = self.cluster.layout().is_none_or(|it| it.eras != adoption.layout.eras);
+            let may_adopt = is_new_era || !self.checks.is_stopped(METADATA);
+            let is_adopted = may_adopt && layout_switch::adopt(self, now, adoption, disk);
+            lacks_users = !is_adopted && !has_same_users;
+        }
+        if !lacks_users {
+            self.requests.users_mut().on_layout(sender.node, epoch);
+        }
+        // The sender may wait for all members to require tokens.
+        if self.cluster.has_member(sender)
+            && self.cluster.layout().is_some_and(|it| it.auth.enabled && epoch <= it.epoch)
+        {
+            self.with_peers(now, |it, env| it.send_heartbeats(env, sender.node));
+        }
+    }
+
+    /// Takes in the epoch in the heartbeats of any node of this cluster.
+    ///
+    /// This node drops them if it has missed the layout that admits the sender, or that admits itself again. If
+    /// nobody else will send that layout, it answers all the same, and its answer shows that it lags.
+    fn on_epoch(&mut self, now: Now, sender: Replica, epoch: Epoch) {
+        let is_in_touch =
+            metadata::is_in_touch(&self.groups, &self.cluster, self.peers.reachable());
+        let is_dropped = match self.cluster.membership() {
+            None => self.cluster.layout().is_some(),
+            Some(_) => !self.cluster.has_member(sender) && !is_in_touch,
+        };
+        let (from, mine) = (sender.node, self.epoch());
+        if is_dropped && mine < epoch {
+            self.with_peers(now, |it, env| it.send_heartbeats(env, from));
+        }
+        if !is_dropped && !self.peers.gossip().is_trusted(from) && !is_in_touch {
+            self.requests.users_mut().on_return(now.mono, from);
+        }
+        self.requests.users_mut().on_epoch(now.mono, from, epoch);
+        self.cluster.on_epoch(sender, epoch, &mut self.out);
+    }
+
+    fn on_gossip(&mut self, now: Now, from: NodeId, message: GossipMessage, disk: &mut dyn Disk) {
+        self.peers.on_heartbeats(now, from, &message, &mut self.out);
+        match message {
+            GossipMessage::Heartbeats { beats, epoch, .. }
+            | GossipMessage::TimedHeartbeats { beats, epoch, .. } => {
+                self.with_detours(|it, env| it.on_heartbeats(env, from, &beats));
+                let mine = self.epoch();
+                if epoch > mine {
+                    // The sender then sees that this node lags, and sends the layout.
+                    self.with_peers(now, |it, env| it.send_heartbeats(env, from));
+                } else if epoch < mine {
+                    self.send_layout(from);
+                }
+                if self.peers.gossip().condition(from) == Condition::Stopping
+                    && !self.keyspaces.awaits(from)
+                {
+                    self.out.send(from, None, LogPosition::START, GossipMessage::Released);
+                }
+            }
+            GossipMessage::Released => self.watchdog.on_released(from),
+            GossipMessage::SettingsAre { document, answer } => {
+                let (time, answer_to) =
+                    (self.peers.agreed_time(now).latest, answer.then_some(from));
+                if self.peers.settings_mut().merge(time, &document, answer_to, &mut self.out) {
+                    self.with_settings(now, |it, env| it.write(env, disk));
+                }
+            }
+        }
+    }
+
+    /// If not, records that the message is dropped. A sender in this cluster then gets the layout.
+    pub(super) fn is_from_member(&mut self, cluster: Option<ClusterId>, sender: Replica) -> bool {
+        let from = sender.node;
+        match self.cluster.membership().map(|mine| Some(mine.cluster) == cluster) {
+            None => self.out.dropped(from, DropReason::NotAMember),
+            Some(false) => self.out.dropped(from, DropReason::ForeignCluster),
+            Some(true) if self.cluster.has_member(sender) => return true,
+            Some(true) => {
+                self.out.dropped(from, DropReason::NotAMember);
+                self.send_layout(from);
+            }
+        }
+        false
+    }
+
+    pub(super) fn send_layout(&mut self, to: NodeId) {
+        if let Some(layout) = self.cluster.layout().filter(|_| !self.checks.is_stopped(METADATA)) {
+            let message = ClusterMessage::Adopt(Box::new(layout.clone()));
+            self.out.send(to, None, LogPosition::START, message);
+        }
+    }
+}
+
+/// The event for a Raft message from another cluster, or for a group that is not here.
+fn misdirected(from: Replica) -> EventKind {
+    let event = RaftEvent::Dropped { from, reason: raft::DropReason::Misdirected };
+    EventKind::Raft { group: METADATA, event }
+}
+
+fn is_authentic(who: &Hello, sender: Replica) -> bool {
+    who.replica() == sender && NodeId::of_name(&who.name) == sender.node
+}

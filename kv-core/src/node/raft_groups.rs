@@ -1,0 +1,113 @@
+//! Runs all Raft groups after an input, so that one batch and one sync serve them, and passes on what they decide.
+
+use alloc::vec::Vec;
+
+use super::metadata::{METADATA, Metadata, Received};
+use super::{Node, halt, layout_switch, metadata};
+use crate::cluster::Adoption;
+use crate::format::keys::LAYOUT;
+use crate::model::event::{EventKind, raft};
+use crate::model::ring::layout::Layout;
+use crate::model::time::Now;
+use crate::raft::RaftEvent;
+use crate::storage::Batch;
+use crate::storage::disk::Disk;
+use crate::strong::Strong;
+
+impl Node {
+    /// Lets the Raft groups act on the latest input. Returns whether the cluster may have changed.
+    pub(super) fn settle_groups(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+        self.groups.hand_over(now.mono, self.peers.reachable());
+        self.with_metadata(now, Metadata::submit);
+        let mut settled = Vec::new();
+        self.with_strong(now, disk, |it, env| settled = it.submit(env));
+        for (shard, since) in settled {
+            self.cluster.on_shard_settled(now, shard, since, &mut self.out);
+        }
+        self.groups.settle(now.mono, &mut self.store, disk, &mut self.out);
+        self.report_group_events();
+        let installed = self.install_metadata(now, disk);
+        let applied = self.apply_metadata(now, disk);
+        metadata::finish_reads(&mut self.groups, |read| self.requests.users_mut().on_read(read.0));
+        self.with_metadata(now, |_, env| metadata::check(env));
+        self.with_strong(now, disk, Strong::process_results);
+        installed || applied
+    }
+
+    fn report_group_events(&mut self) {
+        while let Some((group, event)) = self.groups.next_event() {
+            self.out.event(EventKind::Raft { group, event });
+            self.keyspaces.strong.on_raft_event(group, event);
+            if let RaftEvent::Dropped { from, reason: raft::DropReason::EntriesLost } = event {
+                halt::as_outdated(self, from.node, false);
+            }
+            if let RaftEvent::Conflict { at } = event
+                && let Some(group) = self.groups.get(group).filter(|group| group.has_conflict())
+            {
+                // It may have the only copy of acknowledged writes, so it stays until an operator has saved them.
+                self.checks.on_conflict(group, at);
+            }
+            if let RaftEvent::Elected { .. } | RaftEvent::Changed { .. } | RaftEvent::ChangeFailed =
+                event
+            {
+                self.metadata.request_review();
+            }
+        }
+        let Some(group) = self.groups.get(METADATA) else { return };
+        self.cluster.set_leader(group.leader().map(|leader| leader.node));
+        if let Some(electorate) = group.settled_membership() {
+            self.cluster.set_electorate(electorate, &mut self.out);
+        }
+    }
+
+    /// Switches to the layout after all committed entries. Returns whether anything was applied.
+    fn apply_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+        let (entries, after) = self.with_metadata(now, Metadata::take_committed);
+        let Some(layout) = after else { return !entries.is_empty() };
+        let adopted = self.adopt_committed(now, layout, disk);
+        if !adopted {
+            for entry in entries.into_iter().rev() {
+                self.groups.put_back(now.mono, METADATA, entry);
+            }
+        }
+        adopted
+    }
+
+    /// Installs a received snapshot. Returns whether there was one.
+    fn install_metadata(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
+        let is_installed = match self.with_metadata(now, |it, env| it.received(env, disk)) {
+            Some(Received::Correction(layout)) => {
+                let adopted =
+                    layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
+                if adopted {
+                    self.checks.on_replaced(now.mono, METADATA, &mut self.out);
+                }
+                adopted
+            }
+            Some(Received::Newer(layout)) => self.adopt_committed(now, layout, disk),
+            Some(Received::Covered) => true,
+            None => false,
+        };
+        if is_installed && let Some(group) = self.groups.touch(METADATA) {
+            group.installed();
+            group.forget_chunks();
+        }
+        is_installed
+    }
+
+    /// Switches to a committed layout, or stores it if it only adds a report. Returns false if the disk is
+    /// full.
+    fn adopt_committed(&mut self, now: Now, layout: Layout, disk: &mut dyn Disk) -> bool {
+        if self.epoch() < layout.epoch {
+            return layout_switch::adopt(self, now, Adoption { layout, switched: false }, disk);
+        }
+        let mut batch = Batch::default();
+        batch.put_record(LAYOUT, &layout);
+        let written = self.store.apply_always(&batch, disk);
+        if let Ok(at) = written {
+            self.cluster.layout_updated(layout, at, &mut self.out);
+            self.with_keyspaces(now, disk, |it, env| env.causal(|env| it.causal.on_layout(env)));
+        }
+        written.is_ok()
+    }
+}

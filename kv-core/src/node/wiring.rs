@@ -1,0 +1,164 @@
+//! Lends each part of the node what it needs for one call. No part keeps a reference to another.
+
+use super::admin::Admin;
+use super::keyspaces::Keyspaces;
+use super::metadata::Metadata;
+use super::settings::SettingsInForce;
+use super::{Node, admin, inputs, keyspaces, metadata, settings};
+use crate::model::release::ClusterVersion;
+use crate::model::time::Now;
+use crate::peers::detours::{self, Detours};
+use crate::peers::outdated_folders::{self, FolderChecks};
+use crate::peers::{self, Peers};
+use crate::raft::consistency_checks::{self, Checks};
+use crate::requests::{self, Requests};
+use crate::storage::disk::Disk;
+use crate::strong::{self, Strong};
+
+impl Node {
+    pub(super) fn with_keyspaces<R>(
+        &mut self,
+        now: Now,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Keyspaces, &mut keyspaces::Env<'_>) -> R,
+    ) -> R {
+        let mut env = keyspaces::Env {
+            now,
+            cluster: &self.cluster,
+            settings: &self.settings,
+            peers: &self.peers,
+            folder_checks: &mut self.folder_checks,
+            stalled: self.watchdog.is_stalled(),
+            groups: &mut self.groups,
+            checks: &mut self.checks,
+            rng: &mut self.rng,
+            clock: &mut self.clock,
+            pins: &mut self.pins,
+            store: &mut self.store,
+            disk,
+            out: &mut self.out,
+        };
+        run(&mut self.keyspaces, &mut env)
+    }
+
+    /// For what concerns its Raft groups. Does nothing if this node was never in a cluster.
+    pub(super) fn with_strong(
+        &mut self,
+        now: Now,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Strong, &mut strong::Env<'_>),
+    ) {
+        self.with_keyspaces(now, disk, |it, env| env.strong(|env| run(&mut it.strong, env)));
+    }
+
+    pub(super) fn with_requests<R>(
+        &mut self,
+        now: Now,
+        disk: &dyn Disk,
+        run: impl FnOnce(&mut Requests, &mut requests::Env<'_>) -> R,
+    ) -> R {
+        let Self { requests, cluster, checks, folder_checks, settings, store, out, .. } = self;
+        let mut env = requests::Env {
+            now: now.mono,
+            settings,
+            store,
+            disk,
+            out,
+            awaits_folders: &|request| folder_checks.holds_up(request),
+            refusal: &|request| inputs::reason_to_refuse(request, cluster, checks),
+            lookups: &|work| {
+                cluster.membership().map(|it| keyspaces::lookups(it, work)).unwrap_or_default()
+            },
+        };
+        run(requests, &mut env)
+    }
+
+    pub(super) fn with_detours(&mut self, run: impl FnOnce(&mut Detours, &mut detours::Env<'_>)) {
+        let Self { detours, cluster, out, .. } = self;
+        run(detours, &mut detours::Env { me: cluster.hello(), layout: cluster.membership(), out });
+    }
+
+    /// Runs the checks with what they need. Does nothing unless the version of the cluster has them.
+    pub(super) fn with_checks(
+        &mut self,
+        now: Now,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Checks, &mut consistency_checks::Env<'_>),
+    ) {
+        if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
+            return;
+        }
+        let (now, me, reachable) =
+            (now.mono, self.cluster.hello().replica(), self.peers.reachable());
+        let Self { checks, settings, groups, store, out, .. } = self;
+        run(
+            checks,
+            &mut consistency_checks::Env { now, me, settings, reachable, groups, store, disk, out },
+        );
+    }
+
+    /// Runs the machine that checks folders with what it needs.
+    pub(super) fn with_folder_checks<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut FolderChecks, &mut outdated_folders::Env<'_>) -> R,
+    ) -> R {
+        let Self { folder_checks, cluster, store, out, .. } = self;
+        let (me, layout) = (cluster.hello(), cluster.layout());
+        run(folder_checks, &mut outdated_folders::Env { now: now.mono, me, layout, store, out })
+    }
+
+    pub(super) fn with_peers(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut Peers, &mut peers::Env<'_>),
+    ) {
+        let Self { peers, cluster, settings, out, .. } = self;
+        run(peers, &mut peers::Env { now, epoch: cluster.epoch(), settings, out });
+    }
+
+    pub(super) fn with_settings<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut SettingsInForce, &mut settings::Env<'_>) -> R,
+    ) -> R {
+        let Self { settings, cluster, peers, groups, store, out, .. } = self;
+        run(settings, &mut settings::Env { now, cluster, peers, groups, store, out })
+    }
+
+    pub(super) fn with_metadata<R>(
+        &mut self,
+        now: Now,
+        run: impl FnOnce(&mut Metadata, &mut metadata::Env<'_>) -> R,
+    ) -> R {
+        let (now, reachable) = (now.mono, self.peers.reachable());
+        let Self { metadata, settings, cluster, groups, checks, store, out, .. } = self;
+        run(
+            metadata,
+            &mut metadata::Env { now, settings, reachable, cluster, groups, checks, store, out },
+        )
+    }
+
+    pub(super) fn with_admin<R>(
+        &mut self,
+        now: Now,
+        disk: &mut dyn Disk,
+        run: impl FnOnce(&mut Admin, &mut admin::Env<'_>) -> R,
+    ) -> R {
+        let mut env = admin::Env {
+            now,
+            settings: &mut self.settings,
+            cluster: &mut self.cluster,
+            peers: &mut self.peers,
+            groups: &mut self.groups,
+            checks: &mut self.checks,
+            upkeep: &mut self.upkeep,
+            pins: &mut self.pins,
+            store: &mut self.store,
+            out: &mut self.out,
+            strong: &self.keyspaces.strong,
+            disk,
+        };
+        run(&mut self.admin, &mut env)
+    }
+}
