@@ -13,7 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::model::auth::{AccessRules, Caller};
 use crate::model::error::RequestError;
@@ -29,7 +29,7 @@ use crate::storage::disk::DiskError;
 use crate::storage::{Job, JobResult, Prefetch, StoreOptions};
 
 /// The parameters with which a node is opened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
     /// The node's name. Its [`NodeId`] is derived from it.
     pub name: String,
@@ -61,7 +61,7 @@ pub struct Boot {
 
 /// How a node with a new data folder finds its cluster. A node that is already a member stays in its
 /// cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Founding {
     /// Found a cluster with this node as its only member.
     Alone,
@@ -80,7 +80,7 @@ pub enum Founding {
 }
 
 /// Something that happened to a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub enum Input {
     /// A message arrived from another node.
     Message(Box<Envelope>),
@@ -165,7 +165,7 @@ pub enum Input {
 }
 
 /// Messages of reads and writes of `eventual`, in the order of their arrival.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[expect(clippy::vec_box, reason = "they arrive in boxes")]
 pub struct Frame(pub(crate) Vec<Box<Envelope>>);
 

@@ -19,7 +19,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use self::retention::Retain;
 use super::job::JobResult;
@@ -35,7 +35,7 @@ use crate::model::id::FileId;
 use crate::storage::disk::{DiskError, JobDisk};
 
 /// A compaction: the tables to merge, and everything that determines the result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Compaction {
     /// The inputs, newest first. The tables of a run do not overlap, and are in order of their keys.
     pub(super) runs: Vec<Vec<TableMeta>>,

@@ -10,7 +10,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
 use super::compaction::{self, Compaction};
 use super::memtable::Memtable;
@@ -61,7 +61,7 @@ pub enum Job {
 }
 
 /// The result of a job.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub enum JobResult {
     /// The result of [`Job::Flush`]: the table, unless there was nothing to write.
     Flushed(Option<Box<TableMeta>>),

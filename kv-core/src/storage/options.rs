@@ -1,9 +1,9 @@
 //! The sizes and limits that a store is configured with.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// Configuration of a store. All sizes are in bytes unless stated otherwise.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreOptions {
     /// Size of a log segment.
     pub segment_bytes: u64,
@@ -31,7 +31,7 @@ pub struct StoreOptions {
 }
 
 /// The parameters for writing a table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct TableForm {
     /// Size of a block before compression, in bytes.
     pub block_bytes: u64,

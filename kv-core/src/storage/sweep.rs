@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::bloom_filter;
 use super::cache::Cache;
@@ -25,7 +25,7 @@ use crate::storage::disk::{Disk, DiskError, JobDisk};
 const CACHE_BYTES: u64 = 4 << 20;
 
 /// A sweep: the table, and everything that determines the result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Sweep {
     pub(super) table: TableMeta,
     pub(super) level: u64,
