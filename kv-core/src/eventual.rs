@@ -62,6 +62,7 @@ use crate::peers;
 use crate::requests::{Origin, Whose, Withdrawn};
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
+use crate::util::injected_bugs::{Bug, is_injected};
 
 pub(crate) use self::merge_copies::values_of;
 pub use self::objects::{object_key, parse_object_key};
@@ -446,7 +447,9 @@ fn deliver(
             let answer =
                 |result| Message::Eventual(EventualMessage::Forwarded { correlation, result });
             let mut message = answer(result.map(Box::new));
-            if env.layout.version < crate::format::version_of(&message) {
+            if env.layout.version < crate::format::version_of(&message)
+                && !is_injected(Bug::VersionIgnored)
+            {
                 message = answer(Err(Unavailable::TooFewAnswers.into()));
             }
             env.out.send(node, partition, after, message);

@@ -22,6 +22,9 @@
 //! A message that concerns only the two ends of a link may be sent earlier, if the peer's hello shows that it knows it.
 //!
 //! The limits that decide replicated state, such as the lifetime of a session, are part of the format too.
+//!
+//! Records and log entries outlive the cluster version that wrote them. They must keep their meaning even when that
+//! version is no longer supported.
 
 pub mod backup;
 pub(crate) mod causal;
@@ -42,13 +45,9 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::model::causality::Version;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
-use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::eventual::EventualMessage;
-use crate::model::message::gossip::{Condition, GossipMessage};
-use crate::model::message::raft::{Entry as LogEntry, Manifest, Payload, RaftBody};
-use crate::model::message::strong::{StrongMessage, StrongRefusal};
+use crate::model::message::raft::Manifest;
 use crate::model::release::ClusterVersion;
-use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
@@ -163,7 +162,7 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
     }
 }
 
-/// The first cluster version whose nodes understand a message, including the commands in it.
+/// The first supported cluster version whose nodes understand a message.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
     if let Message::Eventual(EventualMessage::Forwarded { result: Err(error), .. }) = message
@@ -172,83 +171,7 @@ pub fn version_of(message: &Message) -> ClusterVersion {
     {
         return ClusterVersion::DELETE_ERRORS;
     }
-    if needs_checks(message) || needs_timing(message) || matches!(message, Message::Detour(_)) {
-        return ClusterVersion::CROSS_CHECKS;
-    }
-    if matches!(message, Message::Eventual(EventualMessage::StoredAll { .. })) {
-        return ClusterVersion::SHARED_CONFIRMATIONS;
-    }
-    if needs_deletions(message) {
-        return ClusterVersion::LARGE_DELETES;
-    }
-    if let Message::Gossip(GossipMessage::SettingsAre { document, .. }) = message {
-        return document.since();
-    }
-    let is_recovery =
-        |command: &ClusterCommand| matches!(command, ClusterCommand::RecoverShards(_));
-    let needs_recovery = match message {
-        Message::Cluster(ClusterMessage::Survey { .. } | ClusterMessage::Replicas { .. }) => true,
-        Message::Cluster(ClusterMessage::Propose { command, .. }) => is_recovery(command),
-        _ => has_command(message, |bytes| {
-            decode(bytes).is_ok_and(|node::Proposal { command, .. }| is_recovery(&command))
-                || decode(bytes).is_ok_and(|strong::Command { change, .. }| {
-                    matches!(change, strong::Change::Resume(_))
-                })
-        }),
-    };
-    if needs_recovery { ClusterVersion::RECOVERY } else { ClusterVersion::FIRST }
-}
-
-/// Whether a message appends a command to a log whose encoding passes a test.
-fn has_command(message: &Message, test: impl Fn(&[u8]) -> bool) -> bool {
-    let Message::Raft(messages) = message else { return false };
-    let passes = |entry: &LogEntry| matches!(&entry.payload, Payload::Command(it) if test(it));
-    messages.iter().any(|message| match &message.body {
-        RaftBody::Append { entries, .. } => entries.iter().any(passes),
-        _ => false,
-    })
-}
-
-/// Whether a message belongs to a large delete, or to the watch of one. Only a [`strong::Stepwise`] command begins one.
-fn needs_deletions(message: &Message) -> bool {
-    let is_new = |message: &StrongMessage| match message {
-        StrongMessage::Forward { request, .. } => {
-            matches!(**request, StrongRequest::Deletion { .. } | StrongRequest::ChangesOf { .. })
-        }
-        StrongMessage::Answer { result, .. } => {
-            matches!(result.as_deref(), Ok(StrongReply::Divided(_)))
-        }
-    };
-    match message {
-        Message::Strong(messages) => messages.iter().any(is_new),
-        _ => has_command(message, |bytes| bytes.first() == Some(&strong::Stepwise::TAG)),
-    }
-}
-
-/// Whether a message belongs to a check of folders or replicas, or reports its result.
-fn needs_checks(message: &Message) -> bool {
-    let is_disputed = |message: &StrongMessage| {
-        let StrongMessage::Answer { result: Err(StrongRefusal::Error(error)), .. } = message else {
-            return false;
-        };
-        matches!(error, RequestError::Unavailable(Unavailable::Disputed { .. }))
-    };
-    match message {
-        Message::Folder(_) | Message::Check(_) => true,
-        Message::Strong(messages) => messages.iter().any(is_disputed),
-        _ => false,
-    }
-}
-
-/// Whether a message has measurements, or a condition that follows from them.
-fn needs_timing(message: &Message) -> bool {
-    match message {
-        Message::Gossip(GossipMessage::TimedHeartbeats { .. }) => true,
-        Message::Gossip(GossipMessage::Heartbeats { beats, .. }) => {
-            beats.iter().any(|beat| beat.condition == Condition::Impaired)
-        }
-        _ => false,
-    }
+    ClusterVersion::OLDEST
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

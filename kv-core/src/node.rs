@@ -75,7 +75,7 @@ use crate::util::injected_bugs::{Bug, is_injected};
 use crate::util::rng::Rng;
 
 pub use halt::Halt;
-pub use opening::OpenError;
+pub use opening::{OpenError, check_release};
 pub use queues::Queue;
 pub use readiness::NotReady;
 pub use renewal::renew;

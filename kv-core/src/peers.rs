@@ -34,7 +34,6 @@ use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Epoch, NodeId, Replica};
 use crate::model::message::detour::Load;
 use crate::model::message::gossip::{Condition, GossipMessage};
-use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{AgreedTime, Micros, Now};
@@ -55,8 +54,6 @@ pub struct Peers {
     gossip: Gossip,
     performance: Performance,
     view: View,
-    /// Whether the version of the cluster lets heartbeats carry measurements.
-    is_timed: bool,
     clocks: Clocks,
     clock_error_ms: Option<i64>,
     settings: SharedSettings,
@@ -70,7 +67,6 @@ impl Peers {
             gossip: Gossip::new(me, boot, rng),
             performance: Performance::default(),
             view: View::default(),
-            is_timed: false,
             clocks: Clocks::default(),
             clock_error_ms: None,
             settings: SharedSettings::new(document),
@@ -141,7 +137,6 @@ impl Peers {
         self.gossip.adopt(now.mono, layout, settings);
         self.clocks.retain(|node| layout.members.contains_key(&node));
         self.performance.retain(|node| layout.members.contains_key(&node));
-        self.is_timed = ClusterVersion::CROSS_CHECKS <= layout.version;
         self.view.refresh(&self.gossip, &mut self.performance);
     }
 
@@ -217,7 +212,7 @@ impl Peers {
         let interval = env.settings.span(Setting::GossipIntervalMs);
         let allowed = env.settings.span(Setting::GossipAllowedMs);
         let settings = self.settings.document().digest();
-        let message = if self.is_timed && self.gossip.knows(to) {
+        let message = if self.gossip.knows(to) {
             let timing = self.performance.timing(env.now.mono, to).into();
             GossipMessage::TimedHeartbeats {
                 beats,

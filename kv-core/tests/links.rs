@@ -61,11 +61,6 @@ fn hello(boot: u64) -> Hello {
     }
 }
 
-fn of_earlier_release(mut peer: Hello) -> Hello {
-    peer.release.newest = ClusterVersion::RECOVERY;
-    peer
-}
-
 /// Each boot count stands for one process.
 fn connection(id: u64, peer: Hello, dialled_by_peer: bool) -> Connection<Counters> {
     let (process, peer, wire) = ((peer.boot.0, 0), Arc::new(peer), Counters::default());

@@ -56,18 +56,10 @@ fn the_members_of_each_zone_store_equal_shares() {
     assert_eq!(stored(&grown("aaaabbc", ClusterVersion::NEWEST)), [16, 16, 16, 16, 32, 32, 64]);
 }
 
-#[test]
-fn uneven_shares_stay_until_the_upgrade_is_finalized() {
-    let old = grown("aaabbbccc", ClusterVersion::EVEN_SHARES);
-    assert!(!has_ninths(&old));
-    let new = after(&old, &ClusterCommand::Finalize(ClusterVersion::FAIR_SHARES));
-    assert!(has_ninths(&new), "from {:?} to {:?}", stored(&old), stored(&new));
-}
-
 /// Each member computes them, whatever its release.
 #[test]
 fn the_rings_of_the_third_cluster_version_never_change() {
-    let layout = grown("abcabcabd", ClusterVersion::FAIR_SHARES);
+    let layout = grown("abcabcabd", ClusterVersion::OLDEST);
     let claimants = (0..64).filter_map(|at| layout.ring.claimant(PartitionId(at)));
     assert_eq!(
         claimants.map(|node| layout.name_of(node)).collect::<String>(),

@@ -2,6 +2,7 @@
 //!
 //! `UPDATE=1` writes those of this release. That is allowed only until it is published.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -11,31 +12,27 @@ use serde_json::json;
 /// Fifty years.
 const TTL_MS: u64 = 1_576_800_000_000;
 
-/// The last release without stable formats. Only its backups can be used, by importing them.
-const UNSTABLE: &str = "0.1.0";
-
-/// The only stable release whose backups are always folders.
-const WITHOUT_STREAMS: &str = "0.2.0";
+/// The fixture with a data folder of cluster version 2.
+const TOO_OLD: &str = "too-old";
 
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
 }
 
 #[test]
-fn the_folders_and_backups_of_all_stable_releases_open() {
+fn the_folders_and_backups_of_all_supported_releases_open() {
     let own = fixtures().join(env!("CARGO_PKG_VERSION"));
     if std::env::var_os("UPDATE").is_some() {
         write_fixture(&own);
     }
     assert!(own.exists(), "this release has no fixture; run the test with UPDATE=1");
     let releases = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
-    for release in releases.filter(|release| !release.ends_with(UNSTABLE)) {
+    for release in releases.filter(|release| !release.ends_with(TOO_OLD)) {
         let folder = tempfile::tempdir().unwrap();
         let mut opened = with_secret(folder.path(), "n1");
         copy(&release.join("data"), &opened.data);
         check(opened.start().wait_healthy());
-        let stream = (!release.ends_with(WITHOUT_STREAMS)).then_some("stream");
-        for backup in stream.into_iter().chain(["backup"]) {
+        for backup in ["stream", "backup"] {
             let mut restored = with_secret(folder.path(), backup);
             restored.add_arguments(&["--restore", release.join(backup).to_str().unwrap()]);
             check(restored.start().wait_healthy());
@@ -44,18 +41,37 @@ fn the_folders_and_backups_of_all_stable_releases_open() {
 }
 
 #[test]
-fn a_folder_from_before_the_stable_formats_is_refused_and_its_backup_imported() {
-    let (cluster, release) = (Cluster::start(1), fixtures().join(UNSTABLE));
+fn a_folder_that_is_too_old_is_refused_unchanged() {
     let folder = tempfile::tempdir().unwrap();
-    let old = NodeProcess::new(folder.path(), "n1", &[]);
-    copy(&release.join("data"), &old.data);
-    old.fails_to_start().says(1, "kv backup and kv restore");
+    let old = with_secret(folder.path(), "n1");
+    copy(&fixtures().join(TOO_OLD), &old.data);
+    // A store that is opened removes such a table, because its root does not list it.
+    fs::write(old.data.join("0000000000000009.sst"), "unfinished").unwrap();
+    let before = contents(&old.data);
+    old.fails_to_start().says(1, "release 0.3.0, run kv upgrade finalize");
+    assert_eq!(contents(&old.data), before);
+}
 
-    let node = &cluster.nodes[0];
-    node.kv(&["restore", release.join("backup").to_str().unwrap()]).ok();
-    for keyspace in ["eventual", "causal", "strong"] {
-        assert_eq!(node.get(&format!("/v1/{keyspace}/keys/city")).text(), "Lisbon");
+#[test]
+fn a_backup_that_is_too_old_is_refused_unchanged() {
+    let cluster = Cluster::start(1);
+    for manifest in [json!({ "format": 1 }), json!({ "format": 2, "release": "0.2.0" })] {
+        let (folder, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(backup.path().join("manifest.json"), manifest.to_string()).unwrap();
+        let (path, before) = (backup.path().to_str().unwrap(), contents(backup.path()));
+        cluster.nodes[0].kv(&["restore", path]).says(2, "release 0.3.0");
+        let node = NodeProcess::new(folder.path(), "n1", &["--restore", path]);
+        node.fails_to_start().says(2, "release 0.3.0");
+        assert_eq!(contents(&node.data), BTreeMap::new());
+        assert_eq!(contents(backup.path()), before);
     }
+}
+
+/// The files in a folder, without the lock.
+fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = paths.filter(|path| !path.ends_with("lock"));
+    files.map(|path| (path.clone(), fs::read(path).unwrap())).collect()
 }
 
 /// Stores every kind of record, some in tables and some in the log.

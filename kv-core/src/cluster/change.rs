@@ -180,7 +180,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             }
         }
         ClusterCommand::RecoverShards(shards) => recovery::begin_eras(&mut layout, shards, next),
-        ClusterCommand::Finalize(version) => finalize(&mut layout, *version, next),
+        ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {
             if !note_done(&mut layout, *node) {
                 return Ok(Some(layout));
@@ -195,14 +195,6 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
     }
     layout.epoch = next;
     Ok(Some(layout))
-}
-
-/// Raises the cluster version, and evens out the shares that an earlier one has left uneven.
-fn finalize(layout: &mut Layout, version: ClusterVersion, next: Epoch) {
-    layout.version = version;
-    if balances(layout) && layout.moving.is_none() && !ring_fits_members(layout) {
-        move_partitions(layout, next);
-    }
 }
 
 /// Notes that the assigned members vote in a shard. Returns whether other shards begin to move now.
@@ -297,13 +289,11 @@ fn move_to_replicas(layout: &mut Layout, replicas: u64, next: Epoch) {
 fn ring_for_members(layout: &Layout, filled: Option<&Ring>) -> Ring {
     let staying = layout.members.iter().filter(|(_, member)| !member.leaving);
     let placements = staying.map(|(node, member)| (*node, member.placement.clone())).collect();
-    let ring = layout.ring.with_members(&placements, layout.version);
-    let balanced = balances(layout).then(|| ring.balanced(filled, &placements, layout.replicas));
-    balanced.flatten().unwrap_or(ring)
-}
-
-fn balances(layout: &Layout) -> bool {
-    ClusterVersion::FAIR_SHARES <= layout.version && !is_injected(Bug::SharesIgnored)
+    let ring = layout.ring.with_members(&placements);
+    if is_injected(Bug::SharesIgnored) {
+        return ring;
+    }
+    ring.balanced(filled, &placements, layout.replicas).unwrap_or(ring)
 }
 
 /// Notes the report of a member. Returns whether that completes the stage.

@@ -8,10 +8,9 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{change, shard_placement};
-use crate::model::error::{Conflict, Invalid, RequestError};
+use crate::model::error::{Invalid, RequestError};
 use crate::model::id::{Epoch, Era, Generation, NodeId, Replica, ShardId};
 use crate::model::message::cluster::ClusterCommand;
-use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 
@@ -60,7 +59,7 @@ pub fn without_majority(
     }
     let lost = before.members.keys().filter(|node| **node != me.node && !keep.contains(node));
     let removals = lost.map(|&node| ClusterCommand::RemoveMember { node, force: true });
-    for command in removals.chain([admission, ClusterCommand::Finalize(ClusterVersion::RECOVERY)]) {
+    for command in removals.chain([admission]) {
         layout = change::apply(&layout, &command)?.unwrap_or(layout);
     }
     Ok(layout)
@@ -68,9 +67,6 @@ pub fn without_majority(
 
 /// Whether the command to recover these shards changes anything. An error says why it is refused.
 pub(super) fn check(layout: &Layout, shards: &[(ShardId, Replica)]) -> Result<bool, RequestError> {
-    if layout.version < ClusterVersion::RECOVERY {
-        return Err(Conflict::NotFinalized { version: ClusterVersion::RECOVERY }.into());
-    }
     match shards.iter().all(|(_, survivor)| layout.is_member(survivor.node, survivor.incarnation)) {
         true => Ok(layout.recovers_shards || !shards.is_empty()),
         false => Err(Invalid::UnknownMember.into()),

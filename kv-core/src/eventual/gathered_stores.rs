@@ -10,7 +10,6 @@ use super::coordinator::Coordinator;
 use super::replica::Replica;
 use super::replica::answers::{Sender, answer_store, confirmed_after, refuses_epoch};
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::release::ClusterVersion;
 use crate::model::version::Object;
 
 /// The size from which on an object is stored alone, in bytes. A record must stay far smaller than a memtable.
@@ -42,7 +41,6 @@ impl Gathered {
         (key, object): (Bytes, Object),
     ) {
         let joins = self.is_open
-            && ClusterVersion::SHARED_CONFIRMATIONS <= env.layout.version
             && env.layout.epoch <= sender.epoch
             && self.senders.first().is_none_or(|first| first.from == sender.from)
             && self.objects.len() < OBJECTS_MAX

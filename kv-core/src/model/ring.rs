@@ -25,7 +25,6 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{NodeId, PartitionId};
-use crate::model::release::ClusterVersion;
 use crate::util::hash;
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
@@ -52,12 +51,8 @@ impl Ring {
     /// The ring for other members, or for other weights and zones, that moves as few partitions as possible. Each
     /// member computes it, so all releases must get the same ring for the same cluster version.
     #[must_use]
-    pub fn with_members(
-        &self,
-        members: &BTreeMap<NodeId, Placement>,
-        version: ClusterVersion,
-    ) -> Self {
-        Self::with_claimants(claims::divide(&self.claimants, members, version), members)
+    pub fn with_members(&self, members: &BTreeMap<NodeId, Placement>) -> Self {
+        Self::with_claimants(claims::divide(&self.claimants, members), members)
     }
 
     /// A ring in which the members claim as much as in this one, but store closer to their fair shares, if one is
@@ -157,8 +152,6 @@ mod tests {
     use super::*;
     use crate::util::rng::Rng;
 
-    const NEWEST: ClusterVersion = ClusterVersion::NEWEST;
-
     /// Members that have stated neither a weight nor a zone.
     fn members(ids: impl IntoIterator<Item = u64>) -> BTreeMap<NodeId, Placement> {
         ids.into_iter().map(|id| (NodeId(id), Placement::default())).collect()
@@ -214,7 +207,7 @@ mod tests {
                     current.remove(&node);
                 }
                 let before = ring;
-                ring = before.with_members(&current, NEWEST);
+                ring = before.with_members(&current);
                 check(&ring, &current);
                 for (old, new) in before.claimants.iter().zip(&ring.claimants) {
                     let moves_for = if joins { new } else { old };
@@ -223,39 +216,15 @@ mod tests {
                         "only {node} gains or loses partitions"
                     );
                 }
-                assert_eq!(before.with_members(&current, NEWEST), ring);
-                assert_eq!(ring.with_members(&current, NEWEST), ring, "nothing is left to move");
+                assert_eq!(before.with_members(&current), ring);
+                assert_eq!(ring.with_members(&current), ring, "nothing is left to move");
             }
         }
     }
 
     /// During an upgrade, the earlier release computes these rings.
     #[test]
-    fn the_rings_of_the_first_cluster_version_never_change() {
-        let mut current = members([1]);
-        let mut ring = Ring::new(32, NodeId(1));
-        for (joins_or_leaves, expected) in [
-            (2, "21212121212121212121212121212121"),
-            (3, "23212321232131312321313123213121"),
-            (4, "23412341232431414324314123243121"),
-            (5, "23512541232435415324514123243151"),
-            (2, "33513541431435415354514143543151"),
-            (6, "36513541631435416364564163543151"),
-            (7, "36513741631475417367564163543751"),
-            (1, "36543743635475467367564763543754"),
-            (5, "36743743636473467367464763743764"),
-        ] {
-            if current.remove(&NodeId(joins_or_leaves)).is_none() {
-                current.insert(NodeId(joins_or_leaves), Placement::default());
-            }
-            ring = ring.with_members(&current, ClusterVersion::FIRST);
-            let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
-            assert_eq!(claimants.collect::<String>(), expected);
-        }
-    }
-
-    #[test]
-    fn the_rings_of_the_second_cluster_version_never_change() {
+    fn released_rings_never_change() {
         for (weight, zones, expected) in [
             (1, ["", "", ""], "32435614521564256136134261325421"),
             (1, ["a", "b", "c"], "54354321621621621561243543216543"),
@@ -266,7 +235,7 @@ mod tests {
                 (NodeId(node), Placement { weight, zone: zones[node as usize % 3].to_string() })
             };
             let members = (1..=6).map(member).collect();
-            let ring = Ring::new(32, NodeId(1)).with_members(&members, ClusterVersion::EVEN_SHARES);
+            let ring = Ring::new(32, NodeId(1)).with_members(&members);
             let claimants = ring.claimants.iter().map(|claimant| claimant.0.to_string());
             assert_eq!(claimants.collect::<String>(), expected);
         }
@@ -280,7 +249,7 @@ mod tests {
             let mut ring = Ring::new(64, NodeId(5));
             for step in 0..5 {
                 let joined = (0..=5).filter(|node| steps / 5_u64.pow(*node) % 5 <= step);
-                ring = ring.with_members(&members(joined.map(u64::from)), NEWEST);
+                ring = ring.with_members(&members(joined.map(u64::from)));
             }
             let shares: Vec<usize> = (0..=5).map(|node| stored(&ring, node)).collect();
             assert!(shares.iter().all(|share| share.abs_diff(32) <= 3), "{steps}: {shares:?}");
@@ -290,9 +259,9 @@ mod tests {
     #[test]
     fn ten_members_store_almost_equal_shares_and_each_join_copies_little() {
         let owners = |ring: &Ring, partition| ring.preference_list(PartitionId(partition), 3);
-        let mut ring = Ring::new(256, NodeId(1)).with_members(&members(1..=3), NEWEST);
+        let mut ring = Ring::new(256, NodeId(1)).with_members(&members(1..=3));
         for nodes in 4..=10 {
-            let next = ring.with_members(&members(1..=nodes), NEWEST);
+            let next = ring.with_members(&members(1..=nodes));
             let gained: Vec<NodeId> = (0..256)
                 .flat_map(|partition| {
                     let before = owners(&ring, partition);
@@ -316,7 +285,7 @@ mod tests {
             for node in 1..=7 {
                 let weight = if node == heavy { 2 } else { 1 };
                 current.insert(NodeId(node), Placement { weight, ..Placement::default() });
-                ring = ring.with_members(&current, NEWEST);
+                ring = ring.with_members(&current);
             }
             let shares: Vec<usize> = (1..=7).map(|node| stored(&ring, node)).collect();
             let expected: Vec<usize> =
@@ -335,8 +304,8 @@ mod tests {
 
     #[test]
     fn only_a_new_member_receives_partitions() {
-        let before = Ring::new(64, NodeId(1)).with_members(&members(1..=3), NEWEST);
-        let after = before.with_members(&members(1..=4), NEWEST);
+        let before = Ring::new(64, NodeId(1)).with_members(&members(1..=3));
+        let after = before.with_members(&members(1..=4));
         let moved: Vec<(&NodeId, &NodeId)> =
             before.claimants.iter().zip(&after.claimants).filter(|(old, new)| old != new).collect();
         assert_eq!(moved.len(), 16);
@@ -347,7 +316,7 @@ mod tests {
     fn every_member_claims_a_partition_whatever_its_weight() {
         let mut members = members(1..=3);
         members.insert(NodeId(2), Placement { weight: WEIGHT_MAX, ..Placement::default() });
-        let ring = Ring::new(8, NodeId(1)).with_members(&members, NEWEST);
+        let ring = Ring::new(8, NodeId(1)).with_members(&members);
         assert_eq!(ring.preference_list(PartitionId(0), 3).len(), 3);
     }
 
@@ -356,7 +325,7 @@ mod tests {
         for (nodes, partitions, at_least) in [(5, 64, 56), (5, 256, 224), (9, 256, 256)] {
             let mut ring = Ring::new(partitions, NodeId(1));
             for last in 2..=nodes {
-                ring = ring.with_members(&members(1..=last), NEWEST);
+                ring = ring.with_members(&members(1..=last));
             }
             let lists = (0..partitions).map(|partition| {
                 let at = |step| ring.claimant(PartitionId((partition + step) % partitions));

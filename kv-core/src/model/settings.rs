@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
 use crate::model::memory::Share;
-use crate::model::release::ClusterVersion;
 use crate::model::time::{Micros, Stamp, Wall};
 use crate::util::codec;
 use crate::util::hash;
@@ -389,15 +388,6 @@ impl Setting {
         &TABLE[self as usize]
     }
 
-    /// The first cluster version whose nodes know it.
-    #[must_use]
-    pub fn since(self) -> ClusterVersion {
-        match self {
-            Self::KeyBytesMax | Self::TransactionKeysMax => ClusterVersion::LIMIT_SETTINGS,
-            _ => ClusterVersion::FIRST,
-        }
-    }
-
     /// The setting with this name.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
@@ -573,12 +563,6 @@ impl SettingsDocument {
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.0.iter().all(|(setting, choice)| setting.check(choice.value).is_ok())
-    }
-
-    /// The first cluster version whose nodes can read it.
-    #[must_use]
-    pub fn since(&self) -> ClusterVersion {
-        self.0.keys().map(|setting| setting.since()).fold(ClusterVersion::FIRST, Ord::max)
     }
 
     /// The latest stamp among all choices.

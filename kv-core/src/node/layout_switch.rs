@@ -21,7 +21,8 @@ use crate::strong::{self};
 /// Switches to a new layout: writes it to the log, and then passes it to every protocol. Returns false
 /// if the disk is full. The layout will arrive again.
 pub(super) fn adopt(node: &mut Node, now: Now, adoption: Adoption, disk: &mut dyn Disk) -> bool {
-    if !halt::check_version(node, adoption.layout.version) {
+    let version = adoption.layout.version;
+    if version < node.cluster.hello().release.oldest || !halt::check_version(node, version) {
         return false;
     }
     let me = node.cluster.hello().replica();

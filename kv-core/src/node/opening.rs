@@ -34,7 +34,7 @@ use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{HybridClock, Now};
 use crate::peers::Peers;
 use crate::peers::detours::Detours;
-use crate::peers::outdated_folders::{self, FolderChecks, Record, is_log_outdated};
+use crate::peers::outdated_folders::{FolderChecks, Record, is_log_outdated};
 use crate::raft;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
@@ -97,7 +97,7 @@ impl fmt::Display for OpenError {
                 f,
                 "the data folder was written by another release ({what} cannot be read); nothing \
                  was changed. Start the release that wrote it. If that is older than 0.2.0, move \
-                 the keys to a new cluster with kv backup and kv restore"
+                 the keys to a new cluster of release 0.3.0 with kv backup and kv restore"
             ),
             Self::Damaged(what, fault) => write!(
                 f,
@@ -117,8 +117,8 @@ impl fmt::Display for OpenError {
             Self::Version { version, release: Release { name, oldest, .. } } => write!(
                 f,
                 "its cluster has version {version}, but release {name} needs at least version \
-                 {oldest}; nothing was changed. Upgrade by one release at a time, and run kv \
-                 upgrade finalize after each"
+                 {oldest}; nothing was changed. Start all members with release 0.3.0, run kv \
+                 upgrade finalize, and then return to this release"
             ),
             Self::LogOutdated => write!(
                 f,
@@ -273,7 +273,7 @@ fn record_start(
         Record::new(stored, Start { boot: identity.boot, id, found: store.last_seq() });
     let mut batch = Batch::default();
     batch.put_record(IDENTITY, identity);
-    if outdated_folders::may_store(layout) {
+    if layout.is_some() {
         record.add_to(&mut batch);
     }
     Ok((record, store.apply_beyond_limit(&batch, disk).map_err(OpenError::Write)?))
@@ -304,6 +304,22 @@ fn hello(boot: &Boot, identity: &Identity, layout: Option<&Layout>) -> Hello {
         placement: boot.placement.clone(),
         release: boot.release.clone(),
         version: layout.map(|layout| layout.version).unwrap_or_default(),
+    }
+}
+
+/// Refuses a folder that is too old or too new for the release, and only reads it. [`Node::open`] refuses it too, but
+/// may tidy its files first. All other faults are left to that.
+///
+/// # Errors
+///
+/// [`OpenError::Version`] or [`OpenError::Unreadable`]. The message says how to upgrade.
+pub fn check_release(boot: &Boot, disk: &dyn Disk) -> Result<(), OpenError> {
+    let Ok((mut store, _)) = Store::open_remains(boot.storage, disk) else { return Ok(()) };
+    let identity = read::<Identity>(&mut store, disk, IDENTITY, "the identity of the node");
+    match identity.and_then(|_| read::<Layout>(&mut store, disk, LAYOUT, "the layout")) {
+        Ok(layout) => check_version(layout.as_ref(), &boot.release),
+        Err(error @ OpenError::Unreadable(_)) => Err(error),
+        Err(_) => Ok(()),
     }
 }
 

@@ -2,7 +2,6 @@
 //!
 //! They follow from the settings document, which gossip spreads, and from N, which is in the layout.
 
-use alloc::vec::Vec;
 use core::ops::Deref;
 
 use super::metadata;
@@ -13,9 +12,8 @@ use crate::model::error::{Invalid, RequestError};
 use crate::model::event::EventKind;
 use crate::model::id::{LogPosition, RequestId};
 use crate::model::message::cluster::ClusterCommand;
-use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
-use crate::model::settings::{Setting, SettingError, Settings, SettingsDocument};
+use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{Now, Stamp};
 use crate::peers::Peers;
 use crate::raft::groups::Groups;
@@ -59,14 +57,7 @@ impl SettingsInForce {
         disk: &mut dyn Disk,
     ) -> Result<(), RequestError> {
         self.0.with(changes).map_err(Invalid::Setting)?;
-        let version = env.cluster.layout().map_or(ClusterVersion::FIRST, |layout| layout.version);
-        // A client may send back all the values that it has read.
-        let (changes, too_new): (Vec<_>, Vec<(Setting, u64)>) =
-            changes.iter().partition(|it| it.0.since() <= version);
-        if let Some(&(setting, _)) = too_new.iter().find(|it| it.1 != self.0.get(it.0)) {
-            return Err(Invalid::Setting(SettingError::TooNew { setting }).into());
-        }
-        let (changes, current) = (&changes[..], self.0.get(Setting::Replicas));
+        let current = self.0.get(Setting::Replicas);
         let replicas = changes.iter().rev().find(|(setting, _)| *setting == Setting::Replicas);
         // Setting the same number again waits until there are that many copies.
         let moving = env.cluster.layout().is_some_and(|layout| !layout.is_settled());

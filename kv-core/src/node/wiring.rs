@@ -5,7 +5,6 @@ use super::keyspaces::Keyspaces;
 use super::metadata::Metadata;
 use super::settings::SettingsInForce;
 use super::{Node, admin, inputs, keyspaces, metadata, settings};
-use crate::model::release::ClusterVersion;
 use crate::model::time::Now;
 use crate::peers::detours::{self, Detours};
 use crate::peers::outdated_folders::{self, FolderChecks};
@@ -78,14 +77,14 @@ impl Node {
         run(detours, &mut detours::Env { me: cluster.hello(), layout: cluster.membership(), out });
     }
 
-    /// Runs the checks with what they need. Does nothing unless the version of the cluster has them.
+    /// Runs the checks with what they need. Does nothing without a layout.
     pub(super) fn with_checks(
         &mut self,
         now: Now,
         disk: &mut dyn Disk,
         run: impl FnOnce(&mut Checks, &mut consistency_checks::Env<'_>),
     ) {
-        if self.cluster.layout().is_none_or(|it| it.version < ClusterVersion::CROSS_CHECKS) {
+        if self.cluster.layout().is_none() {
             return;
         }
         let (now, me, reachable) =

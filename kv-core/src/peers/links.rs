@@ -38,7 +38,7 @@ use self::congestion::Congestion;
 use self::crowding::Crowding;
 use self::dormant::Dormant;
 use crate::io::Input;
-use crate::model::id::{BootCount, Incarnation, NodeId, Replica};
+use crate::model::id::{NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::time::Mono;
 
@@ -94,8 +94,6 @@ pub struct Links<W> {
     own: NodeId,
     open: BTreeMap<NodeId, Open<W>>,
     dormant: BTreeMap<NodeId, Dormant>,
-    /// The data folder of each node linked so far, and its boot count.
-    seen: BTreeMap<NodeId, (Incarnation, BootCount)>,
     limits: BacklogLimits,
     /// The open links with a large backlog.
     backed_up: BTreeMap<NodeId, Congestion>,
@@ -107,8 +105,8 @@ impl<W: Wire> Links<W> {
     /// The links of a process that has just started.
     #[must_use]
     pub fn new(own: NodeId, limits: BacklogLimits) -> Self {
-        let (open, dormant, seen, backed_up, review_at, inputs) = Default::default();
-        Self { own, open, dormant, seen, limits, backed_up, review_at, inputs }
+        let (open, dormant, backed_up, review_at, inputs) = Default::default();
+        Self { own, open, dormant, limits, backed_up, review_at, inputs }
     }
 
     /// Changes how much may wait on links.

@@ -127,7 +127,7 @@ impl FolderChecks {
         let has_others =
             layout.is_some_and(|layout| layout.members.keys().any(|it| *it != me.node));
         let (mut phase, mut start_timer) = (Phase::Running, Timer::default());
-        if has_others && checks_folders(me) {
+        if has_others {
             phase = Phase::Opening;
             start_timer.set(now);
         }
@@ -150,7 +150,7 @@ impl FolderChecks {
 
     /// Makes a node that has just restarted wait this long for checks, even if it knows no other member.
     pub fn wait_at_start(&mut self, env: &Env<'_>, wait: Micros) {
-        if env.layout.is_some() && BootCount(1) < env.me.boot && checks_folders(env.me) {
+        if env.layout.is_some() && BootCount(1) < env.me.boot {
             (self.phase, self.start_wait) = (Phase::Opening, wait);
             self.start_timer.set(env.now);
         }
@@ -198,7 +198,7 @@ impl FolderChecks {
 
     /// Begins the check of a new link. Two new folders need none, because they have no past.
     pub fn on_link_up(&mut self, env: &mut Env<'_>, peer: Hello) {
-        let (node, can_check) = (peer.node, checks_folders(env.me) && checks_folders(&peer));
+        let (node, can_check) = (peer.node, checks_folders(&peer));
         let is_unknown = is_new(&peer) && self.record.mark(peer.replica()).is_none();
         if can_check && is_unknown {
             let mark = Mark { boot: peer.boot, start: peer.incarnation.0, seq: 0 };
@@ -371,7 +371,7 @@ impl FolderChecks {
                 || layout.is_some_and(|layout| layout.is_member(of.node, of.incarnation))
         });
         self.save_timer.stop();
-        if may_store(layout) {
+        if layout.is_some() {
             self.record.save(env.store, disk);
             self.save_later(env.now);
         }
@@ -453,16 +453,10 @@ impl FolderChecks {
     }
 }
 
-/// Whether the cluster version allows a [`Record`] in the store. Until then, a restart forgets the marks.
-#[must_use]
-pub fn may_store(layout: Option<&Layout>) -> bool {
-    layout.is_some_and(|layout| ClusterVersion::CROSS_CHECKS <= layout.version)
-}
-
-/// Whether a node's release takes part. Checks go only to those that do, so they work during an upgrade.
-#[must_use]
-pub fn checks_folders(node: &Hello) -> bool {
-    ClusterVersion::CROSS_CHECKS <= node.release.newest
+/// Whether a node's release takes part. One that is too old gets its link unchecked, so that a join is refused with a
+/// reason.
+fn checks_folders(node: &Hello) -> bool {
+    ClusterVersion::OLDEST <= node.release.newest
 }
 
 /// Whether a node runs on its folder for the first time, and is in no cluster yet.

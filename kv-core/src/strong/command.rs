@@ -11,7 +11,6 @@ pub(super) use crate::format::strong::{Change, Command, Portion, Retention, Writ
 use crate::format::{self, Record};
 use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
-use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{
     Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Step, Transaction,
     WriteOperation,
@@ -23,10 +22,10 @@ const KEYS_AT_ONCE: Limit = Limit { usual: REVISION_KEYS_MAX as u32, lowest: 2 }
 /// The same for the bytes of their records.
 const BYTES_AT_ONCE: Limit = Limit { usual: REVISION_BYTES_MAX as u32, lowest: 256 };
 
-/// How much of a revision is handled at once. `None` while the cluster cannot divide revisions.
-pub(super) fn first_portion(env: &Env<'_>) -> Option<Portion> {
+/// How much of a revision is handled at once.
+pub(super) fn first_portion(env: &Env<'_>) -> Portion {
     let [keys, bytes] = [KEYS_AT_ONCE, BYTES_AT_ONCE].map(|it| env.settings.limit(it) as u32);
-    (ClusterVersion::LARGE_DELETES <= env.layout.version).then_some(Portion { keys, bytes })
+    Portion { keys, bytes }
 }
 
 /// The writes in an encoded command, for tools that show a log.

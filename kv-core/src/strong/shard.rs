@@ -233,7 +233,7 @@ impl Shards {
                     _ => Effort::of(env.settings),
                 };
                 let command = Command { stamp, keeps_history, change }
-                    .encode_with(first_portion(env), effort);
+                    .encode_with(Some(first_portion(env)), effort);
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

@@ -56,14 +56,6 @@ fn a_copy_or_a_namesake_is_refused_while_the_first_process_answers() {
 }
 
 #[test]
-fn an_earlier_release_with_a_lower_boot_count_is_refused() {
-    let mut links = linked(hello(7));
-    links.on_closed(1);
-    let old = connection(2, of_earlier_release(hello(6)), true);
-    assert_eq!(links.admit(at(0), old).0, Verdict::Refused(CloseReason::Outdated));
-}
-
-#[test]
 fn a_member_takes_its_link_back_from_a_namesake() {
     let member = Connection { is_member: true, ..connection(2, hello(1), true) };
     assert_eq!(linked(other_folder()).admit(at(0), member).0, Verdict::Kept);

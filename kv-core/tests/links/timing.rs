@@ -7,8 +7,8 @@ use kv_core::peers::links::{DialOutcome, Dialler, Liveness, Peers, Pulse, Traffi
 use super::*;
 
 /// After how many milliseconds a connection is closed, if bytes arrive before the chosen checks.
-fn closed_after(peer: &Hello, hears: impl Fn(u64) -> bool) -> Option<u64> {
-    let mut liveness = Liveness::new(peer);
+fn closed_after(hears: impl Fn(u64) -> bool) -> Option<u64> {
+    let mut liveness = Liveness::default();
     let mut check =
         |now| liveness.check(Traffic { has_heard: hears(now), trickles: false, has_sent: true });
     let mut times = (1..200).map(|number| number * Liveness::CHECK_EVERY.as_millis());
@@ -16,19 +16,16 @@ fn closed_after(peer: &Hello, hears: impl Fn(u64) -> bool) -> Option<u64> {
 }
 
 #[test]
-fn three_seconds_are_silence_only_for_a_peer_that_pings_often() {
-    let (new, old) = (hello(1), of_earlier_release(hello(1)));
-    assert_eq!(closed_after(&new, |now| now <= 1_000), Some(4_000));
-    assert_eq!(closed_after(&new, |now| now % 3_000 == 0), None);
-    assert_eq!(closed_after(&new, |_| false), Some(10_000), "it may still be deciding");
-    assert_eq!(closed_after(&old, |now| now % 4_500 == 0), None);
-    assert_eq!(closed_after(&old, |now| now <= 1_000), Some(11_000));
+fn three_seconds_are_silence_once_the_peer_has_been_heard() {
+    assert_eq!(closed_after(|now| now <= 1_000), Some(4_000));
+    assert_eq!(closed_after(|now| now % 3_000 == 0), None);
+    assert_eq!(closed_after(|_| false), Some(10_000), "it may still be deciding");
 }
 
 #[test]
 fn a_link_that_has_trickled_lately_may_pause_for_longer() {
     for (trickling, expected) in [(0..50, 6), (99..100, 6), (98..100, 20)] {
-        let mut liveness = Liveness::new(&hello(1));
+        let mut liveness = Liveness::default();
         let silent_at = (0..200).find(|number| {
             let (has_heard, trickles) = (*number < 100, trickling.contains(number));
             liveness.check(Traffic { has_heard, trickles, has_sent: true }) != Pulse::Fine
@@ -40,7 +37,7 @@ fn a_link_that_has_trickled_lately_may_pause_for_longer() {
 #[test]
 fn an_end_that_has_nothing_to_send_sends_pings() {
     let traffic = Traffic { has_heard: true, trickles: false, has_sent: false };
-    assert_eq!(Liveness::new(&hello(1)).check(traffic), Pulse::Ping);
+    assert_eq!(Liveness::default().check(traffic), Pulse::Ping);
 }
 
 #[test]

@@ -6,7 +6,6 @@ use kv_core::model::auth::AuthChange;
 use kv_core::model::error::Unavailable;
 use kv_core::model::id::{GroupId, ShardId};
 use kv_core::model::message::Message;
-use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::Freshness;
@@ -158,8 +157,8 @@ fn an_idle_cluster_is_checked_rarely() {
 /// The second node loses acknowledged writes, and elects a leader with the third, which never had them.
 #[test]
 fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
-    let release = Release { newest: ClusterVersion::RECOVERY, ..Release::default() };
-    let mut net = Net::cluster_of(3, release);
+    let mut net = Net::cluster(3);
+    net.check_folders(false);
     net.crash(2);
     let image = net.disk(1).clone();
     (0..10).for_each(|number| written(&mut net, 0, number, "lost"));
@@ -181,6 +180,7 @@ fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
         assert!(net.node(0).strong_value(&key(9), &disk).is_some_and(|(_, it)| it == b"lost"));
         net.restart(0);
     }
+    net.check_folders(true);
     net.wipe(0);
     net.start_linked(0);
     net.run(10_000);

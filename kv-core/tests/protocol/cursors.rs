@@ -5,7 +5,6 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use kv_core::model::id::{Epoch, PartitionId};
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition};
 use kv_core::model::ring::layout::{Layout, Move, Stage};
 
@@ -34,7 +33,7 @@ fn a_watch_survives_rolling_restarts_before_and_after_a_move() {
     for layout in [&before, &before, &after, &after] {
         for restarted in 0..4 {
             assert!((0..8).all(|member| answer(&mut cursor, layout, member % 4, false)));
-            cursor = Cursor::from_text(&cursor.to_text(layout.version)).unwrap();
+            cursor = Cursor::from_text(&cursor.to_text()).unwrap();
             assert!(answer(&mut cursor, layout, restarted, true));
             assert!((0..4).all(|member| answer(&mut cursor, layout, member, false)));
         }
@@ -64,17 +63,6 @@ fn a_watch_ends_after_the_only_owner_has_left() {
     let goes_on =
         |replicas| answer(&mut cursor.clone(), &Layout { replicas, ..layout(2) }, 0, false);
     assert_eq!([1, 2].map(goes_on), [false, true]);
-}
-
-#[test]
-fn a_position_keeps_its_gaps_until_an_upgrade_is_finalized() {
-    let layout = layout(3);
-    let mut cursor = begun(&layout);
-    assert!(answer(&mut cursor, &layout, 0, true));
-    let old = cursor.to_text(ClusterVersion::FIRST);
-    assert!((1..3).all(|member| answer(&mut cursor, &layout, member, false)));
-    assert_eq!(cursor.to_text(ClusterVersion::FIRST), old);
-    assert_ne!(cursor.to_text(ClusterVersion::NEWEST), old);
 }
 
 /// A cluster with one write that the watch has not reported yet.

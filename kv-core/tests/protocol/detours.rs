@@ -5,7 +5,6 @@ use kv_core::io::Input;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{LeaseId, ShardId};
 use kv_core::model::message::{Lane, Message};
-use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::request::Request;
 use kv_core::model::request::strong::{LeaseAction, Scope, StrongRequest};
 use kv_core::model::time::{Micros, Mono};
@@ -98,18 +97,6 @@ fn a_member_that_restarts_behind_a_cut_is_reached_again() {
     net.link(1, 2);
     net.run(5_000);
     net.write(2, write_to_all());
-}
-
-#[test]
-fn an_earlier_cluster_version_has_no_detours() {
-    let release = Release { newest: ClusterVersion::RECOVERY, ..Release::default() };
-    let mut net = Net::cluster_of(3, release);
-    net.hold(|it| {
-        assert!(!matches!(it.message, Message::Detour(_)));
-        false
-    });
-    net.unlink(0, 2);
-    net.run(5_000);
 }
 
 #[test]

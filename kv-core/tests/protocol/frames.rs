@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
-use kv_core::model::release::{ClusterVersion, Release};
 
 use super::calls::{get, is_store, is_written, put, values, with_quorums};
 use super::net::{Net, id};
@@ -57,11 +56,4 @@ fn two_writes_of_one_key_in_a_frame_are_merged() {
     assert_eq!(net.object(1, b"a"), net.object(0, b"a"));
     net.lose_held();
     assert_eq!(values(&net.ask(1, get("a"))), ["2"]);
-}
-
-#[test]
-fn a_cluster_of_an_older_version_confirms_each_write() {
-    let mut net =
-        Net::cluster_of(3, Release { newest: ClusterVersion::RECOVERY, ..Release::default() });
-    assert_eq!(confirmations(&mut net, &["a", "b"]), [1, 1]);
 }

@@ -10,7 +10,7 @@ use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, PrefetchId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::message::{Envelope, Hello, Message};
-use kv_core::model::release::Release;
+use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::request::ReplyLimit;
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::Placement;
@@ -57,7 +57,7 @@ pub(crate) struct Net {
     pub(crate) stuck_disks: bool,
     /// The nodes that have a bug.
     pub(crate) bugs: BTreeMap<usize, Bug>,
-    release: Release,
+    checks_folders: bool,
     requests: u64,
     timers: u64,
 }
@@ -81,7 +81,7 @@ impl Net {
             held: Vec::new(),
             stuck_disks: false,
             bugs: BTreeMap::new(),
-            release: Release::default(),
+            checks_folders: true,
             requests: 0,
             timers: 0,
         }
@@ -89,12 +89,7 @@ impl Net {
 
     /// A cluster of linked members, with no move in progress.
     pub(crate) fn cluster(nodes: usize) -> Self {
-        Self::cluster_of(nodes, Release::default())
-    }
-
-    /// Like [`Self::cluster`], for another release.
-    pub(crate) fn cluster_of(nodes: usize, release: Release) -> Self {
-        let mut net = Self { release, ..Self::new() };
+        let mut net = Self::new();
         for index in 0..nodes {
             net.add(if index == 0 { Founding::Alone } else { Founding::Join });
         }
@@ -136,7 +131,7 @@ impl Net {
             access: kv_core::AccessRules::default(),
             scale: Scale::Full,
             storage: StoreOptions::SIMULATED,
-            release: self.release.clone(),
+            release: Release::default(),
         };
         let disk = MemoryDisk::default();
         let (answers, prefetches) = Default::default();
@@ -218,8 +213,16 @@ impl Net {
         reads.len() as u64
     }
 
+    /// Chooses whether new links find outdated folders. If not, each end takes the other for too old to be checked.
+    pub(crate) fn check_folders(&mut self, checks_folders: bool) {
+        self.checks_folders = checks_folders;
+    }
+
     pub(crate) fn link(&mut self, a: usize, b: usize) {
-        let [left, right] = [a, b].map(|index| self.node(index).hello());
+        let [mut left, mut right] = [a, b].map(|index| self.node(index).hello());
+        if !self.checks_folders {
+            [left.release.newest, right.release.newest] = [ClusterVersion::default(); 2];
+        }
         if self.links.insert((a.min(b), a.max(b))) {
             self.handle(a, Input::Link { peer: right, up: true });
             self.handle(b, Input::Link { peer: left, up: true });

@@ -4,13 +4,12 @@
 //! | --- | --- |
 //! | `pages.bin` | the [pages](kv_core::format::backup) of the cluster, each compressed |
 //! | `manifest.json` | where and when they were saved, what they contain, and their checksum |
-//! | `manifest.sha256` | the checksum of the manifest, as `sha256sum` prints it; release 0.2.0 neither writes nor reads it |
+//! | `manifest.sha256` | the checksum of the manifest, as `sha256sum` prints it |
 //!
 //! The manifest is written last, so a folder without one contains no complete backup. All can also be one [stream].
 
 mod create;
 mod import;
-mod json_lines;
 mod manifest;
 mod pages;
 mod restore;
@@ -39,7 +38,7 @@ const STANDARD: &str = "-";
 pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
     // A wrong folder, or a backup of another release, is not damaged.
     let is_ours = match manifest::read_as::<serde_json::Value>(folder) {
-        Ok(json) => json["format"] == manifest::FORMAT,
+        Ok(json) => manifest::advice_for_other_release(&json).is_none() && json["format"].is_u64(),
         Err(_) => File::open(manifest::path_in(folder)).is_ok(),
     };
     let backup = Backup::open(folder, &std::env::temp_dir())

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use kv_core::io::{Boot, Founding};
-use kv_core::node::{Node, OpenError};
+use kv_core::node::{Node, OpenError, check_release};
 use kv_core::peers::links::LINKED_WITHIN;
 use tracing::info;
 
@@ -53,6 +53,7 @@ impl Opening {
             FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
             _ => Exit::failed(error.to_string()),
         })?;
+        check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
         outdated_restart::finish(&self.data, &mut disk)?;
         let restorer = match &self.boot.founding {
             Founding::Listed { nodes } if self.restore.is_some() => {
@@ -105,11 +106,12 @@ impl Opening {
         };
         opened.map_err(|error| match error {
             OpenError::Outdated(reason) => outdated_restart::renew(&self.data, &reason, false),
-            // The error names a segment by its number, which is also the name of its file.
-            _ => Exit::failed(format!(
-                "the data folder {} cannot be used: {error}",
-                self.data.display()
-            )),
+            _ => self.unusable(&error),
         })
+    }
+
+    fn unusable(&self, error: &OpenError) -> Exit {
+        // The error names a segment by its number, which is also the name of its file.
+        Exit::failed(format!("the data folder {} cannot be used: {error}", self.data.display()))
     }
 }

@@ -257,7 +257,7 @@ impl Transport {
         let mut is_unused = false;
         let error = tokio::select! {
             error = self.read(id, &peer, &signs, stream) => error,
-            error = until_silent(&peer, &signs, has_read) => error,
+            error = until_silent(&signs, has_read) => error,
             error = write(lanes, &mut sink) => error,
             unused = &mut closed => {
                 is_unused = unused.is_ok();
@@ -328,12 +328,6 @@ impl Transport {
                 let control = match reason {
                     CloseReason::NameTaken => Some(Control::NameTaken),
                     CloseReason::Unreached => Some(Control::Unreached),
-                    CloseReason::Outdated => Some(Control::Refuse(Ending::Outdated {
-                        has_diverged: true,
-                        reason: format!(
-                            "its data folder is outdated: {who} has seen a later start of it"
-                        ),
-                    })),
                     _ => reason.reason_to_stop().map(Ending::Refused).map(Control::Refuse),
                 };
                 if let Some(control) = control.filter(|_| *trust != Trust::None) {
@@ -376,8 +370,8 @@ enum Out {
 }
 
 /// Asks for pings, and ends when the connection is silent. This does not depend on the driver, which may be busy.
-async fn until_silent(peer: &Hello, signs: &Signs, has_read: &AtomicBool) -> ConnectionError {
-    let mut liveness = Liveness::new(peer);
+async fn until_silent(signs: &Signs, has_read: &AtomicBool) -> ConnectionError {
+    let mut liveness = Liveness::default();
     loop {
         sleep(Duration::from_micros(Liveness::CHECK_EVERY.0)).await;
         let [has_read, has_frame, has_sent] = [has_read, &signs.has_frame, &signs.has_sent]

@@ -9,7 +9,6 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use kv_core::model::error::Unavailable;
 use kv_core::model::request::Request;
-use kv_core::model::ring::layout::Layout;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::requests::watch::{Answer, End, Env, Event, Slot, Step, Watcher};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -138,7 +137,7 @@ pub(crate) enum Polled<E> {
 /// The watch of a whole keyspace, which has begun.
 pub(crate) struct Watch<F> {
     running: Running<F>,
-    position: fn(&F, &Layout) -> String,
+    position: fn(&F) -> String,
     _memory: WatchMemory,
 }
 
@@ -146,7 +145,7 @@ impl<C, F: Watcher<Event = Event<C>>> Watch<F> {
     /// Waits until a follower has begun.
     pub(super) async fn begin(
         mut running: Running<F>,
-        position: fn(&F, &Layout) -> String,
+        position: fn(&F) -> String,
         _memory: WatchMemory,
     ) -> Result<Self, Error> {
         running.next().await?;
@@ -160,8 +159,7 @@ impl<C, F: Watcher<Event = Event<C>>> Watch<F> {
 
     /// The position after the last event. A watch that starts from it, on any node, misses nothing.
     pub(crate) fn position(&self) -> String {
-        let Running { follower, service, .. } = &self.running;
-        service.status().layout.as_ref().map(|it| (self.position)(follower, it)).unwrap_or_default()
+        (self.position)(&self.running.follower)
     }
 }
 

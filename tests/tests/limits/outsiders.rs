@@ -90,7 +90,7 @@ fn wrong_passwords_are_throttled_for_their_address_only() {
 fn a_close_frame_from_an_outsider_does_not_stop_a_node() {
     let mut node = NodeProcess::single(&[]);
     let url = format!("ws://{}/ws/peer", node.address);
-    for code in [4002, 4003] {
+    for code in [4002, 4010] {
         let (mut socket, _) = tungstenite::client(&url, attacker::connect(&node)).unwrap();
         socket.close(Some(CloseFrame { code: code.into(), reason: "a copy".into() })).unwrap();
         while socket.read().is_ok() {}

@@ -104,7 +104,7 @@ codes! {
     RemovalRefused,
     /// The change does not fit the current causal shards.
     ShardingRefused,
-    /// A member has not been upgraded or is down, or the request needs an upgrade that is not finalized.
+    /// A member has not been upgraded or is down.
     UpgradeIncomplete,
     /// The change does not fit the current users, roles or cluster secret.
     AuthConflict,

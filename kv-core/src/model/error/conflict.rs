@@ -48,7 +48,7 @@ pub enum Conflict {
         "the request would examine more keys than transaction_keys_max allows, or replace or return \
          too many bytes (16 MiB by default, 8 KiB in a session); nothing was changed. Raise that \
          setting, use smaller ranges, or delete without asking for the deleted records. Such a \
-         delete may have any size once the cluster has version 3"
+         delete may have any size"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]
@@ -113,10 +113,8 @@ pub enum Conflict {
          Start it, or remove it if it is permanently lost"
     )]
     ReleaseUnknown { member: Box<str> },
-    #[error(
-        "this needs cluster version {version}; nothing was changed. Upgrade all members, remove \
-         the lost ones with --force, and run kv upgrade finalize"
-    )]
+    /// No longer sent. It keeps its place in the encoding.
+    #[error("this needs cluster version {version}; nothing was changed")]
     NotFinalized { version: ClusterVersion },
     #[error(
         "shard {} of the strong keyspace has lost its majority; nothing was changed. Start its \

@@ -112,7 +112,7 @@ pub enum EventualMessage {
     AntiEntropy(anti_entropy::AntiEntropy),
     /// Member to member: requests and answers for scans of the `eventual` keyspace.
     Scanning(scan::Scanning),
-    /// Replica to coordinator: the objects of several [`Self::Store`] are durable. From cluster version 3 on.
+    /// Replica to coordinator: the objects of several [`Self::Store`] are durable.
     StoredAll { correlations: Vec<CorrelationId> },
 }
 

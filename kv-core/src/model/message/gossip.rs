@@ -42,7 +42,7 @@ pub enum GossipMessage {
     },
     /// To a member that is stopping: I wait for none of your answers, and will send you no more requests.
     Released,
-    /// [`Self::Heartbeats`] with measurements. It takes their place from cluster version 3 on.
+    /// [`Self::Heartbeats`] with measurements. It takes their place between members.
     #[allow(missing_docs, reason = "the other variant describes the fields")]
     TimedHeartbeats {
         beats: Vec<Heartbeat>,

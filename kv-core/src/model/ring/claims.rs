@@ -10,7 +10,6 @@ use core::cmp::Reverse;
 
 use super::{Placement, spread};
 use crate::model::id::NodeId;
-use crate::model::release::ClusterVersion;
 use crate::util::collections;
 use crate::util::injected_bugs::{Bug, is_injected};
 use crate::util::rng::Rng;
@@ -22,11 +21,7 @@ const SPREAD: usize = 3;
 const ATTEMPTS: usize = 512;
 
 /// Divides the partitions among these members. `before` contains the previous claimant of each partition.
-pub(super) fn divide(
-    before: &[NodeId],
-    members: &BTreeMap<NodeId, Placement>,
-    version: ClusterVersion,
-) -> Vec<NodeId> {
+pub(super) fn divide(before: &[NodeId], members: &BTreeMap<NodeId, Placement>) -> Vec<NodeId> {
     if is_injected(Bug::PartitionsByModulo) {
         return members.keys().copied().cycle().take(before.len()).collect();
     }
@@ -42,8 +37,7 @@ pub(super) fn divide(
     let mut claimants: Vec<NodeId> = claims.claimants.into_iter().flatten().collect();
     let mut weights = members.values().map(|placement| placement.weight);
     let has_weights = weights.next().is_some_and(|first| weights.any(|weight| weight != first));
-    if has_weights || ClusterVersion::EVEN_SHARES <= version && is_uneven(&claimants, members.len())
-    {
+    if has_weights || is_uneven(&claimants, members.len()) {
         separate(&mut claimants, before, members);
     }
     claimants

@@ -32,11 +32,8 @@ pub enum SettingError {
          suspected; nothing was changed"
     )]
     GossipAllowed,
-    #[error(
-        "{} needs cluster version {}; nothing was changed. Finish the upgrade of all members first",
-        setting.spec().name,
-        setting.since()
-    )]
+    /// No longer sent. It keeps its place in the encoding.
+    #[error("{} needs a later cluster version; nothing was changed", setting.spec().name)]
     TooNew { setting: Setting },
 }
 

@@ -12,7 +12,6 @@ use crate::model::error::{Conflict, RequestError, Unavailable};
 use crate::model::id::{LogPosition, NodeId, Replica, RequestId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ReplicaReport};
-use crate::model::release::ClusterVersion;
 use crate::model::request::Reply;
 use crate::model::request::admin::LostShard;
 use crate::model::ring::layout::{Layout, Shard};
@@ -70,10 +69,8 @@ impl Surveys {
         last_id: &mut CorrelationId,
         purpose: Purpose,
     ) {
-        if let Some(id) = purpose.client().filter(|_| !are_supported(env.cluster.membership())) {
-            return env
-                .out
-                .refuse(id, Conflict::NotFinalized { version: ClusterVersion::RECOVERY });
+        if let Some(id) = purpose.client().filter(|_| env.cluster.membership().is_none()) {
+            return env.out.refuse(id, Unavailable::NotMember);
         }
         *last_id += 1;
         let (correlation, own) = (*last_id, env.strong.report_replicas(env.groups));
@@ -187,13 +184,7 @@ pub(super) fn may_have_lost_shards(layout: Option<&Layout>, reachable: &BTreeSet
         let up = shard.replicas.iter().filter(|node| reachable.contains(node));
         shard.settled && up.count() > shard.replicas.len() / 2
     };
-    are_supported(layout) && layout.is_some_and(|layout| !layout.shards.iter().all(is_healthy))
-}
-
-/// Whether the version of the cluster has surveys.
-fn are_supported(layout: Option<&Layout>) -> bool {
-    layout.is_some_and(|layout| ClusterVersion::RECOVERY <= layout.version)
-        || is_injected(Bug::VersionIgnored)
+    layout.is_some_and(|layout| !layout.shards.iter().all(is_healthy))
 }
 
 fn lost_shards(layout: &Layout, reports: &Reports) -> Vec<LostShard> {

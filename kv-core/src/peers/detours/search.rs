@@ -11,7 +11,6 @@ use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::message::detour::{Cargo, DetourId, DetourMessage, Search};
 use crate::model::message::gossip::Heartbeat;
-use crate::model::release::ClusterVersion;
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How often a search is sent at most. Trails change while it follows them, so it could go in circles.
@@ -118,6 +117,5 @@ fn extend(path: &mut Vec<NodeId>, node: NodeId) {
 }
 
 fn takes_detours(env: &Env<'_>) -> bool {
-    env.layout.is_some_and(|layout| ClusterVersion::CROSS_CHECKS <= layout.version)
-        && !is_injected(Bug::NoDetours)
+    env.layout.is_some() && !is_injected(Bug::NoDetours)
 }

@@ -8,8 +8,7 @@
 //! old process has ended, or the folder was copied. If the old process answers a ping that was
 //! sent after the claim, the folder is a copy, and the new process is refused ([`Challenge`]).
 //!
-//! The core finds [outdated folders](crate::peers::outdated_folders). A node of an earlier release takes no part in that, so it is
-//! refused here if its boot count is lower than before.
+//! The core finds [outdated folders](crate::peers::outdated_folders).
 //!
 //! The same challenge decides between two data folders with one name, except that a member never has to wait.
 
@@ -22,16 +21,12 @@ use crate::io::Input;
 use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::time::{Micros, Mono};
-use crate::peers::outdated_folders::checks_folders;
 
 /// How long a peer may take to send its hello.
 pub const HELLO_WAIT: Micros = Micros::from_millis(5_000);
 
 /// After this long without an answer to a ping, the process behind a link is considered dead.
 const PONG_WAIT: Micros = Micros::from_millis(3_000);
-
-/// The most nodes whose boot counts are remembered.
-const SEEN_MAX: usize = 10_000;
 
 /// The decision about a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,11 +86,7 @@ pub(super) struct Challenge {
 impl<W: Wire> Links<W> {
     /// Admits or refuses a connection. If it wakes a dormant link, also returns what the shell must send first.
     pub fn admit(&mut self, now: Mono, new: Connection<W>) -> (Verdict, Vec<Parcel>) {
-        let Hello { node, incarnation, boot, .. } = *new.peer;
-        let is_old = self.seen.get(&node).is_some_and(|it| it.0 == incarnation && boot < it.1);
-        if is_old && !checks_folders(&new.peer) {
-            return (Verdict::Refused(CloseReason::Outdated), Vec::new());
-        }
+        let node = new.peer.node;
         if self.dormant.get(&node).is_some_and(|link| !link.is_replaced_by(&new)) {
             return self.wake(now, new);
         }
@@ -104,10 +95,6 @@ impl<W: Wire> Links<W> {
         if verdict == Verdict::Kept {
             self.take_down(node);
             self.inputs.push_back(Input::Link { peer: Hello::clone(&new.peer), up: true });
-            if self.seen.len() >= SEEN_MAX {
-                self.seen.pop_first();
-            }
-            self.seen.insert(node, (incarnation, boot));
             self.insert(now, new);
         }
         (verdict, Vec::new())

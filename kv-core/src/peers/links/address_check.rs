@@ -10,7 +10,6 @@ use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
-use crate::peers::outdated_folders::checks_folders;
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The checks that one process makes.
@@ -30,15 +29,14 @@ impl AddressCheck {
     /// The pause between two checks.
     pub const PAUSE: Micros = Micros::from_millis(4_000);
 
-    /// The member to dial now, with its address. Release 0.2.0 is left out, because it would log each check.
+    /// The member to dial now, with its address.
     pub fn target<'a, 'b>(
         &mut self,
         own: NodeId,
         layout: &'a Layout,
         linked: impl Iterator<Item = &'b Hello>,
     ) -> Option<(NodeId, &'a str)> {
-        let members =
-            linked.filter(|it| layout.is_member(it.node, it.incarnation) && checks_folders(it));
+        let members = linked.filter(|it| layout.is_member(it.node, it.incarnation));
         let next = members.map(|it| it.node).min_by_key(|node| (*node < own, *node));
         if !matches!(self.0, State::Doubtful(it) | State::Failed(it) if Some(it) == next) {
             self.0 = State::Fine;

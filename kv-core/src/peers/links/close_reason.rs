@@ -6,12 +6,11 @@
 pub enum CloseReason {
     /// The link becomes dormant.
     Unused = 4000,
-    /// The sender has the peer's name. Release 0.2.0 also sends it while it has a link to the peer's last incarnation.
+    /// The sender has the peer's name.
     SameName = 4001,
     /// An older process uses the peer's data folder, or a copy of it.
     Copied = 4002,
-    /// The peer's data folder is an old copy.
-    Outdated = 4003,
+    // Release 0.3.0 acts on 4003, so that code must not be used again.
     /// Another machine with the peer's name still answers.
     NameTaken = 4010,
     /// The peer claims the place of a member, but does not answer at its address.
@@ -22,16 +21,9 @@ impl CloseReason {
     /// The reason with this close code, if there is one.
     #[must_use]
     pub fn of_code(code: u16) -> Option<Self> {
-        [
-            Self::Unused,
-            Self::SameName,
-            Self::Copied,
-            Self::Outdated,
-            Self::NameTaken,
-            Self::Unreached,
-        ]
-        .into_iter()
-        .find(|reason| *reason as u16 == code)
+        [Self::Unused, Self::SameName, Self::Copied, Self::NameTaken, Self::Unreached]
+            .into_iter()
+            .find(|reason| *reason as u16 == code)
     }
 
     /// The reason for people. A close frame has room for 123 bytes.
@@ -45,7 +37,6 @@ impl CloseReason {
                 "a new node states the address of a member, but does not answer there"
             }
             Self::Copied => "another process is using this data folder or a copy of it",
-            Self::Outdated => "this is an old copy of the node's data folder",
             Self::Unused => "the connection is not needed at the moment",
         }
     }
@@ -57,9 +48,7 @@ impl CloseReason {
             Self::Copied => Some(
                 "another process is already using this data folder or a copy of it. This node must not serve requests, because the two would give different writes the same version and lose one of them. Stop the other process, or start this one with an empty data folder and a --name of its own",
             ),
-            Self::Unused | Self::Outdated | Self::SameName | Self::NameTaken | Self::Unreached => {
-                None
-            }
+            Self::Unused | Self::SameName | Self::NameTaken | Self::Unreached => None,
         }
     }
 }

@@ -8,15 +8,12 @@
 //!
 //! Time is counted in checks. A process that was starved has made none, so it does not blame its peers.
 
-use crate::model::message::Hello;
-use crate::model::release::ClusterVersion;
 use crate::model::time::Micros;
 
 /// After this many checks in a row without a byte, a connection is silent.
 const SILENT_CHECKS: u32 = 6;
 
-/// The same while the peer may still be deciding about the connection, and for release 0.2.0, which pings only every
-/// four seconds.
+/// The same while the peer may still be deciding about the connection, and for a link that trickles.
 const PATIENT_CHECKS: u32 = 20;
 
 /// For how many checks a trickle is remembered. It takes two to be patient, because a cut within a frame causes one.
@@ -47,23 +44,21 @@ pub enum Pulse {
 /// Watches one end of a connection.
 #[derive(Clone, Debug)]
 pub struct Liveness {
-    peer_pings_often: bool,
     /// Grows with each trickle, and fades with each check.
     strain: u32,
     empty_checks: u32,
     empty_checks_max: u32,
 }
 
+impl Default for Liveness {
+    fn default() -> Self {
+        Self { strain: 0, empty_checks: 0, empty_checks_max: PATIENT_CHECKS }
+    }
+}
+
 impl Liveness {
     /// The pause between two checks. The shell must not make up for those that it has missed.
     pub const CHECK_EVERY: Micros = Micros::from_millis(500);
-
-    /// Begins to watch a connection that has become a link.
-    #[must_use]
-    pub fn new(peer: &Hello) -> Self {
-        let peer_pings_often = ClusterVersion::CROSS_CHECKS <= peer.release.newest;
-        Self { peer_pings_often, strain: 0, empty_checks: 0, empty_checks_max: PATIENT_CHECKS }
-    }
 
     /// Makes the next check.
     pub fn check(&mut self, traffic: Traffic) -> Pulse {
@@ -72,7 +67,7 @@ impl Liveness {
             true => (self.strain + TRICKLE_CHECKS).min(2 * TRICKLE_CHECKS),
             false => self.strain.saturating_sub(1),
         };
-        if traffic.has_heard && self.peer_pings_often {
+        if traffic.has_heard {
             self.empty_checks_max =
                 if self.strain > TRICKLE_CHECKS { PATIENT_CHECKS } else { SILENT_CHECKS };
         }

@@ -114,8 +114,8 @@ impl EventualWatch {
 
     /// The position after the last event. A watch that starts from it, on any node, misses nothing.
     #[must_use]
-    pub fn position(&self, layout: &Layout) -> String {
-        format!("{}.{}", self.feeds.cursor().to_text(layout.version), self.cluster)
+    pub fn position(&self) -> String {
+        format!("{}.{}", self.feeds.cursor().to_text(), self.cluster)
     }
 
     /// Goes on after everything that was read has been reported. Returns when to do so again.

@@ -99,7 +99,7 @@ impl Operations {
         };
         self.outgoing.push(
             to,
-            lane_of_request(env, operation),
+            lane_of_request(operation),
             StrongMessage::Forward { correlation: attempt, request, timeout, reply_limit },
         );
     }

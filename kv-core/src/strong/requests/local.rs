@@ -17,7 +17,7 @@ use crate::model::status::Agreement;
 use crate::peers::Size;
 use crate::raft::Group;
 use crate::requests::{Origin, rules};
-use crate::strong::command::{Change, first_portion};
+use crate::strong::command::Change;
 use crate::strong::placement::lost_majority::is_outdated;
 use crate::strong::prefetch::has_backlog;
 use crate::strong::shard::Shards;
@@ -115,11 +115,11 @@ impl Operations {
         let Some(replica) = shards.get_mut(operation.shard) else { return };
         operation.phase = Phase::Here;
         if let StrongRequest::Transact { transaction, .. } = &operation.request {
-            let (state, may_defer) = (replica.state(), first_portion(env).is_some());
+            let state = replica.state();
             let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
                 let mut view = state.view(state.clock(), store, disk);
                 view.effort = Effort::of(env.settings);
-                Ok::<_, ReadFault>((view.check_effort(transaction, may_defer), view.effort))
+                Ok::<_, ReadFault>((view.check_effort(transaction, true), view.effort))
             });
             if matches!(checked, Poll::Ready(Ok((_, effort))) if effort.is_near_limit()) {
                 env.out.event(EventKind::LargeTransaction);

@@ -9,7 +9,6 @@ use crate::io::outbox::Outbox;
 use crate::model::id::NodeId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{Lane, Message};
-use crate::model::release::ClusterVersion;
 use crate::model::request::strong::StrongRequest;
 use crate::strong::Env;
 use crate::util::injected_bugs::{Bug, is_injected};
@@ -72,10 +71,9 @@ impl Outgoing {
     }
 }
 
-/// The renewal of a lease overtakes values. An earlier release might then take those for duplicates.
-pub(super) fn lane_of_request(env: &Env<'_>, operation: &Operation) -> Lane {
-    let may_overtake = ClusterVersion::CROSS_CHECKS <= env.layout.version
-        && !is_injected(Bug::RenewalBehindValues);
+/// The renewal of a lease overtakes values.
+pub(super) fn lane_of_request(operation: &Operation) -> Lane {
+    let may_overtake = !is_injected(Bug::RenewalBehindValues);
     if may_overtake && operation.request.is_renewal() { Lane::Urgent } else { Lane::Bulk }
 }
 
@@ -93,7 +91,7 @@ pub(super) fn lane_of_answer(
         && answer.as_ref().map_or(0, |reply| reply.bytes()) <= SMALL_ANSWER
         // This answer tells a watch that no changes are on their way to it.
         && !matches!(operation.request, StrongRequest::Watch { after: None, .. });
-    if overtakes { Lane::Urgent } else { lane_of_request(env, operation) }
+    if overtakes { Lane::Urgent } else { lane_of_request(operation) }
 }
 
 /// The approximate size of a request or an answer.

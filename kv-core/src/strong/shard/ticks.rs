@@ -81,7 +81,7 @@ impl Ticks {
         let step = state.is_deleting().then_some(Change::ContinueDeletion(Portion { keys, bytes }));
         for change in tick.into_iter().chain(step) {
             let command = Command { stamp, keeps_history: !is_out_of_space(env, shard), change };
-            let command = command.encode_with(first_portion(env), Effort::USUAL);
+            let command = command.encode_with(Some(first_portion(env)), Effort::USUAL);
             // If the group refuses it, the next turn tries again.
             let group = env.groups.touch(shard.group());
             let proposed = group.and_then(|group| group.propose(env.now.mono, command).ok());

@@ -38,7 +38,7 @@ pub(in crate::strong) struct Bounds {
     /// The events that may be examined, including those of other keys.
     pub(in crate::strong) events: usize,
     /// How large a revision may be without being divided.
-    pub(in crate::strong) whole: Option<Portion>,
+    pub(in crate::strong) whole: Portion,
 }
 
 impl History {
@@ -160,7 +160,7 @@ impl View<'_> {
             let (revision, event) = Event::of(&item)?;
             if current != Some(revision) {
                 last = current.replace(revision);
-                left = bounds.whole.unwrap_or(Portion::ALL);
+                left = bounds.whole;
                 let is_full = bounds.changes as usize <= found.len() || bounds.events == 0;
                 if let Some(last) = last.filter(|_| is_full) {
                     upto = last;

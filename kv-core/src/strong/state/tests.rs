@@ -23,7 +23,7 @@ use crate::util::rng::Rng;
 
 const SHARD: ShardId = ShardId(0);
 const FOREVER: Retention = Retention { age: Micros(u64::MAX / 2), bytes: u64::MAX };
-const BOUNDS: Bounds = Bounds { changes: 7, bytes: 300, events: 16, whole: None };
+const BOUNDS: Bounds = Bounds { changes: 7, bytes: 300, events: 16, whole: Portion::ALL };
 
 struct Machine {
     state: State,

@@ -16,16 +16,16 @@ use bytes::Bytes;
 use indicatif::{HumanCount, ProgressBar};
 use kv_core::backup::Item;
 use kv_core::model::id::{LeaseId, Revision, ShardId};
+use kv_core::model::request::SIBLINGS_BYTES_MAX;
 use kv_core::model::request::strong::TTL_MAX;
-use kv_core::model::request::{KEY_BYTES, SIBLINGS_BYTES_MAX};
 use kv_core::model::time::{LogTime, Micros};
 use kv_core::model::version::Context;
 use serde_json::{Value, json};
 use ureq::http::Method;
 
-use super::manifest::{self, Counts};
-use super::pages::{Backup, is_stream};
-use super::{json_lines, revisions, styled};
+use super::manifest::Counts;
+use super::pages::Backup;
+use super::{revisions, styled};
 use crate::api::http::names::CONTEXT;
 use crate::api::http::query::encoded;
 use crate::cli::client::args::AtArgs;
@@ -38,23 +38,23 @@ use crate::service::status::Status;
 const UNKNOWN_MAX: usize = 4 * CONNECTIONS_MAX;
 
 /// A key to write.
-pub(super) struct Write {
-    pub(super) keyspace: &'static str,
+struct Write {
+    keyspace: &'static str,
     /// Percent-encoded, as in a path.
-    pub(super) key: String,
+    key: String,
     /// The siblings, newest first, each with its remaining lifetime in milliseconds.
-    pub(super) values: Vec<(Bytes, Option<u64>)>,
+    values: Vec<(Bytes, Option<u64>)>,
 }
 
 /// What the first pass over a backup finds.
 #[derive(Default)]
-pub(super) struct Summary {
-    /// The id of its cluster, if the format has that.
-    pub(super) cluster: Option<String>,
-    pub(super) stale: bool,
-    pub(super) counts: Counts,
+struct Summary {
+    /// The id of its cluster.
+    cluster: String,
+    stale: bool,
+    counts: Counts,
     /// The highest revision of any shard.
-    pub(super) revision: Revision,
+    revision: Revision,
     /// The size of the largest value, and its key.
     largest: (u64, String),
     /// The size of the longest key in `strong`.
@@ -68,25 +68,12 @@ pub(super) struct Summary {
 /// Runs `kv restore`.
 pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
     at.run(|client| {
-        let is_old = !is_stream(folder) && manifest::format_of(folder)? == json_lines::FORMAT;
-        let backup = (!is_old).then(|| Backup::open(folder, &env::temp_dir())).transpose()?;
-        let summary = match &backup {
-            Some(backup) => summarize(backup)?,
-            None => json_lines::summarize(folder)?,
-        };
+        let backup = Backup::open(folder, &env::temp_dir())?;
+        let summary = summarize(&backup)?;
         check_limit(client, &summary)?;
         skip_revisions(client, &summary)?;
-        write_all(client, &summary, |send| match &backup {
-            Some(backup) => {
-                let visit = |items: Vec<Item<'_>>| {
-                    items.into_iter().filter_map(|item| summary.write_of(item)).try_for_each(send)
-                };
-                backup.read_items(None, visit).map(drop)
-            }
-            None => json_lines::read(folder, send),
-        })?;
-        let warning = backup
-            .map_or_else(|| manifest::warning(summary.stale).into(), |it| it.manifest().warning());
+        write_all(client, &backup, &summary)?;
+        let warning = backup.manifest().warning();
         let message = format!("restored {}{warning}", summary.counts.keys());
         confirm(&json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }), &message)
     })
@@ -111,11 +98,11 @@ fn summarize(backup: &Backup) -> Result<Summary, Exit> {
         }
         Ok(())
     })?;
-    Ok(Summary { cluster: Some(description.cluster.to_string()), ..summary })
+    Ok(Summary { cluster: description.cluster.to_string(), ..summary })
 }
 
 impl Summary {
-    pub(super) fn note(&mut self, write: &Write) {
+    fn note(&mut self, write: &Write) {
         let bytes =
             write.values.iter().map(|(value, _)| value.len() as u64).max().unwrap_or_default();
         if write.values.len() > 1 {
@@ -154,9 +141,7 @@ fn check_limit(
     Summary { largest: (bytes, key), longest_key, siblings, .. }: &Summary,
 ) -> Result<(), Exit> {
     let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
-    // Earlier releases lack this setting.
-    let max = settings["key_bytes_max"].as_u64().unwrap_or_else(|| *KEY_BYTES.end() as u64);
-    if max < *longest_key {
+    if let Some(max) = settings["key_bytes_max"].as_u64().filter(|max| max < longest_key) {
         return Err(Exit::misuse(format!(
             "a key has {longest_key} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings key_bytes_max {longest_key}"
         )));
@@ -182,12 +167,10 @@ fn check_limit(
     }
 }
 
-/// Skips the revisions of the backup, unless it is known to be of this cluster.
+/// Skips the revisions of the backup, unless it is of this cluster.
 fn skip_revisions(client: &Client, summary: &Summary) -> Result<(), Exit> {
     let status: Status = client.call_with_retries(&Request::get("/v1/status"))?.parse()?;
-    let Some(cluster) =
-        status.core.cluster.filter(|cluster| Some(&cluster.id) != summary.cluster.as_ref())
-    else {
+    let Some(cluster) = status.core.cluster.filter(|cluster| cluster.id != summary.cluster) else {
         return Ok(());
     };
     revisions::skip(client, cluster.shards as u32, summary.revision)
@@ -202,12 +185,8 @@ struct Outcome {
     failure: Option<Exit>,
 }
 
-/// Writes all keys that `read` passes on, many at a time, because each waits for the disks of several nodes.
-fn write_all(
-    client: &Client,
-    summary: &Summary,
-    read: impl FnOnce(&dyn Fn(Write) -> Result<(), Exit>) -> Result<(), Exit>,
-) -> Result<(), Exit> {
+/// Writes all keys, many at a time, because each waits for the disks of several nodes.
+fn write_all(client: &Client, backup: &Backup, summary: &Summary) -> Result<(), Exit> {
     let template = "{wide_bar} {human_pos} of {human_len} keys restored, {eta} left";
     let bar = styled(ProgressBar::new(summary.counts.total()), template);
     let (sender, writes): (SyncSender<Write>, _) = mpsc::sync_channel(CONNECTIONS_MAX);
@@ -225,11 +204,14 @@ fn write_all(
             });
         }
         let sender = sender;
-        read(&|write| {
+        let send = |write: Write| {
             let is_running = lock(&outcome).failure.is_none();
             (is_running && sender.send(write).is_ok())
                 .then_some(())
                 .ok_or_else(|| Exit::failed("stopped"))
+        };
+        backup.read_items(None, |items| {
+            items.into_iter().filter_map(|item| summary.write_of(item)).try_for_each(send)
         })
     });
     let Outcome { unknown, failure } = std::mem::take(&mut *lock(&outcome));

@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{create_private, hexadecimal, unusable};
 use crate::cli::Exit;
 
-/// The format of backups since release 0.2.0.
+/// The format of the backups that this release writes and reads.
 pub(super) const FORMAT: u64 = 2;
 
 /// The path of the manifest in the folder of a backup.
@@ -86,12 +86,11 @@ impl Manifest {
     }
 
     pub(super) fn read(folder: &Path) -> Result<Self, Exit> {
-        let (path, format) = (path_in(folder), format_of(folder)?);
-        let advice = match format {
-            FORMAT => return read_as(folder),
-            ..FORMAT => "Start an empty cluster, and import the backup with kv restore",
-            _ => "Use the release that made it, or a later one",
+        let (path, json) = (path_in(folder), read_as::<Value>(folder)?);
+        let Some(format) = json["format"].as_u64() else {
+            return Err(unusable(&path, "it is not the manifest of a backup of kv"));
         };
+        let Some(advice) = advice_for_other_release(&json) else { return read_as(folder) };
         Err(Exit::misuse(format!(
             "{} cannot be used: another release of kv made it (format {format}); nothing was restored. {advice}",
             path.display()
@@ -108,7 +107,10 @@ impl Manifest {
     /// What to add to a message about this backup.
     pub(super) fn warning(&self) -> String {
         let Origin { stale, node, gaps, caveats } = &self.origin;
-        let mut text = String::from(warning(*stale));
+        let mut text = String::new();
+        if *stale {
+            text += "; it is marked as stale, because acknowledged writes may be missing";
+        }
         if let Some(node) = node {
             text += &format!(
                 ". It has the keys, users and settings as {} last stored them, and nothing that only other nodes have",
@@ -154,17 +156,21 @@ impl Counts {
     }
 }
 
-pub(super) fn warning(stale: bool) -> &'static str {
-    if stale { "; it is marked as stale, because acknowledged writes may be missing" } else { "" }
+/// What to do with the backup of this manifest, if it is too old or too new.
+pub(super) fn advice_for_other_release(json: &Value) -> Option<&'static str> {
+    match json["format"].as_u64()? {
+        ..FORMAT => {
+            Some("Import it into a cluster of release 0.3.0 with kv restore, and make a new backup")
+        }
+        FORMAT => json["release"]
+            .as_str()?
+            .starts_with("0.2.")
+            .then_some("Restore it with release 0.3.0, and make a new backup"),
+        _ => Some("Use the release that made it, or a later one"),
+    }
 }
 
-/// The format of the backup in a folder.
-pub(super) fn format_of(folder: &Path) -> Result<u64, Exit> {
-    let format = read_as::<Value>(folder)?["format"].as_u64();
-    format.ok_or_else(|| unusable(&path_in(folder), "it is not the manifest of a backup of kv"))
-}
-
-/// Reads the manifest in a folder as one of the formats.
+/// Reads the manifest in a folder.
 pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
     let path = path_in(folder);
     let bytes = fs::read(&path).map_err(|error| match error.kind() {

@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex, OnceLock};
 use bytes::Bytes;
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
-use kv_core::model::release::ClusterVersion;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{Control, PublishedState};
@@ -51,9 +50,9 @@ impl Inquiries {
         Self { control, status, last_id, open: Mutex::default(), questions: OnceLock::new() }
     }
 
-    /// Asks another member. `None` if it has no link, or its release has no inquiries. The caller sets the time limit.
+    /// Asks another member. `None` if it has no link. The caller sets the time limit.
     pub(crate) async fn ask(&self, member: NodeId, question: &[u8]) -> Option<Bytes> {
-        if self.status.borrow().linked.get(&member)?.release.newest < ClusterVersion::RECOVERY {
+        if !self.status.borrow().linked.contains_key(&member) {
             return None;
         }
         let (sender, answer) = oneshot::channel();

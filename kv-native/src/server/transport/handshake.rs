@@ -18,7 +18,7 @@ use crate::server::clock::duration;
 use crate::server::config::{Address, check_name};
 use crate::server::driver::{Control, Handle};
 
-/// Sent instead of a hello, to get that of the peer without a link. Release 0.2.0 answers too, but logs a warning.
+/// Sent instead of a hello, to get that of the peer without a link.
 pub(super) const WHO: &[u8] = b"who?";
 
 /// Exchanges hellos for one process.

@@ -27,7 +27,7 @@ impl Strong<'_> {
         let follower = StrongWatch::open(shards as u32, &prefix, after.as_deref(), timeout)?;
         let memory = reserve(self.0, shards, 0).await?;
         let running = Running::new(self.0, follower);
-        Watch::begin(running, |it, _| revisions::text(it.position().map(|at| at.0)), memory).await
+        Watch::begin(running, |it| revisions::text(it.position().map(|at| at.0)), memory).await
     }
 
     /// The revision of the first change after another, or of a large one that may be none. `None` if there is none in

@@ -72,7 +72,7 @@ impl Client for Watcher {
         let env = node.watch_env(Mono(0))?;
         while let Err(end) = self.follow(&env) {
             let has_begun = self.has_begun && end != End::Missed;
-            let after = self.watch.as_ref().filter(|_| has_begun).map(|it| it.position(env.layout));
+            let after = self.watch.as_ref().filter(|_| has_begun).map(EventualWatch::position);
             let watch = EventualWatch::open(env.layout, PREFIX.into(), after.as_deref()).ok();
             *self = Self { watch, has_begun, ..Self::default() };
         }

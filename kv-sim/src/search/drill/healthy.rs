@@ -30,7 +30,7 @@ const REPLICAS: usize = 3;
 /// founded by the previous release.
 pub(super) fn after_changes(cluster: &mut Cluster) -> Verdict {
     let (is_old, is_busy) = (cluster.rng.below(3) == 0, cluster.rng.below(2) == 0);
-    let version = if is_old { ClusterVersion::EVEN_SHARES } else { ClusterVersion::NEWEST };
+    let version = if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST };
     let mut setup = cluster.setup.clone();
     setup.partitions = PARTITIONS as u16;
     *cluster = Cluster::found(setup, version)?;
@@ -119,9 +119,6 @@ fn heal(cluster: &mut Cluster, is_busy: bool) -> Verdict {
 }
 
 fn command_in(advice: &str) -> Option<Request> {
-    if advice.contains("kv upgrade finalize") {
-        return Some(AdminRequest::FinalizeUpgrade.into());
-    }
     let count = advice.split_once("kv members reshard ")?.1.trim_end_matches('.').parse().ok()?;
     Some(Request::Causal { request: CausalRequest::Reshard(count), timeout: None })
 }

@@ -42,9 +42,9 @@ impl Position {
         Ok(match self {
             Self::Eventual(after) => {
                 let watch = EventualWatch::open(env.layout, Bytes::new(), after.as_deref())?;
-                Shell::boxed(node, watch, |watch, env, event| {
+                Shell::boxed(node, watch, |watch, _, event| {
                     let key = if let Event::Changed(it) = event { Some(it.key) } else { None };
-                    Ok((Vec::from_iter(key), Self::Eventual(Some(watch.position(env.layout)))))
+                    Ok((Vec::from_iter(key), Self::Eventual(Some(watch.position()))))
                 })
             }
             Self::Strong(after) => {

@@ -16,7 +16,7 @@ use crate::testbed::machine;
 /// A node loses writes that it has coordinated, while the others run. In some runs, an upgrade is not finalized yet.
 pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
     if cluster.rng.below(3) == 0 {
-        *cluster = Cluster::found(cluster.setup.clone(), ClusterVersion::RECOVERY)?;
+        *cluster = Cluster::found(cluster.setup.clone(), ClusterVersion::OLDEST)?;
         for node in cluster.running() {
             cluster.machine(node).release = machine::release(ClusterVersion::NEWEST);
             cluster.restart(node)?;

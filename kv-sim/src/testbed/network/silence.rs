@@ -56,8 +56,8 @@ impl Network {
                     }
                 }
             }
-            (Some(connection), _) => {
-                let mut liveness = Liveness::new(&connection.peer);
+            (Some(_), _) => {
+                let mut liveness = Liveness::default();
                 liveness.check(traffic(true));
                 Listening::Connected(liveness)
             }

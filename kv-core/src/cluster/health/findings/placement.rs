@@ -12,7 +12,6 @@ use crate::cluster::health::observations::Observations;
 use crate::cluster::health::quorums::{Quorum, Service};
 use crate::cluster::health::words::{by_number, count, listed};
 use crate::cluster::health::{Finding, MemberReport, Problem};
-use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::voters_among;
 use crate::model::ring::sharding::{SHARD_NODES_MIN, exchange_across_zones};
 use crate::model::ring::shares::Zones;
@@ -160,10 +159,7 @@ fn uneven_shares(seen: &Observations<'_>) -> Option<Finding> {
         problem: Problem::UnevenShares,
         summary: "The members store uneven shares of eventual.".into(),
         consequence: "Some fill up, or are overloaded, before the others.".into(),
-        advice: String::from(match topology.version < ClusterVersion::FAIR_SHARES.0 {
-            true => "Upgrade all members, and run kv upgrade finalize.",
-            false => "No better ring was found. Make the members more alike in --weight, and the zones in size.",
-        }),
+        advice: "No better ring was found. Make the members more alike in --weight, and the zones in size.".into(),
         evidence,
         members,
         cause: None,

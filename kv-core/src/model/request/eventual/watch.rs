@@ -19,7 +19,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{Epoch, NodeId, PartitionId};
-use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
 use crate::util::codec;
@@ -184,17 +183,10 @@ impl Cursor {
         })
     }
 
-    /// Encodes the cursor as text for clients, in a form that all members of a cluster with this version can read.
+    /// Encodes the cursor as text for clients.
     #[must_use]
-    pub fn to_text(&self, version: ClusterVersion) -> String {
-        let mut feeds = self.feeds.clone();
-        if version == ClusterVersion::FIRST {
-            for (_, (_, coverage)) in feeds.iter_mut() {
-                if *coverage != Coverage::Whole {
-                    *coverage = Coverage::Gap;
-                }
-            }
-        }
+    pub fn to_text(&self) -> String {
+        let feeds = self.feeds.clone();
         URL_SAFE_NO_PAD.encode(codec::encode(&Self { feeds, ..Self::default() }))
     }
 
