@@ -30,6 +30,7 @@ mod raft_groups;
 mod readiness;
 mod renewal;
 mod settings;
+mod state;
 mod status;
 mod step_aside;
 mod store_maintenance;
@@ -75,6 +76,7 @@ use crate::util::injected_bugs::{Bug, is_injected};
 use crate::util::rng::Rng;
 
 pub use halt::Halt;
+pub use inspect::Inspector;
 pub use opening::{OpenError, check_release};
 pub use queues::Queue;
 pub use readiness::NotReady;

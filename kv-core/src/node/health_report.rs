@@ -37,7 +37,8 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         is_copying || keyspaces.causal.is_behind(layout, |node| peers.gossip().is_trusted(node));
     let linked = cluster.linked().values().filter(|peer| layout.members.contains_key(&peer.node));
     let unadmitted = linked.filter(|peer| peer.cluster.is_none() && claims_place(layout, peer));
-    let elsewhere = cluster.linked().values().filter(|peer| node.is_in_other_cluster(peer));
+    let elsewhere =
+        cluster.linked().values().filter(|peer| node.inspect().is_in_other_cluster(peer));
     let timeout = view.settings.span(Setting::RequestTimeoutMs);
     let slow_links = peers.round_trips().filter(|(_, took)| timeout.0 < 4 * took.0);
     MemberReport {

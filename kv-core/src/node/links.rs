@@ -95,7 +95,7 @@ impl Node {
         if member && !is_elsewhere && !halt::check_version(self, peer.version) {
             return;
         }
-        if self.is_in_other_cluster(&peer) && !member {
+        if self.inspect().is_in_other_cluster(&peer) && !member {
             self.send_layout(node); // So that both sides know which cluster is the older one.
         }
         self.cluster.link(peer, true);
@@ -129,12 +129,6 @@ impl Node {
         found: Option<Replica>,
     ) -> Result<(), BadClaim> {
         self.cluster.check_claim(now, peer, found)
-    }
-
-    /// Whether a peer that has dialled this node may have a link yet. If not, it must dial again.
-    #[must_use]
-    pub fn takes_call_from(&self, peer: &Hello) -> bool {
-        self.cluster.takes_call_from(peer)
     }
 
     /// Tells the node that a member has refused it as [`BadClaim::Unproven`]. It says so, and founds no cluster.

@@ -125,10 +125,12 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     let reachable = peers.reachable();
     let (reached, members) = (reachable.len(), layout.members.len());
     if 2 * reached < members {
-        return Err(match cluster.linked().values().find(|peer| node.is_in_other_cluster(peer)) {
-            Some(_) => NotReady::TwoClusters,
-            None => NotReady::Disconnected { reached, members },
-        });
+        return Err(
+            match cluster.linked().values().find(|peer| node.inspect().is_in_other_cluster(peer)) {
+                Some(_) => NotReady::TwoClusters,
+                None => NotReady::Disconnected { reached, members },
+            },
+        );
     }
     if node.is_refilling {
         return Err(NotReady::Refilling);

@@ -31,7 +31,7 @@ fn agreements(net: &Net, group: GroupId) -> Vec<Agreement> {
 
 fn problems(net: &Net) -> Vec<Problem> {
     let nodes = || net.running().map(|node| net.node(node));
-    let reports: Vec<_> = nodes().filter_map(|node| node.report(Mono(0))).collect();
+    let reports: Vec<_> = nodes().filter_map(|node| node.inspect().report(Mono(0))).collect();
     let node = nodes().next().expect("a node runs");
     let topology = Topology::of(node.layout().expect("it is a member"), node.settings());
     diagnose(&topology, &reports).findings.iter().map(|finding| finding.problem).collect()
@@ -177,7 +177,9 @@ fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
         assert_eq!(agreements(&net, SHARD), [Conflicts, Agrees, Agrees]);
         assert_eq!(problems(&net), [Problem::LogsConflict]);
         let disk = net.disk(0).clone();
-        assert!(net.node(0).strong_value(&key(9), &disk).is_some_and(|(_, it)| it == b"lost"));
+        assert!(
+            net.node(0).inspect().strong_value(&key(9), &disk).is_some_and(|(_, it)| it == b"lost")
+        );
         net.restart(0);
     }
     net.check_folders(true);

@@ -134,7 +134,7 @@ fn a_shard_without_an_intact_replica_gives_no_wrong_answer_and_holds_few_electio
         let answer = net.answer(node, read).expect("every read ends");
         assert!(!matches!(answer, Ok(Reply::Strong(StrongReply::Value { record: None, .. }))));
     }
-    let term = net.node(0).raft_group(SHARD.group()).expect("it has a replica").term();
+    let term = net.node(0).inspect().raft_group(SHARD.group()).expect("it has a replica").term();
     assert!(term.0 < 40, "{term:?}");
 }
 
@@ -147,7 +147,7 @@ fn a_read_that_fails_once_is_no_damage() {
     for number in 0..40 {
         net.disk(follower).fail_next_read();
         assert_eq!(read(&mut net, follower, number).map(|value| value.len()), Some(2_000));
-        assert!(net.node(follower).damaged_shards().is_empty(), "after k{number}");
+        assert!(net.node(follower).inspect().damaged_shards().is_empty(), "after k{number}");
     }
 }
 

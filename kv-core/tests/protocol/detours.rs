@@ -106,7 +106,7 @@ fn a_star_has_all_its_quorums_but_needs_its_centre() {
         net.unlink(one, other);
     }
     net.run(10_000);
-    let reports = Vec::from_iter((0..4).filter_map(|it| net.node(it).report(Mono(0))));
+    let reports = Vec::from_iter((0..4).filter_map(|it| net.node(it).inspect().report(Mono(0))));
     let topology = Topology::of(&net.layout(0).unwrap(), net.node(0).settings());
     let diagnosis = diagnose(&topology, &reports);
     assert!(diagnosis.services.iter().all(|it| it.unwritable == 0), "{diagnosis:?}");

@@ -126,7 +126,7 @@ fn two_clusters_merge_although_the_joining_node_restarts() {
 }
 
 fn in_other_clusters(net: &Net, index: usize) -> Vec<String> {
-    net.node(index).report(net.now.mono).expect("the node is a member").in_other_clusters
+    net.node(index).inspect().report(net.now.mono).expect("the node is a member").in_other_clusters
 }
 
 #[test]

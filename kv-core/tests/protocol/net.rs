@@ -272,17 +272,17 @@ impl Net {
 
     /// What a node stores under a key.
     pub(crate) fn object(&self, index: usize, key: &[u8]) -> Option<Object> {
-        self.node(index).object(key, &self.hosts[index].disk)
+        self.node(index).inspect().object(key, &self.hosts[index].disk)
     }
 
     /// Whether a node may have lost what it stored under a key.
     pub(crate) fn is_lost(&self, index: usize, key: &str) -> bool {
-        self.node(index).is_lost(key.as_bytes(), &self.hosts[index].disk)
+        self.node(index).inspect().is_lost(key.as_bytes(), &self.hosts[index].disk)
     }
 
     /// The shards that a node can read completely: the last applied entry and a digest of each.
     pub(crate) fn shards(&self, index: usize) -> Vec<(ShardId, Index, u64)> {
-        self.node(index).shards(&self.hosts[index].disk)
+        self.node(index).inspect().shards(&self.hosts[index].disk)
     }
 
     pub(crate) fn disk(&mut self, index: usize) -> &mut MemoryDisk {

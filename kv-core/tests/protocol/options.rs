@@ -50,7 +50,7 @@ fn a_write_repeated_through_another_node_leaves_one_value() {
 #[test]
 fn owners_can_be_required_even_if_others_stand_in() {
     let mut net = Net::cluster(5);
-    let owned: Vec<usize> = (0..5).filter(|index| net.node(*index).owns(b"k")).collect();
+    let owned: Vec<usize> = (0..5).filter(|index| net.node(*index).inspect().owns(b"k")).collect();
     net.crash(owned[1]);
     net.crash(owned[2]);
     let sloppy = |request| with(request, |options| options.sloppy = Some(true));
@@ -74,7 +74,7 @@ fn a_write_that_a_full_owner_passes_on_still_requires_its_owners() {
     let write = |owners| with(large.clone(), |it| it.owner_writes = Some(owners));
     // The log has reserved some room before.
     for _ in 0..200 {
-        if net.node(0).report(net.now.mono).is_some_and(|it| it.disk_full) {
+        if net.node(0).inspect().report(net.now.mono).is_some_and(|it| it.disk_full) {
             break;
         }
         net.write(0, write(2));

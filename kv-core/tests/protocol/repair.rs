@@ -120,7 +120,8 @@ fn a_deleted_key_leaves_nothing_behind_and_does_not_return() {
 #[test]
 fn other_nodes_stand_in_for_owners_that_are_down() {
     let mut net = Net::cluster(5);
-    let (owned, others): (Vec<_>, Vec<_>) = (0..5).partition(|it| net.node(*it).owns(b"k"));
+    let (owned, others): (Vec<_>, Vec<_>) =
+        (0..5).partition(|it| net.node(*it).inspect().owns(b"k"));
     net.crash(owned[1]);
     net.crash(owned[2]);
     assert!(net.ask(owned[0], put("k", "v")).is_err(), "two of three owners are down");
@@ -138,7 +139,8 @@ fn other_nodes_stand_in_for_owners_that_are_down() {
 #[test]
 fn a_stand_in_keeps_its_copy_until_every_owner_has_it() {
     let mut net = Net::cluster(5);
-    let (owned, others): (Vec<_>, Vec<_>) = (0..5).partition(|it| net.node(*it).owns(b"k"));
+    let (owned, others): (Vec<_>, Vec<_>) =
+        (0..5).partition(|it| net.node(*it).inspect().owns(b"k"));
     let layout = net.layout(0).expect("the node is a member");
     let first = layout.owners(layout.ring.partition_of(b"k"))[0];
     let first = (0..5).find(|it| id(*it) == first).unwrap();
@@ -219,7 +221,7 @@ fn stand_ins_accept_writes_while_all_owners_are_down() {
     let mut net = Net::cluster(7);
     configure(&mut net, &[(Setting::SloppyQuorum, 1)]);
     let (owners, others): (Vec<usize>, Vec<usize>) =
-        (0..7).partition(|index| net.node(*index).owns(b"k"));
+        (0..7).partition(|index| net.node(*index).inspect().owns(b"k"));
     owners.iter().for_each(|index| net.crash(*index));
     assert!(net.ask(others[0], get("k")).is_err(), "stand-ins cannot tell that a key is absent");
     assert!(net.ask(others[0], delete("k")).is_err(), "nor what a delete must remove");

@@ -90,7 +90,7 @@ fn open_session(net: &mut Net, node: usize) -> Session {
 
 /// The node that leads the shard.
 pub(crate) fn leader(net: &Net) -> usize {
-    let group = |index| net.node(index).raft_group(ShardId(0).group());
+    let group = |index| net.node(index).inspect().raft_group(ShardId(0).group());
     let leads = |index: &usize| group(*index).is_some_and(Group::is_leader);
     net.running().find(leads).expect("there is a leader")
 }
@@ -403,7 +403,7 @@ fn overwriting_a_large_value_does_not_fill_memory() {
     }
     net.run(1_000);
     for node in 0..3 {
-        let entries = net.node(node).log_entries();
+        let entries = net.node(node).inspect().log_entries();
         assert!(entries < 100, "n{} has {entries} entries in memory", node + 1);
     }
 }
@@ -425,7 +425,7 @@ fn all_members_are_replaced_while_clients_write() {
     for number in 0..50 {
         assert_eq!(value(&mut net, 3, get(&format!("k{number}"))).as_deref(), Some("v"));
     }
-    let group = net.node(leader(&net)).raft_group(ShardId(0).group()).unwrap();
+    let group = net.node(leader(&net)).inspect().raft_group(ShardId(0).group()).unwrap();
     assert_eq!(group.membership().voters.len(), 2);
 }
 
@@ -467,9 +467,12 @@ fn a_former_replica_leaves_although_all_voters_that_it_knows_have_left() {
         net.restart(heavier);
     }
     net.run(30_000);
-    assert_eq!([0, 1, 2].map(|it| net.node(it).raft_group(group).is_some()), [false, false, true]);
+    assert_eq!(
+        [0, 1, 2].map(|it| net.node(it).inspect().raft_group(group).is_some()),
+        [false, false, true]
+    );
     net.lose_held();
-    net.run_until(10_000, |net| net.node(2).raft_group(group).is_none());
+    net.run_until(10_000, |net| net.node(2).inspect().raft_group(group).is_none());
 }
 
 #[test]

@@ -301,7 +301,7 @@ impl Driver {
                 let _ = to.send(self.node.view(self.clock.mono()));
             }
             Control::Report(to) => {
-                let report = self.node.report(self.clock.mono());
+                let report = self.node.inspect().report(self.clock.mono());
                 let _ = to.send(report.zip(self.node.layout().cloned()));
             }
             Control::Inquiry(peer, frame) => {
@@ -388,7 +388,7 @@ impl Driver {
     }
 
     fn admit(&mut self, now: Mono, new: Connection) -> (Verdict, Vec<Parcel>) {
-        if new.dialled_by_peer && !self.node.takes_call_from(&new.peer) {
+        if new.dialled_by_peer && !self.node.inspect().takes_call_from(&new.peer) {
             return (Verdict::Duplicate, Vec::new());
         }
         let reason = match self.node.check_claim(now, &new.peer, new.at_address) {
@@ -411,7 +411,7 @@ impl Driver {
     /// old data folder.
     fn warn_of_foreign_cluster(&self, peer: &Hello) {
         if let (Some(own), Some(theirs)) = (self.node.hello().cluster, peer.cluster)
-            && self.node.is_in_other_cluster(peer)
+            && self.node.inspect().is_in_other_cluster(peer)
         {
             warn!(
                 peer = peer.name,
@@ -527,7 +527,7 @@ impl Driver {
             Phase::HandingOver(waiting) if self.node.has_handed_over() => _ = waiting.send(()),
             unchanged => self.phase = unchanged,
         }
-        if self.node.is_namesake() {
+        if self.node.inspect().is_namesake() {
             return Some(Ending::NameTaken(self.node.hello().name));
         }
         let stop_at = self.phase.deadline()?;

@@ -104,8 +104,9 @@ impl DurabilityChecker {
         let (as_request, as_answer) = ((to, from.node), (from.node, to));
         match message {
             EventualMessage::Fetch { correlation, key, digest, .. } => {
-                let offered =
-                    digest.and_then(|digest| from.object(key).filter(|it| it.digest() == digest));
+                let offered = digest.and_then(|digest| {
+                    from.object(key).filter(|it| it.digest() == digest)
+                });
                 let offered = offered.iter().flat_map(dots).collect();
                 self.remember(as_request, *correlation, OpenRequest::Fetch(key.clone(), offered));
             }
@@ -164,7 +165,9 @@ impl DurabilityChecker {
                 }
             }
             EventualMessage::AntiEntropy(AntiEntropy::Versions(versions)) => {
-                for (key, object) in versions.objects.iter().filter(|(key, _)| from.owns(key)) {
+                for (key, object) in
+                    versions.objects.iter().filter(|(key, _)| from.owns(key))
+                {
                     self.check_versions(from, "compares", key, dots(object));
                 }
             }
@@ -258,12 +261,12 @@ impl Sender<'_> {
 
     /// What the sender stores under a key.
     fn object(self, key: &[u8]) -> Option<Object> {
-        self.machine.disk.inspect(|disk| self.machine.node()?.object(key, disk))
+        self.machine.disk.inspect(|disk| self.machine.node()?.inspect().object(key, disk))
     }
 
     /// Whether the sender is an owner of the key. It may have removed its copy otherwise.
     fn owns(self, key: &[u8]) -> bool {
-        self.machine.node().is_some_and(|node| node.owns(key))
+        self.machine.node().is_some_and(|node| node.inspect().owns(key))
     }
 
     /// Whether the sender's current incarnation coordinated this write.

@@ -87,7 +87,8 @@ pub(crate) fn drained(world: &Testbed) -> Result<(), String> {
 fn queues(world: &Testbed, is_valid: impl Fn(&Queue) -> bool) -> Result<(), String> {
     for index in 0..world.nodes() {
         let Some(node) = world.node(index) else { continue };
-        if let Some(Queue { name, length, .. }) = node.queues().into_iter().find(|it| !is_valid(it))
+        if let Some(Queue { name, length, .. }) =
+            node.inspect().queues().into_iter().find(|it| !is_valid(it))
         {
             return Err(format!("n{} has {length} {name}", index + 1));
         }
@@ -140,7 +141,8 @@ pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
 
 /// Checks that every shard that was found damaged has been repaired.
 pub(super) fn repaired(run: &Evidence<'_>) -> Option<Violation> {
-    let damaged = |node| Some((node + 1, *run.world.node(node)?.damaged_shards().first()?));
+    let damaged =
+        |node| Some((node + 1, *run.world.node(node)?.inspect().damaged_shards().first()?));
     let (node, shard) = (0..run.world.nodes()).find_map(damaged)?;
     run.violation(Guarantee::Convergence, format!("n{node} has not repaired shard {}", shard.0))
 }

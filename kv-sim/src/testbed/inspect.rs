@@ -90,8 +90,12 @@ impl Testbed {
         /// The number of Raft log entries that take as much memory as a node.
         const ENTRIES: usize = 1_000;
         let waiting = self.machines.iter().map(|machine| machine.waiting.len()).sum::<usize>();
-        let entries =
-            self.machines.iter().filter_map(Machine::node).map(Node::log_entries).sum::<u64>();
+        let entries = self
+            .machines
+            .iter()
+            .filter_map(Machine::node)
+            .map(|it| it.inspect().log_entries())
+            .sum::<u64>();
         self.machines.len()
             + (self.network.weight() + waiting) / MESSAGES
             + entries as usize / ENTRIES
@@ -217,7 +221,7 @@ impl Testbed {
             if member.hello().cluster != self.node(observer)?.hello().cluster {
                 return None;
             }
-            let mut report = member.report(self.clocks(node)?.at(self.now()).mono)?;
+            let mut report = member.inspect().report(self.clocks(node)?.at(self.now()).mono)?;
             // A simulated cut only loses messages. A server closes such a link when its pings stay unanswered.
             let cut_off = (0..self.nodes())
                 .filter(|other| self.is_cut(node, *other) || self.is_cut(*other, node));
@@ -237,7 +241,7 @@ impl Testbed {
     #[must_use]
     pub fn object(&self, index: u16, key: &[u8]) -> Option<Object> {
         let machine = self.machines.get(usize::from(index))?;
-        machine.disk.inspect(|disk| machine.node()?.object(key, disk))
+        machine.disk.inspect(|disk| machine.node()?.inspect().object(key, disk))
     }
 
     /// Whether a running node cannot tell what it stores under a key because its disk is damaged there.
@@ -245,7 +249,9 @@ impl Testbed {
     pub fn is_lost(&self, index: u16, key: &[u8]) -> bool {
         let machine = self.machines.get(usize::from(index));
         machine.is_some_and(|machine| {
-            machine.node().is_some_and(|node| machine.disk.inspect(|disk| node.is_lost(key, disk)))
+            machine
+                .node()
+                .is_some_and(|node| machine.disk.inspect(|disk| node.inspect().is_lost(key, disk)))
         })
     }
 
@@ -253,26 +259,29 @@ impl Testbed {
     /// its store, which is slow.
     #[must_use]
     pub fn is_on_disk(&self, node: u16, key: &[u8], dot: Dot) -> bool {
-        self.disk(node).is_some_and(|it| Image::of(it).has_seen(self.config().partitions, key, dot))
+        self.disk(node)
+            .is_some_and(|it| Image::of(it).has_seen(self.config().partitions, key, dot))
     }
 
     /// The shards that a node has, each with the index of the last applied entry and a digest of its state.
     #[must_use]
     pub fn shards(&self, index: u16) -> Vec<(ShardId, Index, u64)> {
         let machine = self.machines.get(usize::from(index));
-        machine.and_then(|machine| Some(machine.node()?.shards(&machine.disk))).unwrap_or_default()
+        machine
+            .and_then(|machine| Some(machine.node()?.inspect().shards(&machine.disk)))
+            .unwrap_or_default()
     }
 
     /// The revision and the value that a running node has applied under a key of the `strong` keyspace.
     #[must_use]
     pub fn strong_value(&self, index: u16, key: &[u8]) -> Option<(Revision, Vec<u8>)> {
-        self.disk(index)?.inspect(|disk| self.node(index)?.strong_value(key, disk))
+        self.disk(index)?.inspect(|disk| self.node(index)?.inspect().strong_value(key, disk))
     }
 
     /// The write that a running node has applied under a causal key.
     #[must_use]
     pub fn causal_version(&self, node: u16, key: &[u8]) -> Option<Version> {
-        self.disk(node)?.inspect(|disk| self.node(node)?.causal_version(key, disk))
+        self.disk(node)?.inspect(|disk| self.node(node)?.inspect().causal_version(key, disk))
     }
 
     /// The value of that write.
@@ -284,7 +293,7 @@ impl Testbed {
     /// The number of causal writes that a node holds back until it has what they depend on.
     #[must_use]
     pub fn causal_held(&self, node: u16) -> usize {
-        self.node(node).map_or(0, Node::causal_held)
+        self.node(node).map_or(0, |it| it.inspect().causal_held())
     }
 
     /// The current settings of the network.

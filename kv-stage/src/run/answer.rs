@@ -75,7 +75,7 @@ fn unsynced(cluster: &Cluster, record: &OperationRecord, nodes: &[u16]) -> Vec<u
     let is_synced = |node| {
         cluster.is_synced(node)
             && world.node(node).zip(world.disk(node)).is_some_and(|(running, disk)| {
-                disk.inspect(|disk| running.has_seen(key, *dot, disk))
+                disk.inspect(|disk| running.inspect().has_seen(key, *dot, disk))
             })
     };
     nodes

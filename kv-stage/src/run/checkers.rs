@@ -163,7 +163,9 @@ impl Checkers {
                 continue;
             };
             let is_running_with_it = |node| match (world.node(node), world.disk(node)) {
-                (Some(running), Some(disk)) => disk.inspect(|it| running.has_seen(key, *dot, it)),
+                (Some(running), Some(disk)) => {
+                    disk.inspect(|it| running.inspect().has_seen(key, *dot, it))
+                }
                 _ => false,
             };
             let would_start_with_it =
@@ -186,7 +188,7 @@ impl Checkers {
             self.report(STABLE_LEADER, Some(evidence));
         }
         for node in cluster.nodes() {
-            let Some(group) = cluster.world.node(node).and_then(|it| it.raft_group(id)) else {
+            let Some(group) = cluster.world.node(node).and_then(|it| it.inspect().raft_group(id)) else {
                 continue;
             };
             let (view, log) = (group.view(), group.log());

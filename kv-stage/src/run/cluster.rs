@@ -124,7 +124,7 @@ impl Cluster {
         let running = self.world.node(node).zip(self.world.clocks(node));
         running
             .into_iter()
-            .flat_map(|(it, clocks)| it.gossip_table(clocks.at(self.world.now()).mono))
+            .flat_map(|(it, clocks)| it.inspect().gossip_table(clocks.at(self.world.now()).mono))
     }
 
     /// The nodes that some node which is awake suspects.
@@ -165,7 +165,7 @@ impl Cluster {
 
     /// The number of live eventual keys that a node stores in a partition.
     pub(crate) fn keys_in(&self, node: u16, partition: PartitionId) -> u64 {
-        self.world.node(node).map_or(0, |node| node.live_keys(partition))
+        self.world.node(node).map_or(0, |node| node.inspect().live_keys(partition))
     }
 
     /// A request in the keyspace that is shown, as a command: `verb` is `get`, `put` or `delete`.

@@ -41,7 +41,7 @@ impl Commits {
         let (node, view) = views.max_by_key(|(_, it)| (it.commit, it.role == RaftRole::Leader))?;
         let before = reached.unwrap_or(view.commit);
         self.reached = Some((id, before.max(view.commit)));
-        let (log, mut news) = (cluster.world.node(node)?.raft_group(id)?.log(), None);
+        let (log, mut news) = (cluster.world.node(node)?.inspect().raft_group(id)?.log(), None);
         for entry in log.from(Index(before.0 + 1)).take_while(|it| it.id.index <= view.commit) {
             let (value, true) = entry_label(entry, cluster) else { continue };
             news = Some(Claim::Committed { node, value: value.clone(), index: entry.id.index.0 });
@@ -54,7 +54,8 @@ impl Commits {
 
 /// The values for the shown keys in the entries of a running node that it does not know to be committed.
 pub(crate) fn proposed(cluster: &Cluster, node: u16) -> Vec<String> {
-    let group = cluster.group_id().and_then(|id| cluster.world.node(node)?.raft_group(id));
+    let group =
+        cluster.group_id().and_then(|id| cluster.world.node(node)?.inspect().raft_group(id));
     let entries = group.into_iter().flat_map(|it| it.log().from(Index(it.applied().0 + 1)));
     let labels = entries.take(COMMITS_MAX).map(|entry| entry_label(entry, cluster));
     labels.filter_map(|(value, is_shown)| is_shown.then_some(value)).collect()

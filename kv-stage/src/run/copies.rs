@@ -108,7 +108,8 @@ impl Cluster {
     /// Whether the latest leader of a strong key's shard has applied all entries of its log.
     pub(crate) fn has_applied_log(&self, key: &[u8]) -> bool {
         let Some(id) = self.group_of(key) else { return false };
-        let groups = self.nodes().filter_map(|node| self.world.node(node)?.raft_group(id));
+        let groups =
+            self.nodes().filter_map(|node| self.world.node(node)?.inspect().raft_group(id));
         let latest = groups.max_by_key(|it| (it.term(), it.is_leader()));
         latest.is_some_and(|it| it.is_leader() && it.applied() == it.log().last().index)
     }
@@ -155,12 +156,13 @@ impl Cluster {
     /// The running replicas of the group of the first key.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = (u16, &Group)> {
         let id = self.group_id();
-        self.nodes().filter_map(move |node| Some((node, self.world.node(node)?.raft_group(id?)?)))
+        self.nodes()
+            .filter_map(move |node| Some((node, self.world.node(node)?.inspect().raft_group(id?)?)))
     }
 
     /// A node's view of that group.
     pub(crate) fn group(&self, node: u16) -> Option<GroupView> {
-        Some(self.world.node(node)?.raft_group(self.group_id()?)?.view())
+        Some(self.world.node(node)?.inspect().raft_group(self.group_id()?)?.view())
     }
 
     /// The node that leads that group in the highest term.

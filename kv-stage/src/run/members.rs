@@ -118,8 +118,9 @@ impl Members {
     /// Whether the node that an operator would ask reaches a majority of the metadata group.
     pub(crate) fn can_change_members(&self, cluster: &Cluster) -> bool {
         let Ok(by) = self.operator(cluster) else { return false };
-        let groups =
-            cluster.nodes().filter_map(|node| cluster.world.node(node)?.raft_group(METADATA));
+        let groups = cluster
+            .nodes()
+            .filter_map(|node| cluster.world.node(node)?.inspect().raft_group(METADATA));
         let Some(group) = groups.max_by_key(|group| group.applied()) else { return false };
         let voters = &group.membership().voters;
         let indices = voters.iter().filter_map(|voter| cluster.world.index_of(voter.node));
@@ -133,7 +134,7 @@ impl Members {
 
     /// Whether the node that an operator would ask follows a running leader of the metadata group, if it is in that group.
     pub(crate) fn operator_has_leader(&self, cluster: &Cluster) -> bool {
-        let group = |node: u16| cluster.world.node(node)?.raft_group(METADATA);
+        let group = |node: u16| cluster.world.node(node)?.inspect().raft_group(METADATA);
         let Some(own) = group(self.operator) else { return true };
         let leader = own.leader().and_then(|it| group(cluster.world.index_of(it.node)?));
         leader.is_some_and(|leader| leader.leader() == own.leader())

@@ -40,7 +40,7 @@ impl Objects {
         let knows = |Reading { object, replaced }: &mut Reading| {
             *replaced.entry(write).or_insert_with(|| {
                 !object.as_ref().is_some_and(|it| it.live().any(|dot| dot == write))
-                    && disk.inspect(|disk| running.has_seen(key, write, disk))
+                    && disk.inspect(|disk| running.inspect().has_seen(key, write, disk))
                     && !world.is_lost(node, key)
             })
         };

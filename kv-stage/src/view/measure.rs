@@ -36,7 +36,7 @@ pub(crate) fn measure(sight: &Sight<'_>, quantity: &str) -> Result<(u64, String)
             counted(tables, "unmerged table", " on n1")
         }
         "history" => {
-            let kept = world.node(0).and_then(|node| node.revisions_kept(cluster.key()));
+            let kept = world.node(0).and_then(|node| node.inspect().revisions_kept(cluster.key()));
             counted(kept.unwrap_or(0), "revision", " kept on n1")
         }
         "pairs" => {

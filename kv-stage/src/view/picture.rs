@@ -146,7 +146,9 @@ fn note(
     if cluster.has_tombstone(node) {
         return Some("tombstone".into());
     }
-    if let (held @ 1.., Keyspace::Causal) = (running.causal_held(), cluster.setup.keyspace) {
+    if let (held @ 1.., Keyspace::Causal) =
+        (running.inspect().causal_held(), cluster.setup.keyspace)
+    {
         return Some(format!("{} held back", count(held as u64, "write")));
     }
     cluster.setup.extras.iter().find_map(|extra| match extra {
@@ -156,7 +158,7 @@ fn note(
             Some(format!("silent for {}", span(silent.max()?)))
         }
         Extra::Hints if cluster.setup.keyspace == Keyspace::Eventual => {
-            let (owners, hints): (Vec<_>, Vec<u64>) = running.hints().into_iter().unzip();
+            let (owners, hints): (Vec<_>, Vec<u64>) = running.inspect().hints().into_iter().unzip();
             let hints = count(hints.into_iter().reduce(|all, next| all + next)?, "hint");
             let owners = cluster.indices(&owners);
             Some(if owners.len() == 1 { format!("{hints} for {}", names(&owners)) } else { hints })

@@ -118,7 +118,7 @@ impl<'a> Moment<'a> {
     fn lookup(&self, node: u16, key: &str) -> (bool, u64, u64, u64) {
         let (running, disk) = (self.world.node(node).unwrap(), self.world.disk(node).unwrap());
         let (store, key) =
-            (running.store(), running.store_key(self.keyspace, key.as_bytes()).unwrap());
+            (running.store(), running.inspect().store_key(self.keyspace, key.as_bytes()).unwrap());
         let probes = disk.inspect(|disk| store.probe(&key, disk));
         let passing = probes.iter().filter(|it| {
             it.in_range
@@ -319,6 +319,7 @@ impl<'a> Moment<'a> {
     fn replica(&self, node: u16) -> Option<&Group> {
         self.world
             .node(node)?
+            .inspect()
             .raft_group(self.world.layout()?.shard_of(self.key.as_bytes())?.group())
     }
 

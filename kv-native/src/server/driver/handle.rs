@@ -94,18 +94,18 @@ impl PublishedState {
             waking: links.waking().collect(),
             dormant: links.dormant_count(),
             first_shard: Self::first_shard_of(node),
-            is_slower_than_others: node.is_slower_than_others(),
+            is_slower_than_others: node.inspect().is_slower_than_others(),
         }
     }
 
     /// Whether something has changed that no event announces.
     pub(super) fn differs_from(&self, node: &Node) -> bool {
         self.first_shard != Self::first_shard_of(node)
-            || self.is_slower_than_others != node.is_slower_than_others()
+            || self.is_slower_than_others != node.inspect().is_slower_than_others()
     }
 
     fn first_shard_of(node: &Node) -> Option<(Term, Option<NodeId>)> {
-        let group = node.raft_group(ShardId(0).group())?;
+        let group = node.inspect().raft_group(ShardId(0).group())?;
         Some((group.term(), group.leader().map(|leader| leader.node)))
     }
 

@@ -51,7 +51,7 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let first = values.clone();
     let saved = save(cluster, values)?;
     cluster.wait(cluster.span(70_000, 20), "no state is pinned any more", |cluster| {
-        cluster.nodes().all(|node| node.pins() == 0)
+        cluster.nodes().all(|node| node.inspect().pins() == 0)
     })?;
     let memories = Memories::collect(cluster)?;
 

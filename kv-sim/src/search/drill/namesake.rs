@@ -34,7 +34,7 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     swap(cluster);
     cluster.act(Action::Restart { node })?;
     cluster.wait(cluster.span(30_000, 100), "the namesake is refused", |it| {
-        it.world.node(node).is_some_and(Node::is_namesake)
+        it.world.node(node).is_some_and(|it| it.inspect().is_namesake())
     })?;
     cluster.act(Action::Crash { node })?;
     swap(cluster);
@@ -43,7 +43,7 @@ pub(super) fn during_restart(cluster: &mut Cluster) -> Verdict {
     require!(member(cluster)? == before, "the member has lost its place");
     let names_conflict = |other: u16| {
         let now = cluster.world.clocks(other)?.at(cluster.world.now()).mono;
-        cluster.world.node(other)?.report(now).map(|report| !report.namesakes.is_empty())
+        cluster.world.node(other)?.inspect().report(now).map(|report| !report.namesakes.is_empty())
     };
     require!(
         cluster.running().into_iter().filter_map(names_conflict).any(|it| it),

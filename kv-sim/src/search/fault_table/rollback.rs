@@ -60,8 +60,8 @@ fn roll_back(round: &mut Round<'_>) -> Option<Vec<Action>> {
     if !is_outdated {
         after.act(Action::Restart { node }).ok()?;
         // The length of the log does not tell: an image may hold many batches that a crash has undone since.
-        let left = after.node(node)?.past();
-        is_outdated = !left.includes(world.node(node)?.own_mark()?);
+        let left = after.node(node)?.inspect().past();
+        is_outdated = !left.includes(world.node(node)?.inspect().own_mark()?);
         if is_outdated {
             let from = (0..world.nodes()).find(|other| can_prove(world, *other, node, &left))?;
             let link = Action::Link { from, to: node, own: None };
@@ -101,7 +101,7 @@ fn fault(rng: &mut Rng, world: &World, node: u16) -> Option<Action> {
 fn can_prove(world: &World, member: u16, node: u16, left: &Past) -> bool {
     let folder: Option<Replica> = world.node(node).map(|it| it.hello().replica());
     let running = world.node(member).filter(|it| it.halted().is_none() && !world.is_paused(member));
-    let mark = running.zip(folder).and_then(|(member, folder)| member.mark_of(folder));
+    let mark = running.zip(folder).and_then(|(member, folder)| member.inspect().mark_of(folder));
     let mut ahead = world.in_flight().filter(|it| (it.from, it.to) == (member, node));
     mark.is_some_and(|mark| !left.includes(mark))
         && !world.is_cut(member, node)

@@ -118,7 +118,7 @@ impl Trial {
             && world.in_flight().all(|message| message.arrives <= message.sent + PROMPTLY)
             && (0..world.nodes())
                 .filter_map(|node| world.node(node))
-                .all(|it| it.hints().is_empty())
+                .all(|it| it.inspect().hints().is_empty())
             && end_state::equal(world, &self.eventual_keys()).is_ok()
             && causal::check(world, &self.history).is_none()
     }

@@ -156,7 +156,7 @@ impl Logs {
     }
 
     fn running_row(&self, cluster: &Cluster, node: u16, id: GroupId, first: u64) -> Option<LogRow> {
-        let group = cluster.world.node(node)?.raft_group(id)?;
+        let group = cluster.world.node(node)?.inspect().raft_group(id)?;
         let (view, log) = (group.view(), group.log());
         let cell = |entry: &Entry| {
             let (EntryId { index, term }, (label, matters)) =

@@ -129,7 +129,8 @@ pub(crate) fn storage(sight: &Sight<'_>, node: u16) -> Storage {
         return Storage { node, value: String::new(), memory: None, log, tables };
     };
     let store = running.store();
-    let key = running.store_key(cluster.setup.keyspace, cluster.key()).unwrap_or_default();
+    let key =
+        running.inspect().store_key(cluster.setup.keyspace, cluster.key()).unwrap_or_default();
     let (view, probes) = (store.view(), disk.inspect(|disk| store.probe(&key, disk)));
     let levels = view.levels.iter().enumerate();
     let tables = levels.flat_map(|(level, it)| it.tables.iter().map(move |table| (level, table)));

@@ -78,7 +78,7 @@ fn at_arrival(sight: &Sight<'_>, info: &InFlight, message: &RaftMessage) -> Opti
     for _ in 0..STEPS_MAX {
         let due = world.next_due().filter(|due| *due <= arrives)?;
         if due == arrives {
-            replica = world.node(info.to)?.raft_group(message.group).cloned();
+            replica = world.node(info.to)?.inspect().raft_group(message.group).cloned();
         }
         world.run_until(due, 1);
         if world.message(info.number).is_none() {

@@ -1,0 +1,150 @@
+//! What a shell reads from a node.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{
+    Halt, Inspector, Node, NodeView, NotReady, Queue, health_report, queues, readiness, step_aside,
+};
+use crate::causal;
+use crate::cluster::health::MemberReport;
+use crate::eventual::{self, Eventual, TreeView};
+use crate::model::Keyspace;
+use crate::model::causality::Version;
+use crate::model::id::{Epoch, GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
+use crate::model::message::Hello;
+use crate::model::message::folder::{Mark, Past};
+use crate::model::ring::layout::Layout;
+use crate::model::settings::Settings;
+use crate::model::status::NodeStatus;
+use crate::model::time::Mono;
+use crate::model::version::{Dot, Object};
+use crate::peers::gossip::HeartbeatView;
+use crate::raft::Group;
+use crate::requests::watch;
+use crate::storage::Store;
+use crate::storage::disk::Disk;
+use crate::strong::{self};
+
+impl Node {
+    /// What this node sends first on every link.
+    #[must_use]
+    pub fn hello(&self) -> Hello {
+        self.cluster.hello().clone()
+    }
+
+    /// The other members and their addresses. The shell should keep a link to each of them.
+    #[must_use]
+    pub fn addresses(&self) -> Vec<(NodeId, String)> {
+        let me = self.cluster.hello().node;
+        let members = self.cluster.layout_to_dial().into_iter().flat_map(|layout| &layout.members);
+        members
+            .filter(|(node, _)| **node != me)
+            .map(|(node, member)| (*node, member.address.clone()))
+            .collect()
+    }
+
+    /// The epoch of the current layout, or zero without one. It grows whenever [`Self::addresses`] may
+    /// have changed.
+    #[must_use]
+    pub fn epoch(&self) -> Epoch {
+        self.cluster.epoch()
+    }
+
+    /// What the node knows of itself and its cluster. It contains no secrets.
+    #[must_use]
+    pub fn status(&self, now: Mono) -> NodeStatus {
+        self.view(now).status()
+    }
+
+    /// Why the node has halted, if it has. The shell should then end the process.
+    #[must_use]
+    pub fn halted(&self) -> Option<&str> {
+        self.halted.as_ref().map(|(_, reason)| reason.as_str())
+    }
+
+    /// The kind of that reason.
+    #[must_use]
+    pub fn halt_cause(&self) -> Option<Halt> {
+        self.halted.as_ref().map(|(cause, _)| *cause)
+    }
+
+    /// Checks that this node is a member and stays one, that its disk works, that it reaches at least half of the
+    /// members, and that it has caught up.
+    ///
+    /// # Errors
+    ///
+    /// The first reason that was found why it is not ready.
+    pub fn readiness(&self) -> Result<(), NotReady> {
+        readiness::check(self)
+    }
+
+    /// What the watches at this node need to know; `None` while it has no layout.
+    #[must_use]
+    pub fn watch_env(&self, now: Mono) -> Option<watch::Env<'_>> {
+        let (layout, is_slower_than_others) =
+            (self.layout()?, self.inspect().is_slower_than_others());
+        Some(watch::Env { now, layout, settings: &self.settings, is_slower_than_others })
+    }
+
+    /// Whether the node can stop without disturbing others, after [`Input::Stopping`](crate::io::Input::Stopping).
+    /// This may never become true, for example if its disk hangs.
+    #[must_use]
+    pub fn has_handed_over(&self) -> bool {
+        let reachable = self.peers.reachable();
+        let mut groups = self.groups.iter();
+        self.watchdog.is_stopping()
+            && self.watchdog.dependents(&self.cluster, &self.peers).next().is_none()
+            && groups.all(|group| group.successor(|node| reachable.contains(&node)).is_none())
+            || step_aside::skips_hand_over()
+    }
+
+    /// Whether what [`Self::prepare_stop`] has begun is durable.
+    #[must_use]
+    pub fn has_recorded_stop(&self) -> bool {
+        !self.store.is_recording_end()
+    }
+
+    /// Until when the users and roles of this node are current, unless an input changes that: no member that it can
+    /// reach has later ones. `None` while they are in doubt, or while it has no layout. A shell that verifies tokens
+    /// then waits with [`CheckUsers`](crate::request::admin::AdminRequest::CheckUsers).
+    #[must_use]
+    pub fn users_current_until(&self) -> Option<Mono> {
+        self.cluster.layout()?;
+        self.requests.users().current_until()
+    }
+}
+
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
+impl Node {
+    /// Returns the current state of the node.
+    #[must_use]
+    pub fn view(&self, now: Mono) -> NodeView {
+        NodeView::of(self, now)
+    }
+
+    /// The layout that the node knows, if it has ever been in a cluster.
+    #[must_use]
+    pub fn layout(&self) -> Option<&Layout> {
+        self.cluster.layout()
+    }
+
+    /// The node's store, which holds all keyspaces.
+    #[must_use]
+    pub fn store(&self) -> &Store {
+        &self.store
+    }
+
+    /// The settings in force on this node.
+    #[must_use]
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// A look inside the parts.
+    #[must_use]
+    pub fn inspect(&self) -> Inspector<'_> {
+        Inspector(self)
+    }
+}
