@@ -1,9 +1,9 @@
-//! Checks that the methods of a type are in at most three files. Otherwise, the limit on the size of files would reward
-//! spreading one large type over many, each of which can change any field.
+//! Limits the number of methods of a type, in however many files they are. Each can change any field, so a reader must
+//! know them all.
 //!
 //! Implementations of traits, and tests, do not count.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use anyhow::Result;
 use proc_macro2::TokenTree;
@@ -11,23 +11,17 @@ use proc_macro2::TokenTree;
 use super::rust::{braces, is_punct, is_word, production};
 use super::{Finding, Source};
 
-const FILES_MAX: usize = 3;
+const METHODS_MAX: usize = 60;
 
-/// The types that may have more files: the crate, the type, the most files, and the reason.
-const EXCEPTIONS: &[(&str, &str, usize, &str)] = &[
-    ("kv-core", "Draft", 5, "the changes of one entry; each file adds one kind of command"),
-    ("kv-core", "View", 4, "it only reads a shard; each file adds one kind of read"),
-    ("kv-core", "Group", 10, "its roles own the state, and each file adds one topic of Raft"),
-    ("kv-core", "Leader", 5, "replication, reads and changes all work on the progress of peers"),
-    ("kv-core", "Store", 9, "reads, scans and jobs all need the same memtables and tables"),
-    ("kv-native", "Strong", 8, "it has no state; each file adds one kind of call to the service"),
-];
+/// The types that may have more: the crate, the type, the most methods, and the reason.
+const EXCEPTIONS: &[(&str, &str, usize, &str)] = &[];
 
 /// The files that define a type of some name, and those with methods of such a type.
 #[derive(Default)]
 struct Files<'a> {
     definitions: Vec<&'a str>,
-    impls: BTreeSet<&'a str>,
+    /// One entry for each method.
+    methods: Vec<&'a str>,
 }
 
 /// Checks all crates.
@@ -36,23 +30,27 @@ pub(super) fn check(sources: &[Source]) -> Result<Vec<Finding>> {
     for source in sources.iter().filter(|it| it.is_rust() && !it.path.ends_with("/tests.rs")) {
         let Some((package, _)) = source.path.split_once("/src/") else { continue };
         let tokens = production(source)?;
-        for item in tokens.split(|token| braces(token).is_some() || is_punct(token, ';')) {
+        for item in tokens.split_inclusive(|token| braces(token).is_some() || is_punct(token, ';'))
+        {
             if let Some(name) = defined(item) {
                 types.entry((package, name)).or_default().definitions.push(&source.path);
             } else if let Some(name) = implemented(item) {
-                types.entry((package, name)).or_default().impls.insert(&source.path);
+                let body = item.last().and_then(braces).into_iter().flat_map(proc_macro2::Group::stream);
+                let methods =
+                    body.filter(|token| is_word(token, "fn")).map(|_| source.path.as_str());
+                types.entry((package, name)).or_default().methods.extend(methods);
             }
         }
     }
     let mut findings = Vec::new();
     for ((package, name), files) in &types {
         let exception = EXCEPTIONS.iter().find(|it| (it.0, it.1) == (package, name));
-        let most = exception.map_or(FILES_MAX, |it| it.2);
+        let most = exception.map_or(METHODS_MAX, |it| it.2);
         for &file in &files.definitions {
-            let count = files.impls.iter().filter(|it| files.nearest(it) == Some(file)).count();
+            let count = files.methods.iter().filter(|it| files.nearest(it) == Some(file)).count();
             if count > most {
                 let text = format!(
-                    "`{name}` has methods in {count} files, more than {most}; divide it into types that own their state"
+                    "`{name}` has {count} methods, more than {most}; divide it into types that own their state"
                 );
                 findings.push(Finding { file: file.into(), line: 1, rule: "type size", text });
             }
@@ -95,21 +93,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_fourth_file_with_methods_of_the_same_type_is_reported() {
-        for (fourth, expected) in [
-            ("/// More.\nimpl<T: Into<u8>> super::A<T> where T: Copy {}", 1),
-            ("impl Clone for A {}", 0),
-            ("fn f() -> impl A {}", 0),
-            ("#[cfg(test)]\nimpl A {}", 0),
-            ("enum A {} impl A {}", 0),
+    fn only_the_own_methods_of_a_type_count() {
+        for (more, expected) in [
+            ("/// More.\nimpl<T: Into<u8>> super::A<T> where T: Copy { fn f() {} }", 1),
+            ("impl Clone for A { fn f() {} }", 0),
+            ("fn f() -> impl A { fn f() {} }", 0),
+            ("#[cfg(test)]\nimpl A { fn f() {} }", 0),
+            ("enum A {} impl A { fn f() {} }", 0),
         ] {
-            let sources = [
-                source("kv/src/a.rs", "pub struct A; impl A {} impl A {}"),
-                source("kv/src/a/b.rs", "impl A {}"),
-                source("kv/src/a/c.rs", "impl A {}"),
-                source("kv/src/d.rs", fourth),
-            ];
-            assert_eq!(check(&sources).unwrap().len(), expected, "{fourth}");
+            let allowed = format!("pub struct A; impl A {{ {} }}", "fn f() {}".repeat(METHODS_MAX));
+            let sources = [source("kv/src/a.rs", &allowed), source("kv/src/d.rs", more)];
+            assert_eq!(check(&sources).unwrap().len(), expected, "{more}");
         }
     }
 }
