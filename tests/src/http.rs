@@ -1,15 +1,9 @@
-//! The HTTP client of the tests.
-//!
-//! It never repeats a request by itself, and it tells a request that certainly never arrived from one that got no
-//! response. Checked histories depend on both.
+//! Short ways to send a request with the client of `kv`, and to make assertions about the response.
 
-use std::io::ErrorKind;
 use std::time::Duration;
 
+use kv_native::client::{Connections, HeaderMap};
 use serde_json::Value;
-use ureq::http::{HeaderMap, Request, Response};
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
-use ureq::{Agent, Error, Timeout};
 
 use crate::{TIMEOUT, assert_contains};
 
@@ -80,25 +74,14 @@ pub fn call_within(
     HttpClient::new(limit).call(method, url, headers, body)
 }
 
-/// A client that keeps its connections open between requests.
+/// [`Connections`] that trust the certificate of the tests, label bodies as JSON by default, and return an [`Answer`].
 #[derive(Debug)]
-pub struct HttpClient(Agent);
+pub struct HttpClient(Connections);
 
 impl HttpClient {
     /// A client that waits up to `limit` for each step: connecting, sending and receiving.
     pub fn new(limit: Duration) -> Self {
-        let trusted = Certificate::from_pem(include_bytes!("../certificates/node.pem"));
-        let roots = RootCerts::new_with_certs(&[trusted.expect("a certificate")]);
-        let config = kv_native::client::config()
-            .tls_config(TlsConfig::builder().root_certs(roots).build())
-            // A limit for the whole request would start a thread each time, to resolve the address.
-            .timeout_connect(Some(limit))
-            .timeout_send_request(Some(limit))
-            .timeout_send_body(Some(limit))
-            .timeout_recv_response(Some(limit))
-            .timeout_recv_body(Some(limit))
-            .build();
-        Self(config.into())
+        Self(Connections::with_timeout(limit, include_bytes!("../certificates/node.pem")))
     }
 
     /// Sends a request and waits for the response.
@@ -109,42 +92,21 @@ impl HttpClient {
         headers: &[(&str, &str)],
         body: Option<&[u8]>,
     ) -> Answer {
-        let mut request = Request::builder().method(method).uri(url);
-        for (name, value) in headers {
-            request = request.header(*name, *value);
-        }
+        let mut headers = headers.to_vec();
         if body.is_some() && !headers.iter().any(|(name, _)| *name == "content-type") {
-            request = request.header("content-type", "application/json");
+            headers.push(("content-type", "application/json"));
         }
-        let answer = match body {
-            Some(body) => {
-                request.body(body).map_err(Error::from).and_then(|request| self.0.run(request))
+        match self.0.call(method, url, &headers, body) {
+            Ok(response) => {
+                let (head, body) = response.into_parts();
+                Answer { status: head.status.as_u16(), headers: head.headers, body, was_sent: true }
             }
-            None => request.body(()).map_err(Error::from).and_then(|request| self.0.run(request)),
-        };
-        answer.and_then(read).unwrap_or_else(|error| Answer {
-            status: 0,
-            headers: HeaderMap::new(),
-            body: error.to_string().into_bytes(),
-            was_sent: !failed_to_connect(&error),
-        })
+            Err(error) => Answer {
+                status: 0,
+                headers: HeaderMap::new(),
+                body: error.to_string().into_bytes(),
+                was_sent: error.was_sent(),
+            },
+        }
     }
-}
-
-/// Whether an error can only occur before anything is sent.
-fn failed_to_connect(error: &Error) -> bool {
-    match error {
-        Error::Io(error) => error.kind() == ErrorKind::ConnectionRefused,
-        other => matches!(other, Error::Timeout(Timeout::Connect) | Error::ConnectionFailed),
-    }
-}
-
-fn read(mut response: Response<ureq::Body>) -> Result<Answer, Error> {
-    let body = response.body_mut().with_config().limit(256 << 20).read_to_vec()?;
-    Ok(Answer {
-        status: response.status().as_u16(),
-        headers: response.headers().clone(),
-        body,
-        was_sent: true,
-    })
 }

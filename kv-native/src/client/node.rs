@@ -1,23 +1,16 @@
 //! One attempt to send a request to one node.
-//!
-//! Only the moment of a network error shows whether the request may have arrived: a reset, a timeout or a TLS
-//! error can each occur before or after sending. So [`BeforeSending`] marks the errors of resolving and
-//! connecting, and after any other error the request counts as sent.
 
-use std::fmt;
 use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
 use rustls::CertificateError;
-use ureq::config::Config;
+use ureq::http;
 use ureq::http::header::{AUTHORIZATION, EXPECT};
-use ureq::http::{self, Uri};
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
-use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
-use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, NextTimeout};
-use ureq::{Agent, AsSendBody, Body, Error, Proxy};
+use ureq::tls::TlsConfig;
+use ureq::{AsSendBody, Body, Error, Proxy};
 
+use super::connections::{Connections, NoResponse, read_to_end, trusting};
 use super::{NodeAddress, Request, Response};
 use crate::exit::{Exit, Kind};
 use crate::server::secure::tls_error;
@@ -28,8 +21,6 @@ pub(crate) const CONNECTIONS_MAX: usize = 16;
 pub(super) const CONNECT_WAIT: Duration = Duration::from_secs(5);
 /// After this silence, a stream counts as broken. Nodes send something every 10 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// The largest response in bytes, with room for many siblings of the largest value.
-const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 /// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
 /// is being sent, and the refusal would be lost.
 const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
@@ -37,7 +28,7 @@ const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 /// A node, and the connections to it.
 pub(crate) struct Node {
     pub(crate) address: NodeAddress,
-    agent: Agent,
+    connections: Connections,
     token: Option<String>,
 }
 
@@ -60,10 +51,11 @@ impl Node {
                 .timeout_connect(Some(CONNECT_WAIT))
                 .tls_config(tls.clone().unwrap_or_default())
                 .build();
-            let connector = BeforeSending(DefaultConnector::new());
-            let agent =
-                Agent::with_parts(config, connector, BeforeSending(DefaultResolver::default()));
-            Self { address: address.clone(), agent, token: token.clone() }
+            Self {
+                address: address.clone(),
+                connections: Connections::new(config),
+                token: token.clone(),
+            }
         };
         Ok(addresses.iter().map(node).collect())
     }
@@ -117,9 +109,8 @@ impl Node {
                 "the request is invalid: {error}; nothing was sent. Check the key, the token file and the context file"
             ))
         })?;
-        let limited = self.agent.configure_request(built).timeout_global(wait);
-        let limited = limited.timeout_per_read(wait.is_none().then_some(SILENCE_MAX));
-        self.agent.run(limited.build()).map_err(|error| self.failure(request, &error))
+        let silence = wait.is_none().then_some(SILENCE_MAX);
+        self.connections.send(built, wait, silence).map_err(|error| self.failure(request, &error))
     }
 
     fn read_body(
@@ -127,16 +118,14 @@ impl Node {
         request: &Request,
         response: http::Response<Body>,
     ) -> Result<Response, Exit> {
-        let (head, mut body) = response.into_parts();
-        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec();
-        let body = body.map_err(|error| self.failure(request, &error))?;
+        let (head, body) =
+            read_to_end(response).map_err(|error| self.failure(request, &error))?.into_parts();
         Ok(Response { status: head.status, headers: head.headers, body: body.into() })
     }
 
-    fn failure(&self, request: &Request, error: &Error) -> Exit {
+    fn failure(&self, request: &Request, error: &NoResponse) -> Exit {
         let address = &self.address;
-        let marked = if let Error::Other(other) = error { other.downcast_ref() } else { None };
-        let Some(NotSent(error)) = marked else {
+        let Some(error) = error.before_sending() else {
             return request.lost(&format!("{address} did not respond to the request ({error})"));
         };
         if let Error::Io(error) = error
@@ -185,45 +174,6 @@ fn explain_distrust(error: &rustls::Error) -> (String, &'static str) {
     }
 }
 
-/// A resolver or connector that wraps its errors in [`NotSent`].
-#[derive(Debug)]
-struct BeforeSending<T>(T);
-
-/// An error that occurred before the first byte of the request was sent.
-#[derive(Debug)]
-struct NotSent(Error);
-
-impl Resolver for BeforeSending<DefaultResolver> {
-    fn resolve(
-        &self,
-        uri: &Uri,
-        config: &Config,
-        timeout: NextTimeout,
-    ) -> Result<ResolvedSocketAddrs, Error> {
-        self.0.resolve(uri, config, timeout).map_err(|error| Error::Other(NotSent(error).into()))
-    }
-}
-
-impl Connector for BeforeSending<DefaultConnector> {
-    type Out = <DefaultConnector as Connector>::Out;
-
-    fn connect(
-        &self,
-        details: &ConnectionDetails<'_>,
-        chained: Option<()>,
-    ) -> Result<Option<Self::Out>, Error> {
-        self.0.connect(details, chained).map_err(|error| Error::Other(NotSent(error).into()))
-    }
-}
-
-impl fmt::Display for NotSent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for NotSent {}
-
 fn read(path: &Path, advice: &str) -> Result<String, Exit> {
     std::fs::read_to_string(path).map_err(|error| {
         Exit::misuse(format!(
@@ -236,16 +186,6 @@ fn read(path: &Path, advice: &str) -> Result<String, Exit> {
 /// TLS that trusts only the certificates in this file.
 fn trusted(path: &Path) -> Result<TlsConfig, Exit> {
     let text = read(path, "Name the certificate of the authority with --ca-file")?;
-    let certificates: Vec<Certificate<'static>> = parse_pem(text.as_bytes())
-        .filter_map(|item| match item {
-            Ok(PemItem::Certificate(certificate)) => Some(certificate),
-            _ => None,
-        })
-        .collect();
-    match certificates.is_empty() {
-        true => Err(Exit::misuse(format!("{} contains no PEM certificate", path.display()))),
-        false => {
-            Ok(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&certificates)).build())
-        }
-    }
+    trusting(text.as_bytes())
+        .ok_or_else(|| Exit::misuse(format!("{} contains no PEM certificate", path.display())))
 }

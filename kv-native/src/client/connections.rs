@@ -1,0 +1,162 @@
+//! HTTP for commands and tests. No request is ever repeated here.
+//!
+//! Only the moment of a network error shows whether the request may have arrived: a reset, a timeout or a TLS
+//! error can each occur before or after sending. So [`BeforeSending`] marks the errors of resolving and
+//! connecting, and after any other error the request counts as sent.
+
+use std::fmt;
+use std::time::Duration;
+
+use ureq::config::Config;
+use ureq::http::{Request, Response, Uri};
+use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, NextTimeout};
+use ureq::{Agent, AsSendBody, Body, Error};
+
+/// The largest response in bytes, with room for many siblings of the largest value.
+const RESPONSE_BYTES_MAX: u64 = 1 << 30;
+
+/// A pool of HTTP connections, which stay open between requests.
+#[derive(Debug)]
+pub struct Connections(Agent);
+
+/// Why no complete response has arrived.
+#[derive(Debug)]
+pub struct NoResponse(Error);
+
+impl Connections {
+    pub(super) fn new(config: Config) -> Self {
+        let connector = BeforeSending(DefaultConnector::new());
+        Self(Agent::with_parts(config, connector, BeforeSending(DefaultResolver::default())))
+    }
+
+    /// Waits up to `limit` for each step: connecting, sending and receiving. If `trusted` has PEM certificates, TLS
+    /// trusts only these.
+    #[must_use]
+    pub fn with_timeout(limit: Duration, trusted: &[u8]) -> Self {
+        let config = super::config()
+            .tls_config(trusting(trusted).unwrap_or_default())
+            // A limit for the whole request would start a thread each time, to resolve the address.
+            .timeout_connect(Some(limit))
+            .timeout_send_request(Some(limit))
+            .timeout_send_body(Some(limit))
+            .timeout_recv_response(Some(limit))
+            .timeout_recv_body(Some(limit));
+        Self::new(config.build())
+    }
+
+    /// Sends a request once, and returns the response, whatever its status.
+    ///
+    /// # Errors
+    ///
+    /// If the request is invalid, or no complete response arrives.
+    pub fn call(
+        &self,
+        method: &str,
+        url: &str,
+        headers: &[(&str, &str)],
+        body: Option<&[u8]>,
+    ) -> Result<Response<Vec<u8>>, NoResponse> {
+        let mut head = Request::builder().method(method).uri(url);
+        for (name, value) in headers {
+            head = head.header(*name, *value);
+        }
+        let request = head.body(()).map_err(|error| NoResponse(not_sent(error.into())))?;
+        read_to_end(match body {
+            Some(body) => self.send(request.map(|()| body), None, None)?,
+            None => self.send(request, None, None)?,
+        })
+    }
+
+    /// Returns once the head of the response has arrived. `wait` limits the whole exchange, and `silence` each read.
+    pub(super) fn send(
+        &self,
+        request: Request<impl AsSendBody>,
+        wait: Option<Duration>,
+        silence: Option<Duration>,
+    ) -> Result<Response<Body>, NoResponse> {
+        let limited = self.0.configure_request(request).timeout_global(wait);
+        self.0.run(limited.timeout_per_read(silence).build()).map_err(NoResponse)
+    }
+}
+
+impl NoResponse {
+    /// Whether the request may have arrived, and so may take effect.
+    #[must_use]
+    pub fn was_sent(&self) -> bool {
+        self.before_sending().is_none()
+    }
+
+    pub(super) fn before_sending(&self) -> Option<&Error> {
+        let Error::Other(other) = &self.0 else { return None };
+        other.downcast_ref().map(|NotSent(error)| error)
+    }
+}
+
+impl fmt::Display for NoResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.before_sending().unwrap_or(&self.0).fmt(f)
+    }
+}
+
+pub(super) fn read_to_end(response: Response<Body>) -> Result<Response<Vec<u8>>, NoResponse> {
+    let (head, mut body) = response.into_parts();
+    let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec().map_err(NoResponse)?;
+    Ok(Response::from_parts(head, body))
+}
+
+/// TLS that trusts only these certificates; `None` if there are none.
+pub(super) fn trusting(pem: &[u8]) -> Option<TlsConfig> {
+    let certificates: Vec<Certificate<'static>> = parse_pem(pem)
+        .filter_map(|item| match item {
+            Ok(PemItem::Certificate(certificate)) => Some(certificate),
+            _ => None,
+        })
+        .collect();
+    let roots = RootCerts::new_with_certs(&certificates);
+    (!certificates.is_empty()).then(|| TlsConfig::builder().root_certs(roots).build())
+}
+
+/// A resolver or connector that wraps its errors in [`NotSent`].
+#[derive(Debug)]
+struct BeforeSending<T>(T);
+
+/// An error that occurred before the first byte of the request was sent.
+#[derive(Debug)]
+struct NotSent(Error);
+
+impl Resolver for BeforeSending<DefaultResolver> {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        config: &Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, Error> {
+        self.0.resolve(uri, config, timeout).map_err(not_sent)
+    }
+}
+
+impl Connector for BeforeSending<DefaultConnector> {
+    type Out = <DefaultConnector as Connector>::Out;
+
+    fn connect(
+        &self,
+        details: &ConnectionDetails<'_>,
+        chained: Option<()>,
+    ) -> Result<Option<Self::Out>, Error> {
+        self.0.connect(details, chained).map_err(not_sent)
+    }
+}
+
+impl fmt::Display for NotSent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for NotSent {}
+
+fn not_sent(error: Error) -> Error {
+    Error::Other(NotSent(error).into())
+}
