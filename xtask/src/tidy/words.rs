@@ -11,13 +11,9 @@ use super::{Finding, Source};
 const UNFINISHED: [&str; 6] = ["todo!", "unimplemented!", "dbg!", "FIXME", "XXX", "#[ignore]"];
 
 /// Things that would make a run of kv-core or kv-sim depend on more than its inputs. They are allowed in
-/// comments.
-const NOT_IN_CORE: [(&str, &str); 7] = [
+/// comments. `kv-core/clippy.toml` bans clocks, threads and hash maps.
+const NOT_IN_CORE: [(&str, &str); 3] = [
     ("std::", "use `core::` or `alloc::`"),
-    ("HashMap", "its order differs between runs; use BTreeMap"),
-    ("HashSet", "its order differs between runs; use BTreeSet"),
-    ("Instant", "time arrives as `Now`"),
-    ("SystemTime", "time arrives as `Now`"),
     ("f32", "use integers or integer ratios"),
     ("f64", "use integers or integer ratios"),
 ];
@@ -185,10 +181,10 @@ mod tests {
     }
 
     #[test]
-    fn clocks_floats_and_hash_maps_are_reported_in_the_core() {
-        let found = rules("kv-core/src/a.rs", "use std::time::Instant;\n// HashMap\nlet x: f64;");
-        assert_eq!(found, [(1, "determinism"), (1, "determinism"), (3, "determinism")]);
-        assert!(rules("kv-core/src/a.rs", "Instants; f641").is_empty());
+    fn the_standard_library_and_floats_are_reported_in_the_core() {
+        let found = rules("kv-core/src/a.rs", "use std::time::Instant;\n// f32\nlet x: f64;");
+        assert_eq!(found, [(1, "determinism"), (3, "determinism")]);
+        assert!(rules("kv-core/src/a.rs", "nostd::a; f641").is_empty());
         assert!(rules("kv-core/src/a.rs", "#[cfg(test)]\nmod tests { use std::fs; }").is_empty());
         assert!(rules("kv-native/src/a.rs", "use std::fs;").is_empty());
     }
