@@ -1,9 +1,11 @@
 //! The one way to run a cluster on this machine: start its nodes, signal them, and wait until they have settled.
 //!
-//! `kv play`, `kv sandbox` and `kv mgmt` use it, and so do the tests and the benchmarks.
+//! `kv play`, `kv sandbox` and `kv mgmt` use it, and so do the tests and the benchmarks. [`relay`] adds faults
+//! to the links.
 
 mod child_process;
 mod log;
+pub mod relay;
 mod settled;
 
 use std::thread::sleep;

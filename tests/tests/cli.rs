@@ -2,8 +2,8 @@
 
 mod failover;
 mod json;
+mod lost_responses;
 mod options;
-mod relay;
 
 use std::process::Command;
 

@@ -12,7 +12,6 @@ mod copies;
 mod namespaces;
 mod narrow_links;
 mod network;
-mod proxies;
 mod watches;
 
 use std::fs;
@@ -59,7 +58,7 @@ fn all_copies_are_repaired_after_every_kind_of_fault() {
 #[test]
 #[ignore = "slow"]
 fn both_ends_of_a_cut_link_serve_through_the_third_node() {
-    let network = Network::with_proxies(3);
+    let network = Network::with_relays(3);
     let cluster = network.start_cluster(3);
     let has_all_links = |_: &str, peer: &PeerStatus| peer.linked;
     wait_for_peers(&cluster.nodes, "has all links", has_all_links);
@@ -206,7 +205,7 @@ impl Attack {
         note(&format!("{} replaces {name}", new.name));
         // Until now, nodes and machines are in the same order.
         let member = (old + 1) % self.cluster.nodes.len();
-        let join = ["--join", &self.network.machines[member].link_address];
+        let join = ["--join", &self.network.machines[member].address];
         let mut node = new.node(self.cluster.folder.path(), &join);
         node.start().wait_healthy();
         self.cluster.nodes.push(node);

@@ -4,10 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
+use std::ops::ControlFlow;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use kv_native::local::relay::{self, Link, Side};
 use kv_tests::{
     Answer, Cluster, NodeProcess, call_within, eventually, free_port, kv, wait_for_text,
 };
@@ -164,13 +166,7 @@ fn a_key_on_several_former_homes_is_listed_once_and_is_unknown_while_they_are_do
 fn a_write_survives_if_its_servers_share_their_keys_without_the_proxy_knowing() {
     let cluster = Cluster::start_separately(1);
     let server = &cluster.nodes[0];
-    let target = server.address.clone();
-    let relay = serve(move |mut from| {
-        let mut to = TcpStream::connect(&target)?;
-        let (mut answers, mut back) = (to.try_clone()?, from.try_clone()?);
-        thread::spawn(move || io::copy(&mut answers, &mut back));
-        io::copy(&mut from, &mut to).map(drop)
-    });
+    let relay = relay::start(&server.address, Link::default(), relay::unchanged).unwrap();
     let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&server.address, &relay]);
     proxy.start().wait_healthy();
     let keys = keys(20);
@@ -349,21 +345,14 @@ fn a_move_does_not_hide_a_newer_value_if_its_proxy_dies() {
     let cluster = Cluster::start_separately(2);
     let (old, home) = (&cluster.nodes[0], &cluster.nodes[1]);
     // The proxy reaches the home through a relay, which holds back the write of a move.
-    let (target, (hold, held)) = (home.address.clone(), mpsc::channel());
-    let relay = serve(move |mut from| {
-        let mut to = TcpStream::connect(&target)?;
-        let (mut answers, mut back) = (to.try_clone()?, from.try_clone()?);
-        thread::spawn(move || io::copy(&mut answers, &mut back));
-        let mut bytes = [0; 4_096];
-        while let count @ 1.. = from.read(&mut bytes)? {
-            if bytes[..count].starts_with(b"PUT /v1/") {
-                hold.send(bytes[..count].to_vec()).unwrap();
-                continue;
-            }
-            to.write_all(&bytes[..count])?;
+    let (hold, held) = mpsc::channel();
+    let filter = move |side, chunk: &mut Vec<u8>| {
+        if side == Side::Client && chunk.starts_with(b"PUT /v1/") {
+            hold.send(std::mem::take(chunk)).unwrap();
         }
-        Ok(())
-    });
+        ControlFlow::Continue(())
+    };
+    let relay = relay::start(&home.address, Link::default(), filter).unwrap();
     let mut proxy = NodeProcess::proxy(cluster.folder.path(), &[&old.address, &relay]);
     proxy.start().wait_healthy();
     let moves =

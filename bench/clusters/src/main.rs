@@ -26,7 +26,6 @@
 //! | `load.rs` | runs many clients and measures them |
 //! | `fixed_rate.rs` | runs clients on a schedule |
 //! | `mixes.rs` | chooses keys as YCSB does |
-//! | `delay.rs` | delays the traffic between nodes |
 //! | `slow_reads.rs` | delays the reads of files |
 //! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
 //! | `rounds.rs` | runs the measurements of all systems in turns |
@@ -38,7 +37,6 @@
 mod backup;
 mod capacity;
 mod client;
-mod delay;
 mod fixed_rate;
 mod latency;
 mod load;

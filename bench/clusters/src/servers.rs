@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+use kv_native::local::relay::{self, Link};
 use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
 use crate::slow_reads::SlowReads;
-use crate::{Benchmark, Options, backup, delay};
+use crate::{Benchmark, Options, backup};
 
 /// The usual number of nodes of a cluster.
 pub(crate) const NODES: usize = 3;
@@ -201,7 +202,8 @@ impl Cluster {
     /// The addresses under which other nodes reach those that listen on these.
     fn as_dialled(&self, addresses: &[String]) -> Result<Vec<String>> {
         let Some(round_trip) = self.round_trip else { return Ok(addresses.to_vec()) };
-        addresses.iter().map(|address| delay::relay(address, round_trip)).collect()
+        let link = Link { latency: round_trip / 2, ..Link::default() };
+        addresses.iter().map(|address| Ok(relay::start(address, link, relay::unchanged)?)).collect()
     }
 
     fn kv(&self, program: &Path) -> Result<Vec<Command>> {

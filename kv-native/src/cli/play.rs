@@ -9,7 +9,6 @@ mod folder;
 mod gateway;
 mod play_node;
 mod playground;
-mod relay;
 
 use std::net::TcpListener as Probe;
 use std::path::PathBuf;
@@ -30,8 +29,7 @@ use tokio::time::timeout;
 use self::folder::Folder;
 pub(super) use self::play_node::State;
 use self::playground::Playground;
-pub(super) use self::playground::{Description, Move};
-pub(super) use self::relay::LinkFault;
+pub(super) use self::playground::{Description, LinkFault, Move};
 use super::{Exit, say};
 use crate::api::http::page_files::PageFiles;
 use crate::server::secure::Sources;
@@ -131,7 +129,7 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
 
     let mut children = signal(SignalKind::child()).map_err(no_signals)?;
     let (listener, console) = listen_for_console(args).await?;
-    let playground = Playground::start(args).await?;
+    let playground = Playground::start(args)?;
     let _gateway = gateway::serve(Arc::clone(&playground), &files, listener)?;
     if let Some(page) = page {
         // This is how "Real cluster" finds the console.

@@ -154,7 +154,7 @@ pub struct NodeArgs {
     /// Stop when standard input closes, so that the node exits with the program that started it
     #[arg(long, hide = true)]
     pub with_parent: bool,
-    /// Dial other nodes through this relay of kv play
+    /// Dial other nodes through this relay of kv play or of a test
     #[arg(long, hide = true)]
     pub relay: Option<std::net::SocketAddr>,
 }

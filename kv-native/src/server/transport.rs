@@ -68,7 +68,7 @@ pub(crate) struct Transport {
     room: (Arc<Semaphore>, u32),
     counters: Arc<Counters>,
     security: Arc<Security>,
-    /// The relay of `kv play`, through which this node dials.
+    /// The relay of `kv play` or of a test, through which this node dials.
     relay: Option<SocketAddr>,
     /// The peers on links with TLS, each with its name and the key that it has authenticated with.
     peer_keys: Arc<Mutex<BTreeMap<ConnectionId, (String, Key)>>>,

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use kv_tests::{Cluster, Events, NodeProcess, addresses_of, eventually};
 use serde_json::{Value, json};
 
-use super::relay::Relay;
+use super::lost_responses::Relay;
 use super::{JsonRun, NOBODY, json_command, kv};
 
 /// Runs a command through two relays that both lose the responses to requests with `marker`. Checks that only one

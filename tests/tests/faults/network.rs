@@ -1,17 +1,18 @@
 //! The machines on which the nodes run, and the links between them, which can be cut.
 //!
 //! Linux simulates each machine with a network namespace, which needs root. Without it, all nodes share the
-//! real machine, and proxies stand between them.
+//! real machine, and relays stand between them.
 
 use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::Command;
 
 use kv_core::model::status::PeerStatus;
+use kv_native::local::name_at;
+use kv_native::local::relay::{self, Link};
 use kv_tests::{Cluster, NodeProcess, free_address, wait_until};
 
 use super::namespaces::Namespaces;
-use super::proxies::Proxies;
 
 /// Several machines, each with a link to every other one.
 pub(crate) struct Network {
@@ -24,17 +25,17 @@ pub(crate) struct Network {
 pub(crate) struct Machine {
     /// The name of its node.
     pub(crate) name: String,
-    /// Where clients reach the node.
+    /// Where clients and other nodes reach the node.
     pub(crate) address: String,
-    /// Where other nodes reach it.
-    pub(crate) link_address: String,
+    /// The relay through which the node dials, if the machine has no network namespace.
+    relay: Option<String>,
     /// A process in the machine's network namespace, if it has one.
     namespace: Option<String>,
 }
 
 enum Links {
     Namespaces(Namespaces),
-    Proxies(Proxies),
+    Relays(relay::Links),
 }
 
 impl Network {
@@ -48,40 +49,39 @@ impl Network {
                 // Test output is hidden unless a test fails, so this is written directly.
                 let warning = format!(
                     "\nWARNING: this test cannot create network namespaces: {reason}\n\
-                     So it cuts links with TCP proxies, instead of dropping packets between nodes. To change \
+                     So it cuts links with TCP relays, instead of dropping packets between nodes. To change \
                      that, run it as root, and install iproute2 and util-linux.\n\n"
                 );
                 io::stderr().write_all(warning.as_bytes()).expect("standard error is open");
-                return Self::with_proxies(count);
+                return Self::with_relays(count);
             }
         };
         let machine = |(number, process): (usize, &String)| {
             let name = format!("n{number}");
             let address = format!("{}:7101", Namespaces::host(&name));
-            let link_address = address.clone();
-            Machine { name, address, link_address, namespace: Some(process.clone()) }
+            Machine { name, address, relay: None, namespace: Some(process.clone()) }
         };
         let machines = (1..).zip(namespaces.processes()).map(machine).collect();
         Self { machines, links: Links::Namespaces(namespaces) }
     }
 
     /// Like [`Self::new`], but without namespaces.
-    pub(crate) fn with_proxies(count: usize) -> Self {
-        let proxies = Proxies::default();
-        let machine = |number| {
-            let (name, address) = (format!("n{number}"), free_address());
-            let link_address = proxies.start(&name, &address);
-            Machine { name, address, link_address, namespace: None }
+    pub(crate) fn with_relays(count: usize) -> Self {
+        let addresses: Vec<String> = (0..count).map(|_| free_address()).collect();
+        let links = relay::Links::new(addresses.clone());
+        let machine = |(position, address)| {
+            let relay = Some(links.start_relay(position).unwrap().to_string());
+            Machine { name: name_at(position), address, relay, namespace: None }
         };
-        let machines = (1..=count).map(machine).collect();
-        Self { machines, links: Links::Proxies(proxies) }
+        let machines = addresses.into_iter().enumerate().map(machine).collect();
+        Self { machines, links: Links::Relays(links) }
     }
 
     /// Starts a cluster on the first `count` machines.
     pub(crate) fn start_cluster(&self, count: usize) -> Cluster {
         let folder = tempfile::tempdir().unwrap();
         let machines = &self.machines[..count];
-        let entry = |machine: &Machine| format!("{}@{}", machine.name, machine.link_address);
+        let entry = |machine: &Machine| format!("{}@{}", machine.name, machine.address);
         let list = machines.iter().map(entry).collect::<Vec<_>>().join(",");
         let node = |machine: &Machine| machine.node(folder.path(), &["--cluster", &list]);
         let mut cluster = Cluster { nodes: machines.iter().map(node).collect(), folder };
@@ -92,17 +92,23 @@ impl Network {
 
     /// Cuts the link between two nodes: nothing that they send arrives.
     pub(crate) fn cut(&self, one: &str, other: &str) {
-        match &self.links {
-            Links::Namespaces(namespaces) => namespaces.change_rules("add", one, other),
-            Links::Proxies(proxies) => proxies.cut(one, other),
-        }
+        self.set_stalled(one, other, true);
     }
 
     /// Reconnects the link between two nodes.
     pub(crate) fn reconnect(&self, one: &str, other: &str) {
+        self.set_stalled(one, other, false);
+    }
+
+    fn set_stalled(&self, one: &str, other: &str, is_stalled: bool) {
+        let position = |name: &str| self.machines.iter().position(|it| it.name == name).unwrap();
         match &self.links {
-            Links::Namespaces(namespaces) => namespaces.change_rules("delete", one, other),
-            Links::Proxies(proxies) => proxies.reconnect(one, other),
+            Links::Namespaces(namespaces) => {
+                namespaces.change_rules(if is_stalled { "add" } else { "delete" }, one, other);
+            }
+            Links::Relays(links) => {
+                links.set(position(one), position(other), Link { is_stalled, ..Link::default() });
+            }
         }
     }
 }
@@ -122,9 +128,12 @@ impl Machine {
     /// The node of this machine, which is not started yet.
     pub(crate) fn node(&self, folder: &Path, arguments: &[&str]) -> NodeProcess {
         // Nodes on several machines need a cluster secret unless they are insecure.
-        let own = ["--listen", &self.address, "--advertise", &self.link_address, "--insecure"];
+        let own = ["--listen", &self.address, "--advertise", &self.address, "--insecure"];
         let arguments = [&own[..], arguments].concat();
         let mut node = NodeProcess::at(folder, &self.name, &self.address, &arguments);
+        if let Some(relay) = &self.relay {
+            node.add_arguments(&["--relay", relay]);
+        }
         if let Some(process) = &self.namespace {
             node.start_through("nsenter", &["--target", process, "--net"]);
         }

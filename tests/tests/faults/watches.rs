@@ -12,7 +12,7 @@ use super::network::Network;
 #[test]
 #[ignore = "slow"]
 fn watches_end_when_their_node_is_cut_off_and_go_on_at_another() {
-    let network = Network::with_proxies(3);
+    let network = Network::with_relays(3);
     let cluster = network.start_cluster(3);
     let [healthy, _, victim] = &cluster.nodes[..] else { unreachable!() };
     let put = |keyspace, key| {

@@ -8,14 +8,12 @@ use std::time::Duration;
 use kv_tests::{Cluster, HttpClient, noise, wait_for, while_progressing};
 use serde_json::json;
 
-use super::machine;
-use super::slow_links::{self, Link};
+use super::{machine, slow_links};
 
 #[test]
 #[ignore = "slow"]
 fn slow_links_hold_back_writes_that_do_not_wait_for_their_copies() {
-    let cluster =
-        slow_links::cluster(3, Link { latency: Duration::from_millis(5), per_second: 8 << 20 });
+    let cluster = slow_links::cluster(3, Duration::from_millis(5), 8 << 20);
     cluster.configure(&json!({ "anti_entropy_interval_ms": 3_600_000, "hinted_handoff": false }));
     for (keyspace, write, read) in
         [("eventual", "?r=1&w=1", "?local=1&values=false"), ("causal", "", "?prefix=")]

@@ -1,12 +1,11 @@
 //! Nodes that reach each other only through relays, which delay what they forward and limit its rate.
 
-use std::io::{Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
-use std::sync::mpsc;
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
+use kv_native::local::relay::{self, Link};
 use kv_tests::{Cluster, call, eventually, noise, wait_until};
 use serde_json::json;
 
@@ -16,7 +15,7 @@ use crate::test_or_soak;
 #[test]
 #[ignore = "slow"]
 fn every_node_answers_strong_reads_across_a_continent() {
-    let cluster = cluster(5, Link { latency: Duration::from_millis(150), per_second: 100 << 20 });
+    let cluster = cluster(5, Duration::from_millis(150), 100 << 20);
     cluster.configure(&json!({ "request_timeout_ms": 10_000 }));
     cluster.nodes[0].store("/v1/strong/keys/k", b"v");
     for node in &cluster.nodes {
@@ -30,7 +29,7 @@ fn a_replica_catches_up_while_clients_use_half_of_its_link() {
     let (per_second, value) = (test_or_soak(1 << 20, 4 << 20), noise(50_000));
     let pause = Duration::from_secs(2) * 50_000 / per_second;
     for keyspace in ["causal", "strong"] {
-        let mut cluster = cluster(3, Link { latency: Duration::from_millis(20), per_second });
+        let mut cluster = cluster(3, Duration::from_millis(20), per_second);
         let writer = leader(&cluster);
         let (url, written, stops) =
             (cluster.nodes[writer].url(""), AtomicU32::new(0), AtomicBool::new(false));
@@ -66,61 +65,14 @@ fn a_replica_catches_up_while_clients_use_half_of_its_link() {
     }
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Link {
-    pub(super) latency: Duration,
-    /// In bytes, for each direction of each connection.
-    pub(super) per_second: u32,
-}
-
-pub(super) fn cluster(nodes: usize, link: Link) -> Cluster {
-    let mut cluster = Cluster::listed(nodes, |address| relay(address.into(), link));
+pub(super) fn cluster(nodes: usize, latency: Duration, bytes_per_second: u32) -> Cluster {
+    let link =
+        Link { latency, bytes_per_second: NonZeroU32::new(bytes_per_second), ..Link::default() };
+    let mut cluster =
+        Cluster::listed(nodes, |address| relay::start(address, link, relay::unchanged).unwrap());
     for node in &mut cluster.nodes {
         node.add_arguments(&["--listen", &node.address.clone()]).start();
     }
     cluster.wait_settled(nodes);
     cluster
-}
-
-/// Starts a relay that runs until the test process ends. Returns its address.
-fn relay(node: String, link: Link) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    thread::spawn(move || {
-        for dialled in listener.incoming().flatten() {
-            let Ok(reached) = TcpStream::connect(&node) else { continue };
-            forward(dialled.try_clone().unwrap(), reached.try_clone().unwrap(), link);
-            forward(reached, dialled, link);
-        }
-    });
-    address
-}
-
-/// Forwards everything in one direction. When that ends, closes both connections.
-fn forward(mut from: TcpStream, mut to: TcpStream, link: Link) {
-    let (under_way, arriving) = mpsc::channel::<(Instant, Vec<u8>)>();
-    to.set_nodelay(true).unwrap();
-    thread::spawn(move || {
-        let (mut buffer, mut busy_until) = ([0; 16 << 10], Instant::now());
-        while let Ok(length @ 1..) = from.read(&mut buffer) {
-            // A thread that has woken up late may make up for it.
-            let earliest = Instant::now() - link.latency;
-            busy_until =
-                busy_until.max(earliest) + Duration::from_secs(length as u64) / link.per_second;
-            sleep(busy_until.saturating_duration_since(Instant::now()));
-            if under_way.send((Instant::now() + link.latency, buffer[..length].to_vec())).is_err() {
-                break;
-            }
-        }
-    });
-    thread::spawn(move || {
-        for (arrives, bytes) in arriving {
-            sleep(arrives.saturating_duration_since(Instant::now()));
-            if to.write_all(&bytes).is_err() {
-                break;
-            }
-        }
-        // The other direction may have closed it already.
-        let _ = to.shutdown(Shutdown::Both);
-    });
 }

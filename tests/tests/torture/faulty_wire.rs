@@ -1,14 +1,13 @@
 //! TCP relays that damage what they forward, as a broken network card or firewall does.
 
-use std::io::{self, Read as _, Write as _};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
-use std::thread;
 
 use kv_core::util::rng::Rng;
+use kv_native::local::relay::{self, Link};
 use kv_tests::wait_for;
 
-/// While damage is due, it hits one of this many pieces.
+/// While damage is due, it hits one of this many chunks.
 const ODDS: u64 = 8;
 
 /// What happens at a random byte of a connection.
@@ -36,17 +35,8 @@ impl Wire {
 
     /// Starts a relay to a node, and returns its address.
     pub(super) fn relay(&self, node: &str) -> String {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap().to_string();
-        let (wire, node) = (self.clone(), node.to_owned());
-        thread::spawn(move || {
-            for dialled in listener.incoming().flatten() {
-                let Ok(reached) = TcpStream::connect(&node) else { continue };
-                wire.forward(dialled.try_clone().unwrap(), reached.try_clone().unwrap());
-                wire.forward(reached, dialled);
-            }
-        });
-        address
+        let wire = self.clone();
+        relay::start(node, Link::default(), move |_, chunk| wire.filter(chunk)).unwrap()
     }
 
     /// Returns once each kind of damage has hit.
@@ -56,29 +46,18 @@ impl Wire {
         wait_for("all damage is done", 0, || self.0.lock().unwrap().damage.len());
     }
 
-    fn forward(&self, from: TcpStream, to: TcpStream) {
-        let wire = self.clone();
-        thread::spawn(move || {
-            // However one direction ends, it takes the other with it.
-            let _ = wire.copy(&from, &to);
-            let _ = to.shutdown(Shutdown::Both);
-        });
-    }
-
-    fn copy(&self, mut from: &TcpStream, mut to: &TcpStream) -> io::Result<()> {
-        to.set_nodelay(true)?;
-        let mut buffer = [0; 16 << 10];
-        while let mut length @ 1.. = from.read(&mut buffer)? {
-            match self.draw(length) {
-                Some((Damage::FlippedBit, at)) => buffer[at] ^= 1 << (at % 8),
-                Some((Damage::LostBytes, at)) => length = at,
-                Some((Damage::RepeatedBytes, at)) => to.write_all(&buffer[..=at])?,
-                Some((Damage::Closed, at)) => return to.write_all(&buffer[..at]),
-                None => {}
+    fn filter(&self, chunk: &mut Vec<u8>) -> ControlFlow<()> {
+        match self.draw(chunk.len()) {
+            Some((Damage::FlippedBit, at)) => chunk[at] ^= 1 << (at % 8),
+            Some((Damage::LostBytes, at)) => chunk.truncate(at),
+            Some((Damage::RepeatedBytes, at)) => *chunk = [&chunk[..=at], &chunk[..]].concat(),
+            Some((Damage::Closed, at)) => {
+                chunk.truncate(at);
+                return ControlFlow::Break(());
             }
-            to.write_all(&buffer[..length])?;
+            None => {}
         }
-        Ok(())
+        ControlFlow::Continue(())
     }
 
     fn draw(&self, length: usize) -> Option<(Damage, usize)> {

@@ -11,17 +11,17 @@ use kv_core::model::error::Code;
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::Mutex;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::play_node::{self, Ended, PlayNode, State};
-use super::relay::{self, LinkFault, LinkFaults};
 use super::{NODES_MAX, PlayArgs, START_WAIT};
 use crate::api::http::error::Failure;
 use crate::cli::{Exit, say};
 use crate::client::{self, probe};
 use crate::local::name_at;
+use crate::local::relay::{Link, Links};
 use crate::server::meter::KEYSPACES;
 
 /// The pause between two requests of the generated traffic, and the number of its keys in each keyspace.
@@ -36,7 +36,7 @@ pub(super) struct Playground {
     /// By their places. Empty once they are stopping.
     nodes: Mutex<BTreeMap<usize, PlayNode>>,
     relays: Vec<SocketAddr>,
-    links: watch::Sender<LinkFaults>,
+    links: Links,
     has_traffic: AtomicBool,
 }
 
@@ -53,6 +53,15 @@ pub(crate) struct Description {
 pub(crate) struct FaultyLink {
     pub(crate) between: [String; 2],
     pub(crate) fault: LinkFault,
+}
+
+/// What is wrong with a link.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LinkFault {
+    pub(crate) cut: bool,
+    /// How much longer a round trip takes.
+    pub(crate) delay_ms: u16,
 }
 
 /// The body of `POST /play`.
@@ -74,16 +83,13 @@ pub(crate) enum Move {
 
 impl Playground {
     /// Starts the nodes.
-    pub(super) async fn start(args: &PlayArgs) -> Result<Arc<Self>, Exit> {
-        let (links, mut relays, mut nodes) =
-            (watch::Sender::default(), Vec::new(), BTreeMap::new());
-        let addresses: Vec<String> = (0..NODES_MAX).map(|place| args.address(place)).collect();
-        for place in 0..NODES_MAX {
-            let relay = relay::start(place, addresses.clone(), links.subscribe()).await;
-            let relay =
-                relay.map_err(|error| Exit::failed(format!("cannot open a port: {error}")))?;
-            relays.push(relay);
-        }
+    pub(super) fn start(args: &PlayArgs) -> Result<Arc<Self>, Exit> {
+        let links = Links::new((0..NODES_MAX).map(|place| args.address(place)).collect());
+        let relays: Result<Vec<_>, _> =
+            (0..NODES_MAX).map(|place| links.start_relay(place)).collect();
+        let relays =
+            relays.map_err(|error| Exit::failed(format!("cannot open a port: {error}")))?;
+        let mut nodes = BTreeMap::new();
         for place in args.folder().places(args.count()) {
             nodes.insert(place, PlayNode::start(args, place, relays[place])?);
         }
@@ -112,9 +118,14 @@ impl Playground {
     pub(super) async fn describe(&self) -> Description {
         let nodes = self.nodes.lock().await;
         let nodes = nodes.iter().map(|(place, node)| (name_at(*place), node.state())).collect();
-        let link =
-            |(ends, &fault): (&[usize; 2], _)| FaultyLink { between: ends.map(name_at), fault };
-        let links = self.links.borrow().iter().map(link).collect();
+        let link = |(ends, link): ([usize; 2], Link)| {
+            let delay_ms = (2 * link.latency).as_millis().try_into().unwrap_or(u16::MAX);
+            FaultyLink {
+                between: ends.map(name_at),
+                fault: LinkFault { cut: link.is_cut, delay_ms },
+            }
+        };
+        let links = self.links.faulty().map(link).collect();
         Description {
             lab_port: self.args.port,
             links,
@@ -138,13 +149,9 @@ impl Playground {
             }
             Move::Restart(name) => self.restart(&mut nodes, place(name)?)?,
             Move::Link { between: [one, other], fault } => {
-                let (one, other) = (place(one)?, place(other)?);
-                self.links.send_modify(|links| {
-                    links.insert([one.min(other), one.max(other)], *fault);
-                    links.retain(|[one, other], fault| {
-                        one != other && *fault != LinkFault::default()
-                    });
-                });
+                let latency = Duration::from_millis(fault.delay_ms.into()) / 2;
+                let link = Link { latency, is_cut: fault.cut, ..Link::default() };
+                self.links.set(place(one)?, place(other)?, link);
             }
             Move::Traffic(is_on) => self.has_traffic.store(*is_on, Relaxed),
             Move::Stop if self.args.sandbox.is_some() => {
@@ -169,7 +176,7 @@ impl Playground {
             .filter(|place| !members.contains(&name_at(*place)))
             .find(|place| nodes.contains_key(place) || is_free(*place))
             .ok_or_else(|| refuse("kv play has no port for another node"))?;
-        self.links.send_modify(|links| links.retain(|ends, _| !ends.contains(&place)));
+        (0..NODES_MAX).for_each(|other| self.links.set(place, other, Link::default()));
         if nodes.get(&place).is_none_or(|node| node.state() != State::Running) {
             self.restart(&mut nodes, place).map_err(|why| refuse(&why))?;
         }

@@ -1,0 +1,248 @@
+//! A TCP relay that delays, limits, stalls, cuts or changes what it forwards. It needs no special rights.
+//!
+//! [`start`] puts a relay in front of one address. [`Links`] instead gives each node a relay to dial through, which
+//! therefore knows both ends of a connection. Each relay runs in a thread of its own until the process ends.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::ops::ControlFlow;
+use std::time::Duration;
+use std::{io, thread};
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{mpsc, watch};
+use tokio::task::{LocalSet, spawn_local};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::server::link::tune;
+
+/// The most bytes that are read at once.
+const CHUNK_BYTES: usize = 16 << 10;
+/// The most chunks that are under way in one direction.
+const CHUNKS_MAX: usize = 1_024;
+
+/// What each direction of a connection is like. The default has no faults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Link {
+    /// Half of the time that is added to a round trip.
+    pub latency: Duration,
+    /// `None` for no limit.
+    pub bytes_per_second: Option<NonZeroU32>,
+    /// Connections are closed, which both ends notice at once.
+    pub is_cut: bool,
+    /// Connections stay open, but all data waits, as if packets were dropped.
+    pub is_stalled: bool,
+}
+
+/// Which end of a connection has sent a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    /// The end that has dialled.
+    Client,
+    /// The end that has accepted.
+    Server,
+}
+
+/// The filter that forwards everything as it is.
+pub fn unchanged(_: Side, _: &mut Vec<u8>) -> ControlFlow<()> {
+    ControlFlow::Continue(())
+}
+
+/// Starts a relay to `target`, and returns its address.
+///
+/// Each connection gets a clone of `filter`, which may change every chunk. If it breaks, the connection is closed
+/// after that chunk.
+///
+/// # Errors
+///
+/// If no port can be opened, or no thread started.
+pub fn start(
+    target: &str,
+    link: Link,
+    filter: impl FnMut(Side, &mut Vec<u8>) -> ControlFlow<()> + Clone + Send + 'static,
+) -> io::Result<String> {
+    let target = target.to_owned();
+    let address = listen(async move |client| {
+        forward(client, TcpStream::connect(target).await?, &watch::Sender::new(link), filter).await
+    })?;
+    Ok(address.to_string())
+}
+
+/// The links between some nodes, which can be changed while they are in use. Clones share the links.
+#[derive(Clone, Debug)]
+pub struct Links {
+    addresses: Vec<String>,
+    /// By the positions of the two nodes, the smaller one first.
+    links: BTreeMap<[usize; 2], watch::Sender<Link>>,
+}
+
+impl Links {
+    /// Links without faults. The other methods identify a node by its position in `addresses`.
+    #[must_use]
+    pub fn new(addresses: Vec<String>) -> Self {
+        let pairs = (0..addresses.len()).flat_map(|high| (0..high).map(move |low| [low, high]));
+        Self { addresses, links: pairs.map(|ends| (ends, watch::Sender::default())).collect() }
+    }
+
+    /// Starts the relay of a node, and returns the value of its option `--relay`.
+    ///
+    /// The node sends the address that it wants as a line, and gets one byte once it is connected.
+    ///
+    /// # Errors
+    ///
+    /// If no port can be opened, or no thread started.
+    pub fn start_relay(&self, node: usize) -> io::Result<SocketAddr> {
+        let links = self.clone();
+        listen(async move |client| links.connect(node, client).await)
+    }
+
+    /// Changes the link between two nodes, if they have one.
+    pub fn set(&self, one: usize, other: usize, link: Link) {
+        if let Some(current) = self.between(one, other) {
+            current.send_replace(link);
+        }
+    }
+
+    pub(crate) fn faulty(&self) -> impl Iterator<Item = ([usize; 2], Link)> {
+        let all = self.links.iter().map(|(ends, link)| (*ends, *link.borrow()));
+        all.filter(|(_, link)| *link != Link::default())
+    }
+
+    fn between(&self, one: usize, other: usize) -> Option<&watch::Sender<Link>> {
+        self.links.get(&[one.min(other), one.max(other)])
+    }
+
+    async fn connect(self, from: usize, mut client: TcpStream) -> io::Result<()> {
+        let mut line = String::new();
+        BufReader::new((&mut client).take(300)).read_line(&mut line).await?;
+        let to = self.addresses.iter().position(|address| address == line.trim());
+        // The link to a node that somebody has added by hand has no faults.
+        let link = to.and_then(|to| self.between(from, to)).cloned().unwrap_or_default();
+        if wait_for(&link, |link| !link.is_stalled).await.is_cut {
+            return Ok(());
+        }
+        let server = TcpStream::connect(line.trim()).await?;
+        client.write_u8(b'\n').await?;
+        forward(client, server, &link, unchanged).await
+    }
+}
+
+fn listen(
+    serve: impl AsyncFnOnce(TcpStream) -> io::Result<()> + Clone + Send + 'static,
+) -> io::Result<SocketAddr> {
+    let listener = std::net::TcpListener::bind(("127.0.0.1", 0))?;
+    listener.set_nonblocking(true)?;
+    let address = listener.local_addr()?;
+    thread::Builder::new().name("relay".into()).spawn(move || -> io::Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        LocalSet::new().block_on(&runtime, async {
+            let listener = TcpListener::from_std(listener)?;
+            loop {
+                match listener.accept().await {
+                    // An error closes the connection, and so reaches the client.
+                    Ok((client, _)) => drop(spawn_local(serve.clone()(client))),
+                    Err(_) => sleep(Duration::from_millis(100)).await,
+                }
+            }
+        })
+    })?;
+    Ok(address)
+}
+
+async fn forward(
+    mut client: TcpStream,
+    mut server: TcpStream,
+    link: &watch::Sender<Link>,
+    filter: impl FnMut(Side, &mut Vec<u8>) -> ControlFlow<()>,
+) -> io::Result<()> {
+    [&client, &server].into_iter().for_each(tune);
+    let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+    let filter = RefCell::new(filter);
+    let there = copy(from_client, to_server, link, |it| filter.borrow_mut()(Side::Client, it));
+    let back = copy(from_server, to_client, link, |it| filter.borrow_mut()(Side::Server, it));
+    tokio::select! {
+        biased;
+        _ = wait_for(link, |link| link.is_cut) => Ok(()),
+        end = async { tokio::try_join!(there, back) } => end.map(drop),
+    }
+}
+
+/// Copies one direction. It keeps reading while earlier bytes wait, so the delays do not add up.
+async fn copy(
+    mut from: ReadHalf<'_>,
+    mut to: WriteHalf<'_>,
+    link: &watch::Sender<Link>,
+    filter: impl Fn(&mut Vec<u8>) -> ControlFlow<()>,
+) -> io::Result<()> {
+    let (sender, mut under_way) = mpsc::channel(CHUNKS_MAX);
+    let reading = async move {
+        let (mut buffer, mut busy_until) = (vec![0; CHUNK_BYTES], Instant::now());
+        loop {
+            let read = from.read(&mut buffer).await;
+            // A stalled link also hides the end of a connection.
+            let Link { latency, bytes_per_second, .. } = wait_for(link, |it| !it.is_stalled).await;
+            let Ok(length @ 1..) = read else { return Ok(()) };
+            if let Some(rate) = bytes_per_second {
+                // A thread that has woken up late may make up for it, by at most the latency.
+                busy_until += busy_until.elapsed().saturating_sub(latency);
+                busy_until += Duration::from_secs(length as u64) / rate.get();
+                wait_until(busy_until).await;
+            }
+            let mut chunk = buffer[..length].to_vec();
+            let is_last = filter(&mut chunk).is_break();
+            if sender.send((Instant::now() + latency, chunk, is_last)).await.is_err() || is_last {
+                return Ok(());
+            }
+        }
+    };
+    let writing = async {
+        while let Some((due, chunk, is_last)) = under_way.recv().await {
+            wait_until(due).await;
+            to.write_all(&chunk).await?;
+            if is_last {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+        }
+        to.shutdown().await
+    };
+    tokio::try_join!(reading, writing).map(drop)
+}
+
+async fn wait_for(link: &watch::Sender<Link>, holds: fn(&Link) -> bool) -> Link {
+    // This fails only if there is no sender.
+    link.subscribe().wait_for(holds).await.as_deref().copied().unwrap_or_default()
+}
+
+async fn wait_until(due: Instant) {
+    // Even a timer that is due would add a millisecond.
+    if Instant::now() < due {
+        sleep_until(due).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+    use std::time::{Duration, Instant};
+
+    use super::{Link, start, unchanged};
+
+    #[test]
+    fn an_answer_takes_at_least_the_round_trip() {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let link = Link { latency: Duration::from_millis(25), ..Link::default() };
+        let address = start(&server.local_addr().unwrap().to_string(), link, unchanged).unwrap();
+        let mut client = TcpStream::connect(address).unwrap();
+        let (mut server, sent, mut byte) = (server.accept().unwrap().0, Instant::now(), [0]);
+        client.write_all(b"a").unwrap();
+        server.read_exact(&mut byte).unwrap();
+        server.write_all(&byte.to_ascii_uppercase()).unwrap();
+        client.read_exact(&mut byte).unwrap();
+        assert!(byte == *b"A" && 2 * link.latency <= sent.elapsed());
+    }
+}
