@@ -6,7 +6,6 @@
 mod clients;
 
 use std::fmt::Write;
-use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -14,6 +13,7 @@ use clap::ValueEnum;
 use tokio::time::sleep;
 
 use crate::client::http;
+use crate::measure::peak_mib;
 use crate::servers::{Cluster, NODES, System};
 use crate::{Keyspace, Options};
 use clients::{Clients, Outcomes};
@@ -119,12 +119,12 @@ async fn measure(
     sleep(RECOVERY).await;
     let latency = (before.0, clients.probe().await);
     let lost = clients.count_lost().await?;
-    let memory = cluster.processes().into_iter().map(peak_memory).collect::<Result<Vec<_>>>()?;
+    let memory = cluster.processes().into_iter().map(peak_mib).collect::<Result<Vec<_>>>()?;
     let elections = terms(target, &cluster, &clients).await? - before.1;
     Ok(Results {
         loads,
         elections,
-        memory: memory.into_iter().max().unwrap_or_default(),
+        memory: memory.into_iter().fold(0.0, f64::max) as u64,
         latency,
         lost,
     })
@@ -153,14 +153,6 @@ async fn terms(target: Target, cluster: &Cluster, clients: &Clients) -> Result<u
     let metrics = client.text_of("/metrics").await?;
     let terms = metrics.lines().filter(|line| line.starts_with("kv_raft_term{"));
     terms.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<u64>()?)).sum()
-}
-
-/// The most resident memory that a process has had, in MiB.
-fn peak_memory(process: u32) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
-    let kib =
-        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB"));
-    Ok(kib.context("the status of a process lacks its memory")?.parse::<u64>()? >> 10)
 }
 
 impl Results {

@@ -109,15 +109,6 @@ struct CompactionRequest {
     revision: i64,
 }
 
-/// The encoded response to a read that has found this value.
-pub(crate) fn range_response(value: Bytes) -> Vec<u8> {
-    RangeResponse {
-        kvs: vec![KeyValue { value, ..KeyValue::default() }],
-        ..RangeResponse::default()
-    }
-    .encode_to_vec()
-}
-
 pub(crate) struct Client(Caller);
 
 impl Client {
