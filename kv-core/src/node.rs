@@ -46,7 +46,7 @@ use self::keyspaces::Keyspaces;
 use self::metadata::{METADATA, Metadata};
 use self::settings::SettingsInForce;
 use self::step_aside::Watchdog;
-use self::store_maintenance::Upkeep;
+use self::store_maintenance::StoreMaintenance;
 use crate::cluster::Cluster;
 use crate::io::outbox::Outbox;
 use crate::io::{Boot, Input, Output};
@@ -110,7 +110,7 @@ pub struct Node {
     checks: Checks,
     metadata: Metadata,
     watchdog: Watchdog,
-    upkeep: Upkeep,
+    maintenance: StoreMaintenance,
     /// When the next [`REVIEW`] is due.
     review_at: Mono,
     started: Mono,
@@ -214,7 +214,7 @@ impl Node {
             self.checks.next_deadline(),
             self.watchdog.next_deadline(),
             self.out.next_deadline().filter(|_| self.watchdog.is_stalled()),
-            self.upkeep.next_deadline(),
+            self.maintenance.next_deadline(),
             Some(self.review_at),
         ];
         deadlines.into_iter().fold(None, earliest)
@@ -240,7 +240,7 @@ impl Node {
         self.out.announce(self.folder_checks.record().announced(&self.store));
         self.out.release(upto);
         self.groups.synced(now.mono, upto);
-        self.upkeep.on_synced(now.mono);
+        self.maintenance.on_synced(now.mono);
     }
 
     fn on_job_done(
@@ -300,7 +300,7 @@ impl Node {
         }
         self.with_checks(now, disk, Checks::on_timer);
         self.groups.tick(now.mono);
-        self.upkeep.on_timer(now.mono, &mut self.store, disk);
+        self.maintenance.on_timer(now.mono, &mut self.store, disk);
     }
 
     /// Finishes the handling of an input: advances moves and Raft groups, starts jobs, and requests a sync.
@@ -309,7 +309,7 @@ impl Node {
         self.requests.users_mut().expire(now.mono);
         loop {
             concerns_groups |= self.resume_waiting(now, disk);
-            let standing = self.requests.users().standing();
+            let users_status = self.requests.users().status();
             for change in self.keyspaces.causal.take_proposals() {
                 // A refused proposal is repeated.
                 let _ = self.cluster.propose(ClusterCommand::Sharding(change), &mut self.out);
@@ -329,7 +329,7 @@ impl Node {
                 && !self.metadata.wants_review()
                 && !self.keyspaces.strong.wants_review();
             if (is_idle || !self.settle_groups(now, disk))
-                && standing == self.requests.users().standing()
+                && users_status == self.requests.users().status()
             {
                 break;
             }
@@ -337,7 +337,7 @@ impl Node {
         if self.watchdog.set_full(self.store.is_full(), &mut self.out) {
             self.announce_condition(now);
         }
-        self.upkeep.settle(now.mono, &mut self.store, &mut self.out);
+        self.maintenance.settle(now.mono, &mut self.store, &mut self.out);
         self.watchdog.set_read(
             now.mono,
             self.store.oldest_prefetch(),

@@ -177,7 +177,7 @@ impl Peers {
 
     /// Records that the store cannot write its tables, however fast its syncs are.
     pub(crate) fn note_blocked_store(&mut self) {
-        self.performance.note_own_lapse();
+        self.performance.note_own_stall();
     }
 
     /// Sets the condition of this node, and tells the others at once if it has changed.

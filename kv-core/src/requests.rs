@@ -239,12 +239,12 @@ impl Requests {
 
     /// Acts on what [`Self::users_mut`] was told. Call it before a keyspace can go on with a waiting write.
     pub(crate) fn follow_users(&mut self, now: Now, keyspaces: &mut dyn Withdraw) {
-        let standing = self.users.standing();
-        let before = self.access.update(now, standing);
-        if before != standing {
+        let users_status = self.users.status();
+        let before = self.access.update(now, users_status);
+        if before != users_status {
             self.waiting.wake(Reason::Users, |_| true);
         }
-        if before.serves_keys() && !standing.serves_keys() {
+        if before.serves_keys() && !users_status.serves_keys() {
             self.check_writes_again(now.mono, keyspaces);
         }
     }

@@ -10,15 +10,15 @@ use kv_core::model::request::strong::{Freshness, Range, StrongReply, StrongReque
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::requests::admission::{
-    Admission, Attempts, Client, Patience, Place, REPLY_LIMIT_MIN, Retry, Turn, WatchAttempts,
+    Admission, Attempts, Client, Place, REPLY_LIMIT_MIN, Retry, RetryPolicy, Turn, WatchAttempts,
 };
 
 const TIMEOUT: Micros = Micros::from_millis(2_000);
 
-fn put(bytes: usize, patience: Patience) -> Attempts {
+fn put(bytes: usize, retry_policy: RetryPolicy) -> Attempts {
     let (key, value, options) = ("k".into(), vec![0; bytes].into(), QuorumOptions::default());
     let request = EventualRequest::Put { key, value, basis: Basis::ReadFirst, options };
-    Attempts::new(request.into(), patience, TIMEOUT, Mono(0))
+    Attempts::new(request.into(), retry_policy, TIMEOUT, Mono(0))
 }
 
 /// Takes places until a request would have to wait.
@@ -35,7 +35,7 @@ fn fill(admission: &mut Admission<()>, attempts: &Attempts, now: Mono) -> Vec<Pl
 fn rounds<const N: usize>(bytes: usize, rounds: [(u64, bool); N]) -> [usize; N] {
     let (mut admission, mut now) = (Admission::default(), Mono(0));
     rounds.map(|(millis, succeeds)| {
-        let places = fill(&mut admission, &put(bytes, Patience::None), now);
+        let places = fill(&mut admission, &put(bytes, RetryPolicy::None), now);
         now = now + Micros::from_millis(millis);
         assert!(places.iter().all(|it| admission.leave(it, succeeds.then_some(0), now).is_empty()));
         places.len()
@@ -66,7 +66,7 @@ fn a_window_shrinks_after_one_late_round_but_always_takes_a_value() {
 #[test]
 fn a_small_read_is_admitted_while_large_ones_fill_the_window() {
     let get = EventualRequest::Get { key: "small".into(), options: QuorumOptions::default() };
-    let mut read = Attempts::new(get.into(), Patience::None, TIMEOUT, Mono(0));
+    let mut read = Attempts::new(get.into(), RetryPolicy::None, TIMEOUT, Mono(0));
     let admission = &mut Admission::default();
     read.begin_with(ReplyLimit(4 << 20));
     assert_eq!(fill(admission, &read, Mono(0)).len(), 1);
@@ -79,10 +79,10 @@ fn a_small_read_is_admitted_while_large_ones_fill_the_window() {
 #[test]
 fn only_what_has_changed_nothing_is_repeated_and_only_in_time() {
     let errors = [Unavailable::NotMember.into(), RequestError::Busy, Unknown::Stopped.into()];
-    let list = |is_long| Patience::List { until: Mono(1_000_000), is_long };
-    let last_attempts = |patience| {
+    let list = |is_long| RetryPolicy::List { until: Mono(1_000_000), is_long };
+    let last_attempts = |retry_policy| {
         errors.each_ref().map(|error| {
-            let (mut write, mut now) = (put(1, patience), Mono(0));
+            let (mut write, mut now) = (put(1, retry_policy), Mono(0));
             while let Some(Retry::After(pause)) = write.next(error, now) {
                 now = now + pause;
             }
@@ -90,7 +90,7 @@ fn only_what_has_changed_nothing_is_repeated_and_only_in_time() {
         })
     };
     assert_eq!(
-        [Patience::None, Patience::Timeout, list(false), list(true)].map(last_attempts),
+        [RetryPolicy::None, RetryPolicy::Timeout, list(false), list(true)].map(last_attempts),
         [[0, 0, 0], [1_800, 0, 0], [1_000, 0, 0], [1_000, 5_000, 0]]
     );
 }
@@ -101,7 +101,7 @@ fn a_part_of_a_range_waits_ten_seconds_for_a_busy_node_but_a_single_key_does_not
         let (range, freshness) = (Range::of(keys).into(), Freshness::Linearizable);
         let request = StrongRequest::Range { shard: ShardId(0), range, freshness };
         let request = Request::Strong { request, timeout: None };
-        let mut attempts = Attempts::new(request, Patience::Timeout, TIMEOUT, Mono(0));
+        let mut attempts = Attempts::new(request, RetryPolicy::Timeout, TIMEOUT, Mono(0));
         attempts.next(&RequestError::Busy, Mono(seconds * 1_000_000)).is_some()
     };
     assert_eq!([9, 10].map(|at| is_repeated(KeyRange::of_prefix(b"k"), at)), [true, false]);
@@ -122,7 +122,7 @@ fn a_watch_waits_five_timeouts_for_memory_and_grows_its_limit() {
 fn a_leader_is_asked_to_hand_over_until_it_has_or_five_seconds_have_passed() {
     let request = StrongRequest::MoveLeader { shard: ShardId(0), to: NodeId(2) };
     let request = Request::Strong { request, timeout: None };
-    let mut attempts = Attempts::new(request, Patience::Timeout, TIMEOUT, Mono(0));
+    let mut attempts = Attempts::new(request, RetryPolicy::Timeout, TIMEOUT, Mono(0));
     let mut goes_on = |leader, seconds: u64| {
         let reply = Reply::Strong(StrongReply::Leader(NodeId(leader)));
         attempts.next_after(&reply, Mono(seconds * 1_000_000)).is_some()

@@ -11,7 +11,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Result, ensure};
 
-use crate::page::{self, Effort, Profile};
+use crate::page::{self, Optimization, Profile};
 use crate::{shell, workspace};
 
 /// Names the folder of the page for the build script of kv-native.
@@ -21,7 +21,7 @@ const EMBED_PAGE: &str = "KV_EMBED_PAGE";
 pub(crate) fn build(with_pgo: bool) -> Result<()> {
     ensure!(!with_pgo || cfg!(target_os = "linux"), "--pgo needs Linux; leave it out");
     let kv = if with_pgo {
-        pgo::build(&page::build(Effort::Full)?)?
+        pgo::build(&page::build(Optimization::Full)?)?
     } else {
         let page = build_page_and_library()?;
         shell::step("build kv", "one file with the server, the client and the page", || {
@@ -53,7 +53,7 @@ fn build_page_and_library() -> Result<PathBuf> {
     let mut cargo = workspace::cargo();
     cargo.args(["build", "--locked", "--release", "--package=kv-native", "--lib"]);
     let library = || shell::run(cargo.env(EMBED_PAGE, page::folder()));
-    page::build_beside(Effort::Full, library, || Ok(page::folder()))
+    page::build_beside(Optimization::Full, library, || Ok(page::folder()))
 }
 
 /// Packs the public crates and builds them from their archives. With `publish`, also uploads them.
@@ -63,7 +63,7 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         let changes = shell::output(git.args(["status", "--porcelain"]))?;
         ensure!(changes.is_empty(), "nothing was published; first commit these files:\n{changes}");
     }
-    let page = page::build(Effort::Full)?;
+    let page = page::build(Optimization::Full)?;
     // Cargo caches packed crates by their version and build folder. In the folder of an earlier run, it would check
     // kv-native against that run's kv-core.
     let now = UNIX_EPOCH.elapsed()?.as_secs();

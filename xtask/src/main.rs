@@ -111,7 +111,7 @@ fn main() -> ExitCode {
         Command::Install => dist::install(),
         Command::Dist { pgo } => dist::build(pgo),
         Command::Package { publish } => dist::package(publish),
-        Command::Page { quick: true, .. } => page::build(page::Effort::Quick).map(drop),
+        Command::Page { quick: true, .. } => page::build(page::Optimization::Quick).map(drop),
         Command::Page { folder, .. } => page::export(&folder),
         Command::Animation => {
             page::drive("animation", "record the animation", "for the README and the book")

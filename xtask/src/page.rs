@@ -23,7 +23,7 @@ pub(crate) enum Profile {
 
 /// How much work goes into making the page small. It behaves the same either way.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effort {
+pub(crate) enum Optimization {
     /// For a browser on this machine.
     Quick,
     /// With link-time optimization, wasm-opt and the best compression.
@@ -41,7 +41,7 @@ impl Profile {
     }
 }
 
-impl Effort {
+impl Optimization {
     fn profile(self) -> &'static str {
         if self == Self::Quick { "page" } else { "release" }
     }
@@ -63,7 +63,7 @@ impl Effort {
 /// Builds the page, and runs a script of `tests/browser` that uses it in Chromium.
 pub(crate) fn drive(script: &str, step: &str, why: &str) -> Result<()> {
     let mut npm = playwright()?;
-    build(Effort::Full)?;
+    build(Optimization::Full)?;
     shell::step(step, why, || shell::run(npm.args(["run", script])))
 }
 
@@ -86,14 +86,14 @@ pub(crate) fn folder() -> PathBuf {
 }
 
 /// Builds the WASM package and the page, and returns the folder of the latter.
-pub(crate) fn build(effort: Effort) -> Result<PathBuf> {
-    build_beside(effort, || Ok(()), || Ok(())).map(|()| folder())
+pub(crate) fn build(optimization: Optimization) -> Result<PathBuf> {
+    build_beside(optimization, || Ok(()), || Ok(())).map(|()| folder())
 }
 
 /// Like [`build`], beside a native build, which gets the cores that the page leaves idle. Calls `when_built` as soon as
 /// the page is, and returns its result once both are.
 pub(crate) fn build_beside<T>(
-    effort: Effort,
+    optimization: Optimization,
     native: impl FnOnce() -> Result<()> + Send,
     when_built: impl FnOnce() -> Result<T>,
 ) -> Result<T> {
@@ -112,9 +112,9 @@ pub(crate) fn build_beside<T>(
         },
         || {
             shell::step("build the WASM module", "the page runs the core as WebAssembly", || {
-                shell::run(&mut effort.cargo("build")?)
+                shell::run(&mut optimization.cargo("build")?)
             })?;
-            bundle(effort, &generator.recv()??)?;
+            bundle(optimization, &generator.recv()??)?;
             when_built()
         },
     );
@@ -125,22 +125,22 @@ pub(crate) fn build_beside<T>(
 ///
 /// It takes the steps of wasm-pack without it, because compiling it takes longer than they do. The package is the
 /// same, except for the files that publish it with npm.
-fn bundle(effort: Effort, generator: &Path) -> Result<()> {
-    let built = workspace::wasm_target_folder()?.join(target::PAGE).join(effort.profile());
+fn bundle(optimization: Optimization, generator: &Path) -> Result<()> {
+    let built = workspace::wasm_target_folder()?.join(target::PAGE).join(optimization.profile());
     let (module, root) = (built.join("kv_wasm.wasm"), workspace::root());
     let work = || {
         shell::run(Command::new(generator).arg(&module).arg(package_folder()))?;
-        if effort == Effort::Full {
+        if optimization == Optimization::Full {
             let module = package_folder().join("kv_wasm_bg.wasm");
             let mut optimize = Command::new(tools::wasm_opt()?.join("wasm-opt"));
             optimize.arg(&module).arg("--output").arg(&module);
             shell::run(optimize.args(workspace::wasm_opt_options()?))?;
         }
-        let mode = if effort == Effort::Quick { "quick" } else { "production" };
+        let mode = if optimization == Optimization::Quick { "quick" } else { "production" };
         shell::run(workspace::npm("web").args(["run", "build", "--", "--mode", mode]))
     };
     let step = || shell::step("build the page", "static files for any web server", work);
-    if effort == Effort::Full {
+    if optimization == Optimization::Full {
         return step(); // It also depends on variables, such as the address of the site.
     }
     let inputs = [module.clone(), generator.to_owned(), root.join("web")];
@@ -156,7 +156,7 @@ pub(crate) fn is_possible() -> bool {
 /// `cargo xtask page`: builds the page and exports it to a folder.
 pub(crate) fn export(folder: &Path) -> Result<()> {
     let folder = std::path::absolute(folder)?;
-    build(Effort::Full)?;
+    build(Optimization::Full)?;
     shell::step("export the page", "earlier releases stay below core/", || {
         shell::run(workspace::npm("web").args(["run", "--silent", "export", "--"]).arg(&folder))
     })

@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Context, Result};
 
-use crate::page::{self, Effort, Profile};
+use crate::page::{self, Optimization, Profile};
 use crate::{shell, workspace};
 
 /// The number of nodes that `kv play` starts, at successive ports.
@@ -38,7 +38,7 @@ pub(crate) fn run() -> Result<()> {
             built
         };
         let preview = || (!is_built.load(Relaxed)).then(|| preview(page_port)).transpose();
-        drop(page::build_beside(Effort::Quick, build_kv, preview)?);
+        drop(page::build_beside(Optimization::Quick, build_kv, preview)?);
         play.arg("--page").arg(page::folder());
     } else {
         page::kv(Profile::Debug)?;

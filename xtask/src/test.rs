@@ -91,7 +91,7 @@ impl Selection<'_> {
             return native::build(self);
         }
         web::install(self)?;
-        page::build_beside(self.tier.effort(), || native::build(self), || web::build(self))
+        page::build_beside(self.tier.optimization(), || native::build(self), || web::build(self))
     }
 
     fn test_with_log(&self, area: Area, logs: &Path) -> Outcome {

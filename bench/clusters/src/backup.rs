@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::Options;
 use crate::capacity::{connect, with_retries};
-use crate::load::{self, Data, Load, Operation, key};
+use crate::load::{self, Data, Load, OperationMix, key};
 use crate::measure::peak_mib;
 use crate::rounds::{self, Side};
 use crate::servers::{Cluster, System};
@@ -71,7 +71,7 @@ async fn measure(system: System, options: &Options) -> Result<Costs> {
 async fn writes_during_backup(side: &Side, time: Duration, options: &Options) -> Result<f64> {
     let rate = async |seed| {
         let data = Data { value_bytes: Data::USUAL.value_bytes, keys: Data::USUAL.keys / 100 };
-        let load = Load { operation: Operation::Put, data, clients: WRITERS, time, seed };
+        let load = Load { operation: OperationMix::Put, data, clients: WRITERS, time, seed };
         let numbers = load::measure(&side.connector, &side.cluster.processes(), load).await?;
         anyhow::Ok(numbers.per_second)
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use crate::load::{self, Data, Load, Operation};
+use crate::load::{self, Data, Load, OperationMix};
 use crate::plot::{self, Curve, Point};
 use crate::rounds::{self, Side};
 use crate::servers::System;
@@ -23,7 +23,7 @@ const TAIL_MAX: f64 = 0.5;
 /// Draws latency against throughput for puts and for reads, into a folder.
 pub(crate) async fn curves(plan: &Plan, options: &Options, folder: &Path) -> Result<()> {
     let mut sides = rounds::start_all(plan, options).await?;
-    for (operation, name) in [(Operation::Put, "puts"), (Operation::Read, "reads")] {
+    for (operation, name) in [(OperationMix::Put, "puts"), (OperationMix::Read, "reads")] {
         let (load, mut curves) = (load_of(operation, plan.time), Vec::new());
         for side in &sides {
             curves
@@ -57,12 +57,12 @@ pub(crate) async fn tail(plan: &Plan, options: &Options, time: Duration) -> Resu
     let mut sides = rounds::start_all(plan, options).await?;
     let etcd =
         sides.iter().find(|side| side.system == System::Etcd).context("--tail needs etcd")?;
-    let rate = peak(etcd, load_of(Operation::Put, plan.time)).await? / 2.0;
+    let rate = peak(etcd, load_of(OperationMix::Put, plan.time)).await? / 2.0;
     println!("{rate:.0} puts per second for {time:?}");
     let mut tails = Vec::new();
     for side in sides.iter_mut().filter(|side| side.system <= System::Etcd) {
         let found =
-            fixed_rate::measure(&side.connector, load_of(Operation::Put, time), rate).await?;
+            fixed_rate::measure(&side.connector, load_of(OperationMix::Put, time), rate).await?;
         side.cluster.check()?;
         let [p50, p99, p999, most] = [0.5, 0.99, 0.999, 1.0].map(|quantile| found.at(quantile));
         let (system, failed) = (side.system.name(), found.failed);
@@ -78,7 +78,7 @@ pub(crate) async fn tail(plan: &Plan, options: &Options, time: Duration) -> Resu
     Ok(())
 }
 
-fn load_of(operation: Operation, time: Duration) -> Load {
+fn load_of(operation: OperationMix, time: Duration) -> Load {
     Load { operation, data: Data::USUAL, clients: CLIENTS, time, seed: 1 }
 }
 

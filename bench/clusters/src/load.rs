@@ -26,7 +26,7 @@ const LONGEST: u64 = 60_000_000;
 
 /// An operation on a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
-pub(crate) enum Operation {
+pub(crate) enum OperationMix {
     /// Store a value under a key that already has one.
     Put,
     /// Store a value under a new key.
@@ -59,7 +59,7 @@ impl Data {
 /// What the clients of one measurement do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
-    pub(crate) operation: Operation,
+    pub(crate) operation: OperationMix,
     pub(crate) data: Data,
     pub(crate) clients: usize,
     pub(crate) time: Duration,
@@ -114,7 +114,7 @@ struct Shared {
 pub(crate) async fn run(
     connector: &Connector,
     servers: &[u32],
-    operation: Operation,
+    operation: OperationMix,
     clients: usize,
     time: Duration,
     seed: u64,
@@ -191,14 +191,14 @@ impl Worker {
     pub(crate) async fn work(&mut self) -> Result<()> {
         let Self { client, load, random, value } = self;
         let (step, number) = match load.operation {
-            Operation::Put => (Step::Put, random.next() % load.data.keys),
-            Operation::PutNew => (Step::PutNew, 0),
-            Operation::Update => (Step::Update, random.next() % load.data.keys),
-            Operation::Read => (Step::Read, random.next() % load.data.keys),
-            Operation::MixA => mixes::next(random, 50, Step::Read, Step::Put),
-            Operation::MixB => mixes::next(random, 95, Step::Read, Step::Put),
-            Operation::MixC => mixes::next(random, 100, Step::Read, Step::Put),
-            Operation::MixE => mixes::next(random, 95, Step::Scan, Step::PutNew),
+            OperationMix::Put => (Step::Put, random.next() % load.data.keys),
+            OperationMix::PutNew => (Step::PutNew, 0),
+            OperationMix::Update => (Step::Update, random.next() % load.data.keys),
+            OperationMix::Read => (Step::Read, random.next() % load.data.keys),
+            OperationMix::MixA => mixes::next(random, 50, Step::Read, Step::Put),
+            OperationMix::MixB => mixes::next(random, 95, Step::Read, Step::Put),
+            OperationMix::MixC => mixes::next(random, 100, Step::Read, Step::Put),
+            OperationMix::MixE => mixes::next(random, 95, Step::Scan, Step::PutNew),
         };
         if !matches!(step, Step::Read | Step::Scan) {
             random.fill(value);

@@ -58,7 +58,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
-use load::Operation;
+use load::OperationMix;
 use options::{Benchmark, Comparison, Keyspace, Options, Plan, Via};
 
 fn main() -> ExitCode {
@@ -76,7 +76,7 @@ fn run(options: &Options) -> Result<()> {
         options.keyspace == Keyspace::Strong || options.via.is_none(),
         "--via is an option for the strong keyspace; leave it out"
     );
-    let is_mix = options.operation.is_some_and(|operation| Operation::MixA <= operation);
+    let is_mix = options.operation.is_some_and(|operation| OperationMix::MixA <= operation);
     anyhow::ensure!(options.comparison().mixes || !is_mix, "this operation needs --mixes");
     let plan = options.plan();
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::load::{Data, Operation};
+use crate::load::{Data, OperationMix};
 use crate::servers::System;
 use crate::{backup, mixes, overload, slow_reads};
 
@@ -80,7 +80,7 @@ pub(crate) struct Options {
     pub(crate) only: Option<System>,
     /// Measure only this operation
     #[arg(long, global = true, value_enum)]
-    pub(crate) operation: Option<Operation>,
+    pub(crate) operation: Option<OperationMix>,
     /// Numbers of clients to measure [default: 1,16,64,256, or 1,64 with --quick]
     #[arg(long, global = true, value_delimiter = ',')]
     pub(crate) clients: Option<Vec<usize>>,
@@ -158,7 +158,7 @@ pub(crate) struct Comparison {
 /// The planned measurements.
 pub(crate) struct Plan {
     pub(crate) systems: Vec<System>,
-    pub(crate) operations: Vec<Operation>,
+    pub(crate) operations: Vec<OperationMix>,
     pub(crate) clients: Vec<usize>,
     pub(crate) rounds: usize,
     pub(crate) time: Duration,
@@ -223,22 +223,23 @@ impl Options {
         let (systems, operations) = match self.keyspace {
             Keyspace::Eventual => (
                 vec![System::Kv, System::Etcd, System::Redis],
-                vec![Operation::Put, Operation::PutNew, Operation::Read],
+                vec![OperationMix::Put, OperationMix::PutNew, OperationMix::Read],
             ),
-            Keyspace::Causal => (vec![System::Kv], vec![Operation::Put, Operation::Read]),
+            Keyspace::Causal => (vec![System::Kv], vec![OperationMix::Put, OperationMix::Read]),
             Keyspace::Strong if self.via() == Via::Etcd => (
                 vec![System::Kv, System::Etcd],
-                vec![Operation::Put, Operation::Update, Operation::Read],
+                vec![OperationMix::Put, OperationMix::Update, OperationMix::Read],
             ),
             Keyspace::Strong => {
-                (vec![System::Kv, System::Etcd], vec![Operation::Put, Operation::Read])
+                (vec![System::Kv, System::Etcd], vec![OperationMix::Put, OperationMix::Read])
             }
         };
-        let mixes = [Operation::MixA, Operation::MixB, Operation::MixC, Operation::MixE];
+        let mixes =
+            [OperationMix::MixA, OperationMix::MixB, OperationMix::MixC, OperationMix::MixE];
         let operations = if self.comparison().mixes { mixes.into() } else { operations };
         let has_slow_reads = self.comparison().slow_reads;
         let operations =
-            if has_slow_reads { vec![Operation::Read, Operation::Put] } else { operations };
+            if has_slow_reads { vec![OperationMix::Read, OperationMix::Put] } else { operations };
         let only = match self.benchmark {
             _ if has_slow_reads => Some(System::Kv),
             Benchmark::Eventual(_) | Benchmark::Strong(_) | Benchmark::Backup => self.only,

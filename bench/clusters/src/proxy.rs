@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use crate::client::Connector;
-use crate::load::{self, Data, Load, Operation};
+use crate::load::{self, Data, Load, OperationMix};
 use crate::measure::median;
 use crate::rounds;
 use crate::servers::{Cluster, NODES, System};
@@ -33,7 +33,7 @@ const GOALS: [Goal; 3] = [
 ];
 
 /// The results of each operation, three for each round, in the order of the goals.
-type Results = BTreeMap<Operation, [Vec<f64>; 3]>;
+type Results = BTreeMap<OperationMix, [Vec<f64>; 3]>;
 
 /// Runs the measurements, and returns the results as text.
 pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<String> {
@@ -55,7 +55,7 @@ async fn in_front_of(mut nodes: Cluster, plan: &Plan, options: &Options) -> Resu
     load::fill(&single, Data::USUAL).await?;
     let mut results = Results::new();
     for round in 0..plan.rounds {
-        for operation in [Operation::Put, Operation::Read] {
+        for operation in [OperationMix::Put, OperationMix::Read] {
             let seed = 11_000 + round as u64;
             let measure = async |connector: &Connector, clients: usize| {
                 load::run(connector, &[process], operation, clients, plan.time, seed).await
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn each_result_is_compared_with_its_goal() {
-        let text = text([(Operation::Read, [vec![39.0], vec![0.31], vec![10.5]])].into());
+        let text = text([(OperationMix::Read, [vec![39.0], vec![0.31], vec![10.5]])].into());
         let results: Vec<&str> = text.lines().filter_map(|line| line.rsplit(' ').next()).collect();
         assert_eq!(results, ["met", "MISSED", "met"], "{text}");
     }

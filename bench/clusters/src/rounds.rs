@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 
 use crate::client::{Connector, http};
-use crate::load::{self, Data, Load, Numbers, Operation};
+use crate::load::{self, Data, Load, Numbers, OperationMix};
 use crate::measure::syncs_per_second;
 use crate::servers::{Cluster, NODES, System};
 use crate::slow_reads::SlowReads;
@@ -25,7 +25,7 @@ const CHANGE_MAX: f64 = 2.0;
 const PAGE: i64 = 500;
 
 /// A row of the table: an operation, and the number of clients.
-pub(crate) type Row = (Operation, usize);
+pub(crate) type Row = (OperationMix, usize);
 
 /// The results of all measurements.
 #[derive(Default)]
@@ -74,7 +74,7 @@ impl Side {
     async fn measure(&self, load: Load) -> Result<Numbers> {
         let (processes, before) = (self.cluster.processes(), self.counters().await?);
         let one_key = Data { keys: 1, ..load.data };
-        let cached = Load { operation: Operation::Read, data: one_key, clients: 1, ..load };
+        let cached = Load { operation: OperationMix::Read, data: one_key, clients: 1, ..load };
         let (numbers, cached) =
             tokio::join!(load::measure(&self.connector, &processes, load), async {
                 self.cluster.slow_reads.as_ref()?;
@@ -118,7 +118,7 @@ pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<Results> {
         }
         if options.via() == Via::Etcd
             && options.is_usual()
-            && plan.operations.contains(&Operation::Read)
+            && plan.operations.contains(&OperationMix::Read)
         {
             for side in &sides {
                 results.listings.entry(side.system).or_default().push(list(side).await?);
@@ -190,7 +190,7 @@ async fn compare(
 ) -> Result<()> {
     let (operation, count) = row;
     let mut comparison = Comparison { systems: BTreeMap::new(), syncs: Vec::new() };
-    let is_able = |system| system != System::Redis || operation != Operation::MixE;
+    let is_able = |system| system != System::Redis || operation != OperationMix::MixE;
     for side in sides.iter_mut().filter(|side| is_able(side.system)) {
         let syncs = syncs_per_second(&options.folder, SYNC_TIME)?;
         let seed = (round * 1_000 + count) as u64;
@@ -223,7 +223,7 @@ mod tests {
         let counted = |all: &[[f64; 2]]| {
             let comparison =
                 |syncs: &[f64; 2]| Comparison { systems: BTreeMap::new(), syncs: syncs.to_vec() };
-            let row = (Operation::Put, 1);
+            let row = (OperationMix::Put, 1);
             let results = Results {
                 rows: [(row, all.iter().map(comparison).collect())].into(),
                 ..Results::default()

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::Options;
 use crate::client::VALUE_BYTES;
-use crate::load::Operation;
+use crate::load::OperationMix;
 use crate::measure::{connections, loopback_bytes, memory_mib, processor_micros};
 use nodes::{Nodes, connect, wait_for};
 
@@ -64,8 +64,8 @@ async fn measure_cluster(count: u16, options: &Options) -> Result<()> {
         connections(&nodes.ports)?
     );
     // This also opens the connections that the load needs.
-    load(&nodes, Operation::PutNew, OPERATIONS).await?;
-    for (name, operation) in [("write", Operation::Put), ("read", Operation::Read)] {
+    load(&nodes, OperationMix::PutNew, OPERATIONS).await?;
+    for (name, operation) in [("write", OperationMix::Put), ("read", OperationMix::Read)] {
         println!("  {name}: {}", Cost::of(&processes, load(&nodes, operation, OPERATIONS)).await?);
     }
     println!("  after the load: {:.0} MiB", memory_mib(&processes)?);
@@ -132,7 +132,10 @@ async fn measure_keys(counts: &[u64], options: &Options) -> Result<()> {
             Ok(count - stored)
         };
         println!("keys: {count}\n  write in a list: {}", Cost::of(&processes, fill).await?);
-        println!("  read: {}", Cost::of(&processes, load(&nodes, Operation::Read, count)).await?);
+        println!(
+            "  read: {}",
+            Cost::of(&processes, load(&nodes, OperationMix::Read, count)).await?
+        );
         println!("  memory: {:.0} MiB", memory_mib(&processes)?);
         stored = count;
     }
@@ -140,14 +143,14 @@ async fn measure_keys(counts: &[u64], options: &Options) -> Result<()> {
 }
 
 /// Runs [`OPERATIONS`] on this many keys, and returns their number. Each client uses one node.
-async fn load(nodes: &Nodes, operation: Operation, keys: u64) -> Result<u64> {
+async fn load(nodes: &Nodes, operation: OperationMix, keys: u64) -> Result<u64> {
     let run = async move |first: u64, port: u16| {
         let mut client = connect(port).await?;
         for number in (first..OPERATIONS).step_by(CLIENTS as usize) {
             let key = key(number * STRIDE % keys);
             match operation {
-                Operation::Read => client.read(&key).await.map(drop)?,
-                put => client.put(&key, &[1; VALUE_BYTES], put == Operation::PutNew).await?,
+                OperationMix::Read => client.read(&key).await.map(drop)?,
+                put => client.put(&key, &[1; VALUE_BYTES], put == OperationMix::PutNew).await?,
             }
         }
         anyhow::Ok(())

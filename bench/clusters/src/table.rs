@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use crate::load::{Numbers, Operation};
+use crate::load::{Numbers, OperationMix};
 use crate::rounds::{Results, Row};
 use crate::servers::System;
 use crate::{Keyspace, Plan, measure};
@@ -40,26 +40,26 @@ pub(crate) enum Limit {
 use Limit::{AtLeast, AtMost};
 
 const STRONG: [Goal; 9] = [
-    rate("puts, 64 clients", System::Etcd, (Operation::Put, 64), 3.0),
-    rate("updates, 64 clients", System::Etcd, (Operation::Update, 64), 2.0),
-    rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 2.7),
-    rate("puts, 1 client", System::Etcd, (Operation::Put, 1), 1.2),
-    cost("p99 of puts, 64 clients", (Operation::Put, 64), |it| Some(it.p99), 0.6),
-    cost("p99 of reads, 64 clients", (Operation::Read, 64), |it| Some(it.p99), 0.6),
-    cost("processor time per put", (Operation::Put, 64), |it| Some(it.server_processor), 0.33),
-    cost("processor time per read", (Operation::Read, 64), |it| Some(it.server_processor), 0.33),
+    rate("puts, 64 clients", System::Etcd, (OperationMix::Put, 64), 3.0),
+    rate("updates, 64 clients", System::Etcd, (OperationMix::Update, 64), 2.0),
+    rate("reads, 64 clients", System::Etcd, (OperationMix::Read, 64), 2.7),
+    rate("puts, 1 client", System::Etcd, (OperationMix::Put, 1), 1.2),
+    cost("p99 of puts, 64 clients", (OperationMix::Put, 64), |it| Some(it.p99), 0.6),
+    cost("p99 of reads, 64 clients", (OperationMix::Read, 64), |it| Some(it.p99), 0.6),
+    cost("processor time per put", (OperationMix::Put, 64), |it| Some(it.server_processor), 0.33),
+    cost("processor time per read", (OperationMix::Read, 64), |it| Some(it.server_processor), 0.33),
     LATENCY,
 ];
 
 const EVENTUAL: [Goal; 5] = [
-    rate("overwrites, 64 clients", System::Redis, (Operation::Put, 64), 1.0),
-    rate("new keys, 64 clients", System::Redis, (Operation::PutNew, 64), 1.1),
-    rate("reads, 64 clients", System::Etcd, (Operation::Read, 64), 3.0),
+    rate("overwrites, 64 clients", System::Redis, (OperationMix::Put, 64), 1.0),
+    rate("new keys, 64 clients", System::Redis, (OperationMix::PutNew, 64), 1.1),
+    rate("reads, 64 clients", System::Etcd, (OperationMix::Read, 64), 3.0),
     // Nine nodes may cost 1.35 times as much as three.
     Goal {
         name: "processor time per overwrite",
         peer: System::NineNodes,
-        row: (Operation::Put, 64),
+        row: (OperationMix::Put, 64),
         pick: |it| Some(it.server_processor),
         limit: AtLeast(0.74),
     },
@@ -68,14 +68,14 @@ const EVENTUAL: [Goal; 5] = [
 
 const LATENCY: Goal = Goal {
     peer: System::Baseline,
-    ..cost("p50 of puts, 1 client", (Operation::Put, 1), |it| Some(it.p50), 1.1)
+    ..cost("p50 of puts, 1 client", (OperationMix::Put, 1), |it| Some(it.p50), 1.1)
 };
 
 /// The goals with slow reads are no ratios: waiting takes the same time on every machine.
 const WITH_SLOW_READS: [(&str, Row, Pick, Limit); 3] = [
-    ("cold reads per second", (Operation::Read, 64), |it| Some(it.per_second), AtLeast(2_000.0)),
-    ("a cached key, p99 ms", (Operation::Read, 64), |it| it.cached_p99, AtMost(50.0)),
-    ("elections, 512 writers", (Operation::Put, 512), |it| it.elections, AtMost(0.0)),
+    ("cold reads per second", (OperationMix::Read, 64), |it| Some(it.per_second), AtLeast(2_000.0)),
+    ("a cached key, p99 ms", (OperationMix::Read, 64), |it| it.cached_p99, AtMost(50.0)),
+    ("elections, 512 writers", (OperationMix::Put, 512), |it| it.elections, AtMost(0.0)),
 ];
 
 impl Limit {
@@ -159,14 +159,14 @@ pub(crate) fn goals_with_slow_reads(results: &Results) -> String {
 fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
     let (operation, count) = row;
     let what = match operation {
-        Operation::Put => "puts (overwrite)",
-        Operation::PutNew => "puts (new key)",
-        Operation::Update => "updates (read, then txn)",
-        Operation::Read => "reads",
-        Operation::MixA => "YCSB A",
-        Operation::MixB => "YCSB B",
-        Operation::MixC => "YCSB C",
-        Operation::MixE => "YCSB E",
+        OperationMix::Put => "puts (overwrite)",
+        OperationMix::PutNew => "puts (new key)",
+        OperationMix::Update => "updates (read, then txn)",
+        OperationMix::Read => "reads",
+        OperationMix::MixA => "YCSB A",
+        OperationMix::MixB => "YCSB B",
+        OperationMix::MixC => "YCSB C",
+        OperationMix::MixE => "YCSB E",
     };
     let others = || systems.iter().copied().filter(|system| *system != System::Kv);
     let title = format!("{what}, {count} clients ({} rounds)", results.counted(row).len());
@@ -225,7 +225,7 @@ mod tests {
     use crate::rounds::Comparison;
     use std::time::Duration;
 
-    const ROW: Row = (Operation::Put, 64);
+    const ROW: Row = (OperationMix::Put, 64);
 
     /// Results of one row, with the operations per second of kv, etcd and Redis in each round.
     fn results(rounds: &[[f64; 3]]) -> Results {
@@ -264,7 +264,7 @@ mod tests {
     fn the_table_compares_kv_with_each_other_system() {
         let plan = Plan {
             systems: vec![System::Kv, System::Etcd, System::Redis],
-            operations: vec![Operation::Put],
+            operations: vec![OperationMix::Put],
             clients: vec![64],
             rounds: 1,
             time: Duration::from_secs(1),

@@ -127,8 +127,9 @@ impl Broadcast {
         let mut unsent = unsent.iter();
         while unsent.len() > 0 {
             let message = CausalMessage::Updates(next_message(env, &mut unsent));
-            let (peers, outrun) = (claims.peers(env, claims.span().start), claims.outrun(env));
-            for peer in peers.into_iter().filter(|peer| Some(*peer) != outrun) {
+            let (peers, skipped) =
+                (claims.peers(env, claims.span().start), claims.skipped_replica(env));
+            for peer in peers.into_iter().filter(|peer| Some(*peer) != skipped) {
                 send(env.out, peer, claims.state_at(), message.clone());
             }
         }

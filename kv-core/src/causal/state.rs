@@ -95,7 +95,7 @@ impl Claims {
     }
 
     /// The straggler, if it is left to ask for new writes at its own pace. Another replica must get them at once.
-    pub(super) fn outrun(&self, env: &Env<'_>) -> Option<NodeId> {
+    pub(super) fn skipped_replica(&self, env: &Env<'_>) -> Option<NodeId> {
         env.peers.skipped(|_| self.peers(env, self.span().start).len() > 1)
     }
 

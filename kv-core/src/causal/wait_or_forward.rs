@@ -402,9 +402,9 @@ impl Operation {
 
     /// Whether a disk or a link of a replica is behind with earlier writes.
     fn must_wait(&self, env: &Env<'_>, local: &mut Replica) -> bool {
-        let outrun = local.claims().outrun(env);
+        let skipped = local.claims().skipped_replica(env);
         let awaited =
-            || env.layout.causal.replicas(self.partition).filter(move |it| Some(*it) != outrun);
+            || env.layout.causal.replicas(self.partition).filter(move |it| Some(*it) != skipped);
         let size = Size::of(value_bytes(&self.request));
         let needs = |node| {
             awaited().any(|it| it == node) && (size == Size::Large || !local.may_lead(env, node))

@@ -436,7 +436,7 @@ impl Settings {
 
     /// How long a watch goes on without knowing that it would hear of a change: enough for an election and a request.
     #[must_use]
-    pub fn watch_patience(&self) -> Micros {
+    pub fn watch_grace_period(&self) -> Micros {
         let election = self.get(Setting::ElectionTimeoutMs) * 5 / 2;
         Micros::from_millis(election + self.get(Setting::RequestTimeoutMs))
     }

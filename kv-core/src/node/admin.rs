@@ -10,7 +10,7 @@ mod upgrade;
 
 use self::backup_pages::Exports;
 use self::lost_majority::{Purpose, Surveys};
-use super::{SettingsInForce, Upkeep, settings};
+use super::{SettingsInForce, StoreMaintenance, settings};
 use crate::cluster::{Cluster, PendingChange};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Conflict, RequestError};
@@ -45,7 +45,7 @@ pub(super) struct Env<'a> {
     pub groups: &'a mut Groups,
     pub checks: &'a mut Checks,
     pub strong: &'a Strong,
-    pub upkeep: &'a mut Upkeep,
+    pub maintenance: &'a mut StoreMaintenance,
     pub pins: &'a mut Pins,
     pub store: &'a mut Store,
     pub disk: &'a mut dyn Disk,
@@ -105,7 +105,7 @@ impl Admin {
                 true => env.out.reply(id, LogPosition::START, Ok(Reply::Done)),
                 false => return Err(Conflict::NotDisputed { group }.into()),
             },
-            AdminRequest::Compact => env.upkeep.compact(id, env.store, env.disk),
+            AdminRequest::Compact => env.maintenance.compact(id, env.store, env.disk),
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ impl Admin {
     /// Sends no answer to a client that has left. What it has asked for goes on.
     pub(super) fn forget_client(&mut self, env: &mut Env<'_>, id: RequestId) {
         env.cluster.forget_change(id);
-        env.upkeep.cancel(id);
+        env.maintenance.cancel(id);
         self.surveys.cancel(id);
     }
 

@@ -48,7 +48,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
             .is_some_and(|it| it.placement != cluster.hello().placement),
         just_started: now < node.started + Micros::from_millis(MemberReport::RESTART_MS),
         stopping: watchdog.is_stopping() || node.halted.is_some(),
-        refuses_keys: !node.requests.users().standing().is_recent,
+        refuses_keys: !node.requests.users().status().is_recent,
         disk_hangs: watchdog.is_stalled(),
         disk_full: watchdog.is_full(),
         lacks_files: node.store.lacks_files(),

@@ -1,27 +1,21 @@
 //! A read-only look inside the parts of a node, for checkers, the page and monitoring. It is not part of the API.
 
 use alloc::collections::BTreeSet;
-use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Halt, Node, NodeView, NotReady, Queue, health_report, queues, readiness, step_aside};
+use super::{Node, Queue, health_report, queues};
 use crate::causal;
 use crate::cluster::health::MemberReport;
 use crate::eventual::{self, Eventual, TreeView};
 use crate::model::Keyspace;
 use crate::model::causality::Version;
-use crate::model::id::{Epoch, GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
+use crate::model::id::{GroupId, Index, NodeId, PartitionId, Replica, Revision, ShardId};
 use crate::model::message::Hello;
 use crate::model::message::folder::{Mark, Past};
-use crate::model::ring::layout::Layout;
-use crate::model::settings::Settings;
-use crate::model::status::NodeStatus;
 use crate::model::time::Mono;
 use crate::model::version::{Dot, Object};
 use crate::peers::gossip::HeartbeatView;
 use crate::raft::Group;
-use crate::requests::watch;
-use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::strong::{self};
 

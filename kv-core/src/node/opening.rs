@@ -12,7 +12,7 @@ use core::fmt;
 use serde::de::DeserializeOwned;
 
 use super::metadata::{self, Metadata};
-use super::{Admin, Keyspaces, Node, Requests, SettingsInForce, Upkeep, Watchdog};
+use super::{Admin, Keyspaces, Node, Requests, SettingsInForce, StoreMaintenance, Watchdog};
 use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
@@ -235,7 +235,7 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
         review_at: now.mono + super::REVIEW,
         started: now.mono,
         watchdog: Watchdog::default(),
-        upkeep: Upkeep::new(now.mono),
+        maintenance: StoreMaintenance::new(now.mono),
         pins: Pins::new(me, correlation),
         admin: Admin::new(correlation),
         opened_logs: Vec::new(),

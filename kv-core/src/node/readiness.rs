@@ -149,7 +149,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     if keyspaces.causal.is_behind(layout, |node| peers.gossip().is_trusted(node)) {
         return Err(NotReady::CausalBehind);
     }
-    if !node.requests.users().standing().is_recent {
+    if !node.requests.users().status().is_recent {
         return Err(NotReady::UsersUnconfirmed);
     }
     Ok(())

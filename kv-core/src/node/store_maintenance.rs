@@ -23,7 +23,7 @@ const RETRY: Micros = Micros::from_millis(1_000);
 const SCRUB: Micros = Micros::from_millis(10_000);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Upkeep {
+pub(super) struct StoreMaintenance {
     idle_timer: Timer,
     retry_timer: Timer,
     scrub_timer: Timer,
@@ -31,7 +31,7 @@ pub(super) struct Upkeep {
     compactions: BTreeSet<RequestId>,
 }
 
-impl Upkeep {
+impl StoreMaintenance {
     pub(super) fn new(now: Mono) -> Self {
         Self { scrub_timer: Timer::at(now + SCRUB), ..Self::default() }
     }

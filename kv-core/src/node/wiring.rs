@@ -151,7 +151,7 @@ impl Node {
             peers: &mut self.peers,
             groups: &mut self.groups,
             checks: &mut self.checks,
-            upkeep: &mut self.upkeep,
+            maintenance: &mut self.maintenance,
             pins: &mut self.pins,
             store: &mut self.store,
             out: &mut self.out,

@@ -3,7 +3,7 @@
 use crate::model::message::gossip::Millis;
 
 /// The delay that stands for a lost message, or a link that is congested or keeps breaking.
-pub(super) const LAPSE: Millis = Millis::MAX;
+pub(super) const LOSS: Millis = Millis::MAX;
 
 /// How many seconds are remembered.
 const MEMORY: usize = u32::BITS as usize;
@@ -25,8 +25,8 @@ impl Delays {
 
     /// Each lost probe spoils two seconds of its own, because it stands for many lost messages.
     pub(super) fn note_losses(&mut self, losses: u8) {
-        let unspoilt = self.0[..LATELY].iter_mut().filter(|delay| **delay < LAPSE);
-        unspoilt.take(2 * usize::from(losses)).for_each(|delay| *delay = LAPSE);
+        let unspoilt = self.0[..LATELY].iter_mut().filter(|delay| **delay < LOSS);
+        unspoilt.take(2 * usize::from(losses)).for_each(|delay| *delay = LOSS);
     }
 
     pub(super) fn next_second(&mut self) {
@@ -40,8 +40,8 @@ impl Delays {
     }
 
     /// How many seconds have been spoilt lately.
-    pub(super) fn lapses(&self) -> usize {
-        self.0[..LATELY].iter().filter(|delay| **delay == LAPSE).count()
+    pub(super) fn lossy_seconds(&self) -> usize {
+        self.0[..LATELY].iter().filter(|delay| **delay == LOSS).count()
     }
 
     /// The delay that only one second has exceeded. Noise raises this sooner and for longer than [`Self::repeated`].

@@ -1,4 +1,4 @@
-//! How well members have worked lately: whether this one is *impaired*, and whether writes may *outrun* another.
+//! How well members have worked lately: whether this one is *impaired*, and whether writes may *skip* another.
 //!
 //! No time is too long by itself. A member is impaired if most others do much better: their disks sync sooner than
 //! its own, or their other links are faster than the one to it. It compares what it suffers again and again with nearly
@@ -9,7 +9,7 @@
 
 use alloc::vec::Vec;
 
-use super::delays::{Delays, LAPSE, REPEATS, Seconds};
+use super::delays::{Delays, LOSS, REPEATS, Seconds};
 use super::round_trips::{RETRANSMISSION, RoundTrips, millis};
 use crate::model::id::NodeId;
 use crate::model::message::gossip::{Millis, Timing};
@@ -52,7 +52,7 @@ pub(crate) struct Performance {
     second: u64,
     /// When this member last did worse than its distance from the others explains.
     troubled_at: Mono,
-    standing: Standing,
+    impairment: Impairment,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -73,8 +73,8 @@ impl Peer {
     ///
     /// A link carries few probes. So one loss on it is enough if the links of this node are lossy on average.
     fn does_better(&self, theirs: Timing, own: Millis, are_links_lossy: bool) -> bool {
-        let is_lossy = are_links_lossy && self.link.lapses() > 1;
-        let link = if is_lossy { LAPSE } else { self.link.repeated() };
+        let is_lossy = are_links_lossy && self.link.lossy_seconds() > 1;
+        let link = if is_lossy { LOSS } else { self.link.repeated() };
         exceeds(own, theirs.disk, self.link.current())
             || exceeds(link, theirs.other_links, theirs.disk)
     }
@@ -90,8 +90,8 @@ impl Performance {
     }
 
     /// Notes that this member's own work does not go on at all.
-    pub(super) fn note_own_lapse(&mut self) {
-        self.own.note(LAPSE);
+    pub(super) fn note_own_stall(&mut self) {
+        self.own.note(LOSS);
     }
 
     pub(super) fn note_break(&mut self, node: NodeId) {
@@ -136,8 +136,8 @@ impl Performance {
         self.ceilings.clear();
         self.faster_disks.clear();
         let mut knows_slower_disk = false;
-        let lapses: usize = self.peers.values().map(|peer| peer.link.lapses()).sum();
-        let are_links_lossy = lapses >= REPEATS * self.peers.len();
+        let lossy_seconds: usize = self.peers.values().map(|peer| peer.link.lossy_seconds()).sum();
+        let are_links_lossy = lossy_seconds >= REPEATS * self.peers.len();
         let (own, ceiling) = (self.own.repeated(), self.own.ceiling());
         let (mut heard, mut compared, mut better, mut better_anyway) = (0, 0, 0, 0);
         for (node, peer) in self.peers.iter() {
@@ -162,11 +162,11 @@ impl Performance {
             self.troubled_at = now;
         }
         // Two members need each other for every write, whichever of them leads.
-        self.standing.update(now, (heard > 1).then_some(2 * better > compared));
+        self.impairment.update(now, (heard > 1).then_some(2 * better > compared));
     }
 
     pub(crate) fn is_impaired(&self) -> bool {
-        self.standing.is_impaired && !is_injected(Bug::SlowLeaderStays)
+        self.impairment.is_impaired && !is_injected(Bug::SlowLeaderStays)
     }
 
     /// The members that must hear of this one, so that they try their disks.
@@ -181,12 +181,12 @@ impl Performance {
 
     /// The result of the last comparison.
     pub(crate) fn does_worse(&self) -> bool {
-        self.standing.does_worse
+        self.impairment.does_worse
     }
 
     /// Whether it is impaired, or will be unless the others report the same trouble soon.
     pub(crate) fn seems_impaired(&self) -> bool {
-        self.is_impaired() || self.standing.does_worse
+        self.is_impaired() || self.impairment.does_worse
     }
 
     /// Whether it is impaired, and not merely far away, or waiting for the end of its probation.
@@ -205,7 +205,7 @@ impl Performance {
         let (node, worst) = self.peers.iter().max_by_key(|(_, peer)| peer.holds.count())?;
         let holds = worst.holds.count();
         let alike = self.peers.values().filter(|peer| holds <= HOLDS_MAX * peer.holds.count());
-        (HOLDS_MAX < holds && alike.count() == 1 && outruns_stragglers()).then_some(node)
+        (HOLDS_MAX < holds && alike.count() == 1 && skips_stragglers()).then_some(node)
     }
 
     /// The members whose link to this one loses or delays many messages, while the other links of both do not.
@@ -240,13 +240,13 @@ fn exceeds(own: Millis, theirs: Millis, rest: Millis) -> bool {
     is_known && u32::from(own) > 2 * theirs + u32::from(rest) + MARGIN
 }
 
-pub(super) fn outruns_stragglers() -> bool {
+pub(super) fn skips_stragglers() -> bool {
     !is_injected(Bug::StragglerHoldsWrites)
 }
 
 /// Turns the comparisons of single rounds into a verdict that seldom changes.
 #[derive(Clone, Debug, Default)]
-struct Standing {
+struct Impairment {
     is_impaired: bool,
     /// The result of the last comparison.
     does_worse: bool,
@@ -257,7 +257,7 @@ struct Standing {
     probation: Micros,
 }
 
-impl Standing {
+impl Impairment {
     /// `does_worse` is `None` if there is nobody to compare with.
     fn update(&mut self, now: Mono, does_worse: Option<bool>) {
         self.does_worse = does_worse == Some(true);
@@ -281,11 +281,11 @@ mod tests {
 
     #[test]
     fn a_member_that_is_slow_whenever_it_may_lead_returns_ever_more_rarely() {
-        let (mut standing, mut returns) = (Standing::default(), Vec::new());
+        let (mut impairment, mut returns) = (Impairment::default(), Vec::new());
         for second in 0..3_000 {
-            let was_impaired = standing.is_impaired;
-            standing.update(Mono(second * 1_000_000), Some(!was_impaired));
-            returns.extend((was_impaired && !standing.is_impaired).then_some(second));
+            let was_impaired = impairment.is_impaired;
+            impairment.update(Mono(second * 1_000_000), Some(!was_impaired));
+            returns.extend((was_impaired && !impairment.is_impaired).then_some(second));
         }
         assert_eq!(returns, [30, 92, 214, 456, 938, 1_900, 2_862]);
     }

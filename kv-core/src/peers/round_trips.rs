@@ -3,7 +3,7 @@
 //! Each message returns the time at which the last one in the other direction was sent, plus the time for which it
 //! was kept. That gives a round trip without any agreement of clocks, as in RTCP (RFC 3550, 6.4.1).
 
-use super::delays::{Delays, LAPSE, Seconds};
+use super::delays::{Delays, LOSS, Seconds};
 use crate::model::message::gossip::{Millis, Probe};
 use crate::model::time::{Micros, Mono};
 
@@ -65,14 +65,14 @@ impl RoundTrips {
                 _ => {
                     self.breaks.note();
                     // Heavy loss looks the same, so one further loss settles it.
-                    self.delays.note(LAPSE);
+                    self.delays.note(LOSS);
                 }
             }
         }
         self.received = Some((probe, now));
         self.is_said_to_break = probe.keeps_breaking;
         if probe.was_congested {
-            self.delays.note(LAPSE);
+            self.delays.note(LOSS);
         }
         if let Some(echo) = probe.echo {
             let took = millis(now - echo);
@@ -87,7 +87,7 @@ impl RoundTrips {
 
     pub(super) fn note_congestion(&mut self) {
         self.was_congested = true;
-        self.delays.note(LAPSE);
+        self.delays.note(LOSS);
     }
 
     /// Notes that the link is down or silent. One outage counts once.
@@ -120,7 +120,7 @@ impl RoundTrips {
 
     /// See [`Delays::repeated`]. The other end counts the breaks, because a node that crashes forgets them.
     pub(super) fn repeated(&self) -> Millis {
-        if self.is_said_to_break { LAPSE } else { self.delays.repeated() }
+        if self.is_said_to_break { LOSS } else { self.delays.repeated() }
     }
 
     /// How far away the member is; 0 if that is unknown.
@@ -128,17 +128,17 @@ impl RoundTrips {
         self.shortest.unwrap_or_default()
     }
 
-    /// See [`Delays::lapses`].
-    pub(super) fn lapses(&self) -> usize {
-        self.delays.lapses()
+    /// See [`Delays::lossy_seconds`].
+    pub(super) fn lossy_seconds(&self) -> usize {
+        self.delays.lossy_seconds()
     }
 
     /// See [`Delays::ceiling`].
     pub(super) fn ceiling(&self) -> Millis {
-        if self.keeps_breaking() { LAPSE } else { self.delays.ceiling() }
+        if self.keeps_breaking() { LOSS } else { self.delays.ceiling() }
     }
 }
 
 pub(super) fn millis(span: Micros) -> Millis {
-    Millis::try_from(span.as_millis()).unwrap_or(LAPSE)
+    Millis::try_from(span.as_millis()).unwrap_or(LOSS)
 }

@@ -176,7 +176,7 @@ impl View {
         self.straggler = performance
             .straggler()
             .filter(|node| !self.keeps_up(*node, Size::Large))
-            .or_else(|| known.copied().filter(|_| performance::outruns_stragglers()));
+            .or_else(|| known.copied().filter(|_| performance::skips_stragglers()));
         // A heartbeat has only one condition, so a more urgent one may hide this one.
         let says_so = |(node, member): &(NodeId, &Peer)| match member.latest.condition {
             Condition::Impaired => true,

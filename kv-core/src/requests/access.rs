@@ -10,7 +10,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::known_users::{DOUBT_MAX, Standing};
+use super::known_users::{DOUBT_MAX, UsersStatus};
 use super::work::{Call, Work};
 use crate::io::Output;
 use crate::io::outbox::Outbox;
@@ -29,7 +29,7 @@ pub(super) struct Access {
     has_secret: bool,
     now: Now,
     users: Option<Arc<Auth>>,
-    standing: Standing,
+    users_status: UsersStatus,
     open: BTreeMap<RequestId, Open>,
     /// The answers that have waited, and may leave.
     answers: VecDeque<Output>,
@@ -60,21 +60,21 @@ impl Access {
     }
 
     /// Takes in how certain the users are, and returns how certain they were.
-    pub(super) fn update(&mut self, now: Now, standing: Standing) -> Standing {
+    pub(super) fn update(&mut self, now: Now, users_status: UsersStatus) -> UsersStatus {
         self.now = now;
-        core::mem::replace(&mut self.standing, standing)
+        core::mem::replace(&mut self.users_status, users_status)
     }
 
     /// Whether work may begin, or must wait for the users. Fails if its caller lacks the right.
     pub(super) fn allows(&self, work: &Work, after_read: u64) -> Result<bool, RequestError> {
         let call = match work {
             Work::Call(call) if is_checked(call) => call,
-            Work::Answer(..) => return Ok(self.standing.serves_keys()),
+            Work::Answer(..) => return Ok(self.users_status.serves_keys()),
             _ => return Ok(true),
         };
         let is_certain = self.is_certain(call.request.needs_users(), after_read);
         // A caller without rights must not keep the metadata group busy.
-        if is_certain || self.standing.serves_keys() {
+        if is_certain || self.users_status.serves_keys() {
             self.permissions(&call.caller).check(&call.request)?;
         }
         Ok(is_certain)
@@ -124,7 +124,7 @@ impl Access {
                 other => return other,
             };
             match (self.open.remove(&id).filter(|_| !is_injected(Bug::AnswerNotChecked)), result) {
-                (Some(Open::Read(read)), Ok(reply)) if self.standing.serves_keys() => {
+                (Some(Open::Read(read)), Ok(reply)) if self.users_status.serves_keys() => {
                     return Some(self.answer(id, &read, reply));
                 }
                 (Some(Open::Read(read)), Ok(reply)) => {
@@ -147,11 +147,11 @@ impl Access {
     fn is_certain(&self, needs: Certainty, after_read: u64) -> bool {
         let is_public =
             || !self.has_secret && self.users.as_ref().is_none_or(|it| it.users.is_empty());
-        self.standing.is_current
+        self.users_status.is_current
             && match needs {
                 Certainty::Current => true,
-                Certainty::Recent => self.standing.is_recent,
-                Certainty::Confirmed => after_read < self.standing.last_read || is_public(),
+                Certainty::Recent => self.users_status.is_recent,
+                Certainty::Confirmed => after_read < self.users_status.last_read || is_public(),
             }
     }
 
@@ -160,7 +160,7 @@ impl Access {
         // An election may have to end first.
         let election = 2 * settings.get(Setting::ElectionTimeoutMs);
         let read = Micros::from_millis(election + settings.get(Setting::RequestTimeoutMs));
-        match self.standing.is_current {
+        match self.users_status.is_current {
             true => (read, Unavailable::UsersUnconfirmed.into()),
             false => (read.max(DOUBT_MAX), Unavailable::UsersOutdated.into()),
         }

@@ -20,7 +20,7 @@ mod window;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-pub use attempts::{Attempts, PAUSE_MAX, Patience, REPLY_LIMIT_MIN, Retry};
+pub use attempts::{Attempts, PAUSE_MAX, REPLY_LIMIT_MIN, Retry, RetryPolicy};
 pub use pool::{Client, Demand, Pool, Turn};
 pub use ticket::{Gate, Kind, Ticket};
 pub use watch_attempts::WatchAttempts;

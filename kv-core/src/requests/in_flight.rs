@@ -148,7 +148,7 @@ impl<T: OpenRequest> InFlight<T> {
         invariant!(self.clients.iter().all(is_for), "each client waits for its own open request");
         invariant!(self.deadlines.iter().all(is_due_then), "a request keeps its deadline");
         invariant!(
-            self.bytes == self.open.values().map(T::bytes).sum(),
+            self.bytes == self.open.values().map(T::bytes).sum::<u64>(),
             "only open requests take memory"
         );
     }

@@ -61,14 +61,14 @@ struct Awaited {
 
 /// How certain the users are at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct UsersStatus {
     pub is_current: bool,
     pub is_recent: bool,
     /// The last read that has confirmed them.
     pub last_read: u64,
 }
 
-impl Standing {
+impl UsersStatus {
     pub(crate) fn serves_keys(self) -> bool {
         self.is_current && self.is_recent
     }
@@ -79,9 +79,9 @@ impl KnownUsers {
         Self { reads: Confirmations::new(rights_delay), ..Self::default() }
     }
 
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn status(&self) -> UsersStatus {
         let (is_recent, last_read) = (self.reads.are_recent(), self.reads.succeeded());
-        Standing { is_current: self.is_current(), is_recent, last_read }
+        UsersStatus { is_current: self.is_current(), is_recent, last_read }
     }
 
     /// Records whether this node is a member of a cluster that checks rights. Even a sole member must confirm them: after a

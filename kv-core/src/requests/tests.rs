@@ -89,7 +89,7 @@ fn started() -> KnownUsers {
 fn running() -> KnownUsers {
     let mut known = started();
     [A, B].into_iter().for_each(|node| known.on_epoch(at(1), node, Epoch(5)));
-    assert!(known.standing().is_current);
+    assert!(known.status().is_current);
     known
 }
 
@@ -164,9 +164,9 @@ fn a_slow_start_is_no_pause() {
     let mut known = started();
     known.on_input(time(60_000));
     known.expire(at(60_000));
-    assert!(!known.standing().is_current, "the members are awaited from now on");
+    assert!(!known.status().is_current, "the members are awaited from now on");
     [A, B].into_iter().for_each(|node| known.on_epoch(at(60_001), node, Epoch(5)));
-    assert!(known.standing().is_current);
+    assert!(known.status().is_current);
 }
 
 #[test]
@@ -174,26 +174,26 @@ fn a_new_link_raises_doubt_only_in_a_node_that_was_cut_off() {
     let mut known = running();
     known.on_link_up(at(10), A, true);
     known.on_epoch(at(11), A, Epoch(6));
-    assert!(known.standing().is_current);
+    assert!(known.status().is_current);
     known.on_link_up(at(20), B, false);
-    assert!(!known.standing().is_current);
+    assert!(!known.status().is_current);
     known.expire(at(1_020));
-    assert!(known.standing().is_current, "a member that says nothing holds nobody up for long");
+    assert!(known.status().is_current, "a member that says nothing holds nobody up for long");
 }
 
 #[test]
 fn a_confirmation_counts_from_its_beginning_and_by_the_faster_clock() {
     for end in [Now { mono: at(60_100), ..time(0) }, Now { mono: at(59_000), ..time(60_100) }] {
         let mut known = running();
-        assert!(known.standing().is_recent, "there are no users");
+        assert!(known.status().is_recent, "there are no users");
         known.set_checks_rights(time(100), true);
-        assert!(!known.standing().is_recent);
+        assert!(!known.status().is_recent);
         let read = known.next_read(false).unwrap();
         known.on_input(time(59_000));
         known.on_read(read);
-        assert!(known.standing().is_recent);
+        assert!(known.status().is_recent);
         assert_eq!(known.next_deadline(false), Some(at(60_000)), "all members renew then");
         known.on_input(end);
-        assert!(!known.standing().is_recent);
+        assert!(!known.status().is_recent);
     }
 }

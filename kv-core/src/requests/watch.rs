@@ -10,7 +10,7 @@
 //! | [`WatchStream`] | many watches of one shard, as etcd's clients create them |
 //!
 //! Silence must mean that nothing has changed. So a watch ends if it cannot confirm that for
-//! [some seconds](Settings::watch_patience), and it confirms it anew for each sign of life.
+//! [some seconds](Settings::watch_grace_period), and it confirms it anew for each sign of life.
 
 mod eventual;
 mod feeds;

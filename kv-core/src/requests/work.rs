@@ -87,7 +87,7 @@ impl Pending {
             rules::timeout(None, settings)
         };
         let asked = self.work.timeout(usual).map_or(usual, |it| *it);
-        *self.deadline.get_or_insert(now + rules::timeout(Some(asked), settings))
+        *self.deadline.get_or_insert_with(|| now + rules::timeout(Some(asked), settings))
     }
 
     /// Leaves its keyspace only the rest of the timeout.

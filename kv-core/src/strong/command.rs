@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Env;
-use super::state::Effort;
+use super::state::WorkLimit;
 use crate::format::strong::Stepwise;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
 use crate::format::{self, Record};
@@ -82,7 +82,7 @@ impl Command {
     }
 
     /// Encodes it with its limits, if the cluster knows portions and the limits can make a difference.
-    pub(super) fn encode_with(self, portion: Option<Portion>, effort: Effort) -> Bytes {
+    pub(super) fn encode_with(self, portion: Option<Portion>, work_limit: WorkLimit) -> Bytes {
         let needs_portion = match &self.change {
             Change::Transact { transaction, .. } => {
                 transaction.leases().next().is_some()
@@ -94,8 +94,8 @@ impl Command {
             Change::Lease { action, .. } => *action == LeaseAction::Revoke,
             change => matches!(change, Change::Tick { .. }),
         };
-        let keys_max = effort.keys_max();
-        match portion.filter(|_| needs_portion || effort != Effort::USUAL) {
+        let keys_max = work_limit.keys_max();
+        match portion.filter(|_| needs_portion || work_limit != WorkLimit::USUAL) {
             Some(portion) => format::encode_exactly(&Stepwise { portion, keys_max, command: self }),
             None => self.encode(),
         }
@@ -107,11 +107,11 @@ impl Command {
 
     pub(super) fn decode_with_limits(
         bytes: &[u8],
-    ) -> Result<(Self, Option<Portion>, Effort), ReadFault> {
+    ) -> Result<(Self, Option<Portion>, WorkLimit), ReadFault> {
         let decoded = match bytes.first() {
             Some(&Stepwise::TAG) => format::decode(bytes)
-                .map(|it: Stepwise| (it.command, Some(it.portion), Effort::new(it.keys_max))),
-            _ => format::decode(bytes).map(|command| (command, None, Effort::USUAL)),
+                .map(|it: Stepwise| (it.command, Some(it.portion), WorkLimit::new(it.keys_max))),
+            _ => format::decode(bytes).map(|command| (command, None, WorkLimit::USUAL)),
         };
         decoded.map_err(|_| ReadFault::Undecodable("a command of a shard"))
     }

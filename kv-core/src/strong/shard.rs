@@ -1,6 +1,6 @@
 //! The shards on this node. They know nothing of clients or attempts: a waiting operation is only an id.
 //!
-//! [`Shards`] holds a [`replica`] of each, and knows which of them need attention, in a turn, for their [`upkeep`]
+//! [`Shards`] holds a [`replica`] of each, and knows which of them need attention, in a turn, for their [`maintenance`]
 //! or because of [`damage`]. These are sets and not flags of each replica, so that a turn costs nothing for idle
 //! shards. A replica consists of its state and of these parts:
 //!
@@ -15,13 +15,13 @@ pub(super) mod commits;
 mod compaction;
 mod damage;
 pub(super) mod leader_balancing;
+mod maintenance;
 pub(super) mod proposals;
 mod reads;
 pub(super) mod replica;
 pub(super) mod snapshot;
 pub(super) mod state_location;
 mod ticks;
-mod upkeep;
 pub(super) mod watch_feed;
 mod watches;
 
@@ -35,7 +35,7 @@ use self::replica::{ShardReplica, Woken};
 use super::Env;
 use super::command::{Change, Command, first_portion};
 use super::full_disk::is_out_of_space;
-use super::state::Effort;
+use super::state::WorkLimit;
 use super::state::{NotApplied, State};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
@@ -224,16 +224,16 @@ impl Shards {
             {
                 let Some((change, size)) = change_of(correlation) else { continue };
                 bytes += size;
-                let effort = match &change {
+                let work_limit = match &change {
                     Change::Write { operations, .. }
                         if operations.iter().all(|it| it.condition == Condition::Any) =>
                     {
-                        Effort::of(env.settings).at_least_usual()
+                        WorkLimit::of(env.settings).at_least_usual()
                     }
-                    _ => Effort::of(env.settings),
+                    _ => WorkLimit::of(env.settings),
                 };
                 let command = Command { stamp, keeps_history, change }
-                    .encode_with(Some(first_portion(env)), effort);
+                    .encode_with(Some(first_portion(env)), work_limit);
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

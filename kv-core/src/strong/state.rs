@@ -12,7 +12,6 @@
 //! got, and the later entries are applied again.
 
 mod deletions;
-mod effort;
 mod history;
 mod key_and_lease_expiry;
 mod known_records;
@@ -25,6 +24,7 @@ mod selection;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod work_limit;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -32,10 +32,10 @@ use core::task::Poll;
 
 use self::pending_effects::Draft;
 
-pub(super) use self::effort::Effort;
 pub(super) use self::history::Bounds;
 pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
+pub(super) use self::work_limit::WorkLimit;
 use super::command::{Change, Command, Retention, WriteId};
 use super::prefetch::EntryPrefetch;
 use super::sessions::{SessionCheck, Sessions};
@@ -109,7 +109,7 @@ pub(super) struct Applied {
     pub(super) deferred: Vec<(Revision, KeyRange)>,
     /// By how many bytes the current values and the history have shrunk.
     pub(super) freed: u64,
-    /// Whether the entry has taken most of the [`Effort`] that it may.
+    /// Whether the entry has come close to its [`WorkLimit`].
     pub(super) is_near_limit: bool,
 }
 
@@ -239,8 +239,8 @@ impl State {
         disk: &'a dyn Disk,
     ) -> View<'a> {
         let deletions = Arc::clone(&self.deletions);
-        let (shard, info, effort) = (self.shard, self.info, Effort::USUAL);
-        View { shard, info, deletions, now, store, disk, known: None, effort }
+        let (shard, info, work_limit) = (self.shard, self.info, WorkLimit::USUAL);
+        View { shard, info, deletions, now, store, disk, known: None, work_limit }
     }
 
     /// Applies the next entry. Nothing has changed if it fails. Without `prefetch`, it waits for the disk if it must,
@@ -259,7 +259,7 @@ impl State {
             self.skip_to(index);
             return Ok(Applied::default());
         };
-        let (Command { stamp, keeps_history, change }, portion, effort) =
+        let (Command { stamp, keeps_history, change }, portion, work_limit) =
             Command::decode_with_limits(bytes)?;
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
         let new_draft = || {
@@ -270,14 +270,14 @@ impl State {
         let work = |store: &mut Store, disk: &dyn Disk, known: &mut KnownRecords| {
             let mut draft = new_draft();
             let mut view =
-                View { known: Some(known), effort, ..self.view(info.clock, store, disk) };
+                View { known: Some(known), work_limit, ..self.view(info.clock, store, disk) };
             let (draft, answer) = match self.carry_out(&change, &mut draft, &mut view) {
                 Ok(reply) => (draft, reply.map(Ok)),
                 Err(Failure::Refused(error)) => (new_draft(), Some(Err(error))),
                 Err(Failure::Unreadable(fault)) => return Err(fault),
                 Err(Failure::Paused) => return Ok(None),
             };
-            Ok(Some((draft, answer, view.effort.is_near_limit())))
+            Ok(Some((draft, answer, view.work_limit.is_near_limit())))
         };
         let result = match prefetch {
             Some(prefetch) => prefetch.attempt((self.shard, index, &change), store, disk, work),

@@ -29,7 +29,7 @@ use serde::Serialize;
 use utoipa::OpenApi;
 
 use crate::api::http::App;
-use crate::api::http::call::Operation;
+use crate::api::http::call::HandlerState;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::names::{PASSWORD_RESET, RECEIPT};
 use crate::api::http::openapi::{Endpoint, Parameters, Routes, complete, endpoints};
@@ -49,9 +49,9 @@ pub(crate) fn routes(app: &Arc<App>) -> Routes {
         endpoints![auth::list, auth::enable, auth::login, auth::token],
         endpoints![auth::put_user, auth::remove_user, auth::put_role, auth::remove_role],
     ];
-    let with_parameters = |(schemas, description, handler): Endpoint<Operation>| {
+    let with_parameters = |(schemas, description, handler): Endpoint<HandlerState>| {
         let (app, parameters) = (Arc::clone(app), Parameters::of(description.clone()));
-        (schemas, description, handler.with_state(Arc::new(Operation { app, parameters })))
+        (schemas, description, handler.with_state(Arc::new(HandlerState { app, parameters })))
     };
     complete::<ErrorBody>(all.into_iter().flatten().map(with_parameters).collect())
         .merge(Routes::with_openapi(EventsAndReceipts::openapi()))

@@ -37,7 +37,7 @@ pub(crate) const KEYSPACES: [&str; 3] = ["eventual", "causal", "strong"];
 pub(crate) const OPERATIONS: [&str; 3] = ["read", "write", "scan"];
 
 /// What a request does, in the order of [`OPERATIONS`].
-pub(crate) enum Operation {
+pub(crate) enum OperationLabel {
     Read,
     Write,
     Scan,
@@ -97,7 +97,7 @@ impl Meter {
     pub(crate) fn request(
         &self,
         keyspace: Keyspace,
-        operation: Operation,
+        operation: OperationLabel,
         took: Duration,
         error: Option<&RequestError>,
     ) {

@@ -16,7 +16,7 @@ use tracing::warn;
 use super::mutex::lock;
 
 /// How long a lookup is awaited if there is an earlier answer.
-const PATIENCE: Duration = Duration::from_millis(100);
+const REFRESH_WAIT: Duration = Duration::from_millis(100);
 /// A lookup that takes longer than this is logged, unless the one before was slow too.
 const SLOW: Duration = Duration::from_secs(2);
 /// The most names that are remembered. Clients can name any number.
@@ -64,7 +64,7 @@ async fn with_last_answer(
         (name.last.clone(), name.running.get_or_insert_with(begin).clone())
     };
     match last {
-        Some(last) => timeout(PATIENCE, running).await.unwrap_or(Ok(last)),
+        Some(last) => timeout(REFRESH_WAIT, running).await.unwrap_or(Ok(last)),
         None => running.await,
     }
 }

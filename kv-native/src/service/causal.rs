@@ -14,7 +14,7 @@ use kv_core::model::request::causal::{
 };
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
-use kv_core::requests::admission::Patience;
+use kv_core::requests::admission::RetryPolicy;
 
 use super::{Error, Service};
 pub(crate) use context::{CONTEXT_BYTES_MAX, InvalidContext};
@@ -54,7 +54,7 @@ impl Causal<'_> {
         if result.as_ref().is_err_and(|error| *error == Unavailable::DependenciesMissing.into()) {
             let timeout = Some(Micros(wait.0.saturating_sub(start.elapsed().as_micros() as u64)));
             result =
-                handle.request_with(Request::Causal { request, timeout }, Patience::None).await;
+                handle.request_with(Request::Causal { request, timeout }, RetryPolicy::None).await;
         }
         key_reply(result?)
     }

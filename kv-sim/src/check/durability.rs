@@ -104,9 +104,8 @@ impl DurabilityChecker {
         let (as_request, as_answer) = ((to, from.node), (from.node, to));
         match message {
             EventualMessage::Fetch { correlation, key, digest, .. } => {
-                let offered = digest.and_then(|digest| {
-                    from.object(key).filter(|it| it.digest() == digest)
-                });
+                let offered =
+                    digest.and_then(|digest| from.object(key).filter(|it| it.digest() == digest));
                 let offered = offered.iter().flat_map(dots).collect();
                 self.remember(as_request, *correlation, OpenRequest::Fetch(key.clone(), offered));
             }
@@ -165,9 +164,7 @@ impl DurabilityChecker {
                 }
             }
             EventualMessage::AntiEntropy(AntiEntropy::Versions(versions)) => {
-                for (key, object) in
-                    versions.objects.iter().filter(|(key, _)| from.owns(key))
-                {
+                for (key, object) in versions.objects.iter().filter(|(key, _)| from.owns(key)) {
                     self.check_versions(from, "compares", key, dots(object));
                 }
             }

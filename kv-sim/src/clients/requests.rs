@@ -20,7 +20,7 @@ use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::requests::admission::{
-    Admission, Attempts, Client, PAUSE_MAX, Patience, Place, Retry, Turn,
+    Admission, Attempts, Client, PAUSE_MAX, Place, Retry, RetryPolicy, Turn,
 };
 
 use crate::clients::client::ClientId;
@@ -167,8 +167,8 @@ impl Requests {
         // Where limits are lowered, every third request has a low reply limit.
         let scale = testbed.machines().get(usize::from(node)).map(|machine| machine.scale);
         let is_cramped = matches!(scale, Some(Scale::Random(_))) && id.0.is_multiple_of(3);
-        let patience = if client.is_some() { Patience::Timeout } else { Patience::None };
-        let mut attempts = Box::new(Attempts::new(request, patience, timeout, sent));
+        let retry_policy = if client.is_some() { RetryPolicy::Timeout } else { RetryPolicy::None };
+        let mut attempts = Box::new(Attempts::new(request, retry_policy, timeout, sent));
         let limit = match client {
             Some(_) => attempts.gate().and_then(|gate| self.admissions.get(&node)?.guess(gate)),
             None => Some(if is_cramped { ReplyLimit(2) } else { ReplyLimit::ANY }),

@@ -142,13 +142,13 @@ impl RandomSource {
 pub struct NetworkConfig {
     /// The shortest latency of a message.
     pub latency_min: Micros,
-    /// The longest latency of a message that is not a straggler.
+    /// The longest latency of a message that is not late.
     pub latency_max: Micros,
     /// The share of messages that are lost.
     pub loss: Ratio,
     /// The share of messages that take longer than the others, on every link.
     pub stragglers: Ratio,
-    /// How many times longer a straggler takes at most, from 1 to [`Self::STRAGGLE_MAX`].
+    /// How many times longer a late message takes at most, from 1 to [`Self::STRAGGLE_MAX`].
     pub straggle: u32,
     /// The share of messages that arrive twice, on every link.
     pub duplication: Ratio,
@@ -161,7 +161,7 @@ pub struct NetworkConfig {
 pub struct LinkConfig {
     /// The shortest latency of a message.
     pub latency_min: Micros,
-    /// The longest latency of a message that is not a straggler.
+    /// The longest latency of a message that is not late.
     pub latency_max: Micros,
     /// The share of messages that are lost.
     pub loss: Ratio,

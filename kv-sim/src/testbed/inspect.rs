@@ -259,8 +259,7 @@ impl Testbed {
     /// its store, which is slow.
     #[must_use]
     pub fn is_on_disk(&self, node: u16, key: &[u8], dot: Dot) -> bool {
-        self.disk(node)
-            .is_some_and(|it| Image::of(it).has_seen(self.config().partitions, key, dot))
+        self.disk(node).is_some_and(|it| Image::of(it).has_seen(self.config().partitions, key, dot))
     }
 
     /// The shards that a node has, each with the index of the last applied entry and a digest of its state.

@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn stragglers_take_longer_within_their_limit() {
+    fn late_messages_take_longer_within_their_limit() {
         let config = NetworkConfig {
             stragglers: Ratio::per_mille(100),
             straggle: 20,

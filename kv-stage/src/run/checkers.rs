@@ -188,7 +188,8 @@ impl Checkers {
             self.report(STABLE_LEADER, Some(evidence));
         }
         for node in cluster.nodes() {
-            let Some(group) = cluster.world.node(node).and_then(|it| it.inspect().raft_group(id)) else {
+            let Some(group) = cluster.world.node(node).and_then(|it| it.inspect().raft_group(id))
+            else {
                 continue;
             };
             let (view, log) = (group.view(), group.log());

@@ -50,9 +50,9 @@ impl Gate {
         self.find(info.number).map_or_else(|| info.arrives - info.sent, |it| it.latency)
     }
 
-    /// How long the rest of its way will take, if a message is standing.
+    /// How long the rest of its way will take, if a message is stationary.
     pub(crate) fn left(&self, number: u64) -> Option<Micros> {
-        self.standing().find(|it| it.number == number).map(|it| it.left)
+        self.stationary().find(|it| it.number == number).map(|it| it.left)
     }
 
     pub(crate) fn is_held(&self, number: u64) -> bool {
@@ -61,12 +61,12 @@ impl Gate {
 
     /// Whether a message is held, or is behind one that is.
     fn is_blocked(&self, info: &InFlight) -> bool {
-        self.standing().any(|it| {
+        self.stationary().any(|it| {
             it.status == Status::Held && it.link == (info.from, info.to) && it.number <= info.number
         })
     }
 
-    fn standing(&self) -> impl Iterator<Item = &Stopped> {
+    fn stationary(&self) -> impl Iterator<Item = &Stopped> {
         self.stopped.iter().filter(|it| it.status != Status::Released)
     }
 
@@ -129,12 +129,12 @@ impl Gate {
         Ok(true)
     }
 
-    /// Stops a message once it has come far enough. A repetition of one that is standing is left out.
+    /// Stops a message once it has come far enough. A repetition of one that is stationary is left out.
     fn stop(&mut self, world: &mut World, info: &InFlight) -> Result<bool, ActionRefused> {
         let Some((_, message)) = world.sent_after(info.number - 1).next() else { return Ok(true) };
         let (number, link, content) = (info.number, (info.from, info.to), hash::of_value(message));
         let (latency, left) = (info.arrives - info.sent, info.arrives - world.now());
-        if self.standing().any(|it| (it.link, it.content) == (link, content)) {
+        if self.stationary().any(|it| (it.link, it.content) == (link, content)) {
             return world.act(Action::Lose { message: number }).map(|()| false);
         }
         if self.progress(info, world.now()) >= STOP {
@@ -146,7 +146,7 @@ impl Gate {
     }
 }
 
-/// Keeps a message that is standing from arriving.
+/// Keeps a message that is stationary from arriving.
 fn postpone(world: &mut World, message: u64) -> Result<(), ActionRefused> {
     world.act(Action::Reschedule { message, after: SimConfig::DELAY_MAX })
 }

@@ -37,7 +37,8 @@ impl Loader {
     /// Reads of the latest keys that were written to a node.
     pub(crate) fn reads(&self, world: &World, node: u16) -> Vec<Action> {
         let keys = (0..self.items).rev().map(|item| format!("item{item}"));
-        let owned = keys.filter(|key| world.node(node).is_some_and(|it| it.inspect().owns(key.as_bytes())));
+        let owned =
+            keys.filter(|key| world.node(node).is_some_and(|it| it.inspect().owns(key.as_bytes())));
         let reads = owned.take(300).map(|key| ClientOperation::get(Keyspace::Eventual, key.into()));
         reads.map(|operation| Action::Client { client: None, node, operation }).collect()
     }

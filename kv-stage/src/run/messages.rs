@@ -143,7 +143,7 @@ impl Messages {
     }
 
     /// The messages that wait for the player, oldest first.
-    pub(crate) fn standing(&self) -> impl Iterator<Item = &(InFlight, Word)> {
+    pub(crate) fn stationary(&self) -> impl Iterator<Item = &(InFlight, Word)> {
         self.under_way.iter().filter(|(info, _)| self.gate.left(info.number).is_some())
     }
 

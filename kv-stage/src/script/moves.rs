@@ -201,7 +201,7 @@ fn cables(sight: &Sight<'_>) -> Vec<Move> {
 /// A message is named by its cable and its place there, so that the same moves make sense against another core.
 fn messages(sight: &Sight<'_>) -> Vec<Move> {
     let (mut moves, mut links) = (Vec::new(), Vec::new());
-    for (info, word) in sight.messages.standing() {
+    for (info, word) in sight.messages.stationary() {
         let (from, to, number) = (name(info.from), name(info.to), info.number);
         links.push((info.from, info.to));
         let (place, mark) = match links.iter().filter(|it| **it == (info.from, info.to)).count() {

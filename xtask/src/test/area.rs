@@ -4,7 +4,7 @@ use std::fmt;
 
 use clap::ValueEnum;
 
-use crate::page::{Effort, Profile};
+use crate::page::{Optimization, Profile};
 
 /// A part of the tests that can run by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -96,8 +96,8 @@ impl Tier {
         if self == Self::Quick { Profile::Debug } else { Profile::Search }
     }
 
-    pub(super) fn effort(self) -> Effort {
-        if self == Self::Quick { Effort::Quick } else { Effort::Full }
+    pub(super) fn optimization(self) -> Optimization {
+        if self == Self::Quick { Optimization::Quick } else { Optimization::Full }
     }
 
     /// The environment variable that tells tests to run at their full size, if they should.

@@ -30,7 +30,7 @@ pub(super) fn build(selection: &Selection<'_>) -> Result<()> {
     }
     // With the page's settings, the tests run the code that readers get, and need not compile it again.
     shell::step("build the WASM tests", "with the core of the page", || {
-        shell::run(tier.effort().cargo("test")?.arg("--no-run").envs(tier.size()))
+        shell::run(tier.optimization().cargo("test")?.arg("--no-run").envs(tier.size()))
     })?;
     tools::wasm_bindgen()?;
     if tier != Tier::Quick {
@@ -43,7 +43,7 @@ pub(super) fn build(selection: &Selection<'_>) -> Result<()> {
 /// The command that runs the WASM tests. The quick tier runs them in Node.js, which needs no driver.
 pub(super) fn wasm(tier: Tier) -> Result<Command> {
     if tier == Tier::Quick {
-        let mut cargo = tier.effort().cargo("test")?;
+        let mut cargo = tier.optimization().cargo("test")?;
         let runner = tools::wasm_bindgen()?.join("wasm-bindgen-test-runner");
         cargo.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUNNER", runner);
         return Ok(cargo);

@@ -8,7 +8,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use super::{Finding, Source};
-use crate::page::{self, Effort, Profile};
+use crate::page::{self, Optimization, Profile};
 use crate::{shell, workspace};
 
 /// Compares each count with its limit.
@@ -21,8 +21,9 @@ pub(super) fn check(sources: &[Source]) -> Result<Vec<Finding>> {
     let mut builds = Builds::default();
     let xtask = builds.add([cargo(&["build", "--package=xtask"])])?;
     let (kv, generator) = (page::build_kv(Profile::Debug), workspace::build_generator("bindings"));
-    let play = builds.add([kv, generator, Effort::Quick.cargo("build")?])?;
-    let test = builds.add([cargo(&["build"]), cargo(&["test"]), Effort::Quick.cargo("test")?])?;
+    let play = builds.add([kv, generator, Optimization::Quick.cargo("build")?])?;
+    let test =
+        builds.add([cargo(&["build"]), cargo(&["test"]), Optimization::Quick.cargo("test")?])?;
     let count = |folder, of: fn(&str) -> usize| -> usize {
         sources.iter().filter(|it| it.path.starts_with(folder)).map(|it| of(&it.text)).sum()
     };

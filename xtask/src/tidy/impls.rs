@@ -35,7 +35,8 @@ pub(super) fn check(sources: &[Source]) -> Result<Vec<Finding>> {
             if let Some(name) = defined(item) {
                 types.entry((package, name)).or_default().definitions.push(&source.path);
             } else if let Some(name) = implemented(item) {
-                let body = item.last().and_then(braces).into_iter().flat_map(proc_macro2::Group::stream);
+                let body =
+                    item.last().and_then(braces).into_iter().flat_map(proc_macro2::Group::stream);
                 let methods =
                     body.filter(|token| is_word(token, "fn")).map(|_| source.path.as_str());
                 types.entry((package, name)).or_default().methods.extend(methods);

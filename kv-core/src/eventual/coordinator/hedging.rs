@@ -27,7 +27,7 @@ const BUSY_OPERATIONS: Limit = Limit { usual: 8, lowest: 1 };
 const BUSY_AFTERWARDS: Micros = Micros::from_millis(100);
 
 /// One in this many reads of a busy coordinator asks all readers.
-const READS_PER_SURVEY: Limit = Limit { usual: 128, lowest: 8 };
+const READS_PER_FULL_READ: Limit = Limit { usual: 128, lowest: 8 };
 
 /// An answer is late after twice its usual time, plus this margin.
 const MARGIN: Micros = Micros::from_millis(5);
@@ -69,10 +69,11 @@ impl Hedging {
         // If quorums do not overlap, it is read repair that keeps a stale copy from being returned again and again.
         let relies_on_repair =
             plan.repair != ReadRepair::Off && read + write <= quorum.nodes.len() as u64;
-        let is_survey = || {
-            hash::of_value(&correlation).is_multiple_of(env.settings.limit(READS_PER_SURVEY) as u64)
+        let is_full_read = || {
+            hash::of_value(&correlation)
+                .is_multiple_of(env.settings.limit(READS_PER_FULL_READ) as u64)
         };
-        if self.busy_until <= now || relies_on_repair || is_survey() {
+        if self.busy_until <= now || relies_on_repair || is_full_read() {
             return None;
         }
         let time = |node: &NodeId| match *node == me {

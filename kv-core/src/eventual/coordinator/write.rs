@@ -14,7 +14,7 @@ use super::Steps;
 use super::operation::{Call, Operation, Phase, Purpose, Read, State, find};
 use super::plan::Plan;
 use super::stand_ins::StandIns;
-use super::write_quorum::{Write, outrun, reachable_quorums};
+use super::write_quorum::{Write, reachable_quorums, skipped_replica};
 use crate::eventual::replica::changes::Failure;
 use crate::eventual::{Env, Outcome, deliver};
 use crate::model::error::{RequestError, Unavailable};
@@ -112,15 +112,15 @@ impl Steps<'_, '_> {
             }
         };
         call.after = call.after.max(awaited_position(at));
-        let outrun = outrun(self.env, &call.plan);
+        let skipped = skipped_replica(self.env, &call.plan);
         for (key, _) in &written.objects {
             self.hints.remember_missed(self.env, partition, key);
-            if let Some(owner) = outrun {
+            if let Some(owner) = skipped {
                 self.hints.remember(self.env, owner, partition, core::slice::from_ref(key));
             }
         }
         let mut write = Write::new(written, quorums, mem::take(receipt));
-        write.ask(self.env, correlation, call, |node| Some(node) != outrun);
+        write.ask(self.env, correlation, call, |node| Some(node) != skipped);
         *state = State::Write(write);
         self.check_write(correlation);
     }
@@ -291,7 +291,8 @@ fn other_reachable_owner(
 /// Whether a new write must wait, because this node or another owner is behind with the earlier ones.
 fn must_wait(env: &Env<'_>, plan: &Plan, bytes: u64) -> bool {
     rules::must_wait(env.store, env.peers, Size::of(bytes), |node| {
-        env.layout.writers(plan.partition).contains(&node) && outrun(env, plan) != Some(node)
+        env.layout.writers(plan.partition).contains(&node)
+            && skipped_replica(env, plan) != Some(node)
     })
 }
 

@@ -153,7 +153,7 @@ pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum
 
 /// The straggler, if it is an owner that gets a hint instead of a copy. The others must be enough for the quorums,
 /// and for a second copy.
-pub(super) fn outrun(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
+pub(super) fn skipped_replica(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
     env.peers.skipped(|owner| {
         let is_other = |node: &NodeId| *node != owner && env.peers.reachable().contains(node);
         let suffice = |quorum: &Quorum| quorum.need.max(2) <= quorum.count(is_other);

@@ -6,7 +6,7 @@
 //! | busy for longer | After a pause, if it is a part of a range or of a long list. |
 //! | the reply is too large | At once, with a larger limit. |
 //! | the leader is handing over | After a pause, until the new one leads. |
-//! | unavailable | After a pause, because links come back. [`Patience`] says for how long. |
+//! | unavailable | After a pause, because links come back. [`RetryPolicy`] says for how long. |
 
 use super::ticket::classify;
 use super::{Gate, Kind, Ticket};
@@ -44,7 +44,7 @@ const HAND_OVER_WAIT: Micros = Micros::from_millis(5_000);
 
 /// For how long a request is tried again while it is unavailable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Patience {
+pub enum RetryPolicy {
     /// Not at all.
     None,
     /// Within its timeout.
@@ -72,7 +72,7 @@ pub enum Retry {
 pub struct Attempts {
     request: Request,
     gate: Option<Gate>,
-    patience: Patience,
+    retry_policy: RetryPolicy,
     /// The timeout of a request that sets none.
     usual: Micros,
     /// The timeout with which this one has arrived.
@@ -93,7 +93,7 @@ pub struct Attempts {
 impl Attempts {
     /// Begins the first attempt. `usual` is the request timeout in the settings.
     #[must_use]
-    pub fn new(request: Request, patience: Patience, usual: Micros, now: Mono) -> Self {
+    pub fn new(request: Request, retry_policy: RetryPolicy, usual: Micros, now: Mono) -> Self {
         let (gate, timeout) = classify(&request);
         let limit = match gate {
             None => ReplyLimit::ANY,
@@ -103,7 +103,7 @@ impl Attempts {
         Self {
             request,
             gate,
-            patience,
+            retry_policy,
             usual,
             timeout: timeout.unwrap_or(usual),
             arrived: now,
@@ -203,15 +203,16 @@ impl Attempts {
         };
         self.began = now + RETRY;
         let has_moved = *reply == Reply::Strong(StrongReply::Leader(to));
-        let has_time = self.patience != Patience::None && now < self.arrived + HAND_OVER_WAIT;
+        let has_time =
+            self.retry_policy != RetryPolicy::None && now < self.arrived + HAND_OVER_WAIT;
         (!has_moved && has_time).then_some(Retry::After(RETRY))
     }
 
     fn later(&mut self, error: &RequestError, now: Mono) -> Option<Retry> {
         self.began = now + RETRY;
-        let goes_on = match (error, self.patience) {
+        let goes_on = match (error, self.retry_policy) {
             (RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }), _) => false,
-            (RequestError::Unavailable(_), Patience::Timeout) => {
+            (RequestError::Unavailable(_), RetryPolicy::Timeout) => {
                 let own = self.request.timeout_mut();
                 let whole = if own.is_some() { self.timeout } else { self.usual };
                 let left = self.arrived + whole - self.began;
@@ -221,11 +222,11 @@ impl Attempts {
                 // With less time left, a write might begin but not end in time.
                 RETRY < left
             }
-            (RequestError::Unavailable(_), Patience::List { until, .. }) => now < until,
-            (RequestError::Busy, Patience::List { is_long, .. }) => {
+            (RequestError::Unavailable(_), RetryPolicy::List { until, .. }) => now < until,
+            (RequestError::Busy, RetryPolicy::List { is_long, .. }) => {
                 is_long && now < self.arrived + LONG_LIST_WAIT
             }
-            (RequestError::Busy, Patience::Timeout) => {
+            (RequestError::Busy, RetryPolicy::Timeout) => {
                 self.is_part() && now < self.arrived + PART_WAIT
             }
             _ => false,

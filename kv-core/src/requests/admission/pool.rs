@@ -65,8 +65,8 @@ pub struct Pool<W> {
     capacity: u64,
     used: u64,
     held: BTreeMap<Client, u64>,
-    /// How much of that is [standing](Self::begin_standing).
-    standing: BTreeMap<Client, u64>,
+    /// How much of that is [long-lived](Self::begin_long_lived).
+    long_lived: BTreeMap<Client, u64>,
     /// The clients that wait, in the order of their turns, each with its requests.
     queues: VecDeque<(Client, VecDeque<Waiter<W>>)>,
 }
@@ -109,8 +109,8 @@ impl<W> Pool<W> {
     /// A pool of which nothing is taken.
     #[must_use]
     pub fn new(capacity: u64) -> Self {
-        let (held, standing, queues) = Default::default();
-        Self { capacity, used: 0, held, standing, queues }
+        let (held, long_lived, queues) = Default::default();
+        Self { capacity, used: 0, held, long_lived, queues }
     }
 
     /// What all clients hold together.
@@ -193,15 +193,15 @@ impl<W> Pool<W> {
 
     /// Marks an amount as held for long, such as the memory of a watch. It counts towards its client's share. But it is
     /// no request, so the client's only request may still take whatever is free.
-    pub fn begin_standing(&mut self, client: &Client, amount: u64) {
-        *self.standing.entry(client.clone()).or_default() += amount;
+    pub fn begin_long_lived(&mut self, client: &Client, amount: u64) {
+        *self.long_lived.entry(client.clone()).or_default() += amount;
     }
 
     /// Removes that mark.
-    pub fn end_standing(&mut self, client: &Client, amount: u64) {
-        match self.standing.get_mut(client) {
-            Some(standing) if *standing > amount => *standing -= amount,
-            _ => drop(self.standing.remove(client)),
+    pub fn end_long_lived(&mut self, client: &Client, amount: u64) {
+        match self.long_lived.get_mut(client) {
+            Some(long_lived) if *long_lived > amount => *long_lived -= amount,
+            _ => drop(self.long_lived.remove(client)),
         }
     }
 
@@ -269,9 +269,9 @@ impl<W> Pool<W> {
     /// Whether a request that holds `own` is the only one of its client that holds anything.
     fn is_only(&self, client: &Client, own: u64) -> bool {
         let others = self.held.get(client).map_or(0, |held| held.saturating_sub(own));
-        // With more than a quarter standing, the only request could leave nothing for the others.
-        let standing = self.standing.get(client).filter(|it| **it <= self.capacity / 4);
-        others <= standing.copied().unwrap_or(0)
+        // With more than a quarter long-lived, the only request could leave nothing for the others.
+        let long_lived = self.long_lived.get(client).filter(|it| **it <= self.capacity / 4);
+        others <= long_lived.copied().unwrap_or(0)
     }
 
     /// Whether a new request must wait for an overdue one in the first `ahead` queues. That holds up other clients only

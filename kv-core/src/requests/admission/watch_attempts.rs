@@ -16,7 +16,7 @@ const TIMEOUTS: u64 = 5;
 #[derive(Clone, Copy, Debug)]
 pub struct WatchAttempts {
     limit: ReplyLimit,
-    patience: Micros,
+    wait_limit: Micros,
     /// When it first found no memory.
     waits_since: Option<Mono>,
 }
@@ -25,7 +25,7 @@ impl WatchAttempts {
     /// Begins the first attempt. `usual` is the request timeout in the settings.
     #[must_use]
     pub fn new(usual: Micros) -> Self {
-        Self { limit: REPLY_LIMIT_MIN, patience: Micros(usual.0 * TIMEOUTS), waits_since: None }
+        Self { limit: REPLY_LIMIT_MIN, wait_limit: Micros(usual.0 * TIMEOUTS), waits_since: None }
     }
 
     /// How large the reply to the current attempt may be.
@@ -40,7 +40,7 @@ impl WatchAttempts {
     ///
     /// [`Unavailable::ReplyTooLarge`] once the watch has waited too long, which ends it.
     pub fn pause_for_memory(&mut self, now: Mono) -> Result<Micros, Unavailable> {
-        match now <= *self.waits_since.get_or_insert(now) + self.patience {
+        match now <= *self.waits_since.get_or_insert(now) + self.wait_limit {
             true => Ok(PAUSE_MAX),
             false => Err(Unavailable::ReplyTooLarge { bytes: self.limit.0 }),
         }

@@ -191,8 +191,10 @@ impl Feeds {
             && self.has_progressed
             && !is_injected(Bug::BacklogExcusesSlowNode);
         let since = |it: &Member| if is_slow { it.heard_at } else { it.backlog_at };
-        let limits =
-            self.members.iter().map(|(id, it)| (*id, since(it) + env.settings.watch_patience()));
+        let limits = self
+            .members
+            .iter()
+            .map(|(id, it)| (*id, since(it) + env.settings.watch_grace_period()));
         let unheard = limits.clone().filter(|(_, at)| *at <= env.now).map(|(id, _)| id).collect();
         let next = limits.map(|(_, at)| at).filter(|at| env.now < *at).min();
         are_enough_without(env, &unheard).then_some(next).ok_or(End::OUT_OF_TOUCH)

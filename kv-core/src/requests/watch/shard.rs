@@ -307,7 +307,7 @@ impl ShardWatch {
             return Err(error.into());
         }
         // The node is in touch, but even several rounds of votes must end.
-        let limit = Micros(3 * settings.watch_patience().0);
+        let limit = Micros(3 * settings.watch_grace_period().0);
         if *self.failing_since.get_or_insert(now) + limit <= now {
             return Err(End::OUT_OF_TOUCH);
         }

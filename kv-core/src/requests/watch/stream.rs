@@ -114,7 +114,8 @@ impl WatchStream {
             previews: creation.measure.is_some(),
             ..subject
         };
-        let mut shard = ShardWatch::open(subject, creation.after, Some(settings.watch_patience()));
+        let mut shard =
+            ShardWatch::open(subject, creation.after, Some(settings.watch_grace_period()));
         let unused = (self.next_id..u64::MAX).find(|id| !self.all.contains_key(id)).unwrap_or(0);
         shard.steps(unused, &mut self.steps);
         self.new = Some((unused, Watch { shard, creation, reported_at: None, measured: 0 }));

@@ -30,7 +30,7 @@ use crate::strong::Env;
 use crate::strong::command::{Change, Command};
 use crate::strong::requests::Operations;
 use crate::strong::shard::Shards;
-use crate::strong::state::Effort;
+use crate::strong::state::WorkLimit;
 use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Placement {
@@ -150,7 +150,7 @@ pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> 
         keys.into_iter().filter(|_| !is_injected(Bug::DoubtfulRevisionsKept)).map(rewrite);
     let encode = |change| {
         Command { stamp: LogTime(0), keeps_history: true, change }
-            .encode_with(portion, Effort::USUAL)
+            .encode_with(portion, WorkLimit::USUAL)
     };
     resume.into_iter().chain(rewrites).map(encode).collect()
 }

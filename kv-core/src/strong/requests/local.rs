@@ -24,7 +24,7 @@ use crate::strong::shard::Shards;
 use crate::strong::shard::leader_balancing::transfer_leadership;
 use crate::strong::shard::proposals::NotProposed;
 use crate::strong::shard::replica::{ShardReplica, Woken};
-use crate::strong::state::Effort;
+use crate::strong::state::WorkLimit;
 use crate::strong::state::fitting;
 use crate::strong::{Env, store_key};
 
@@ -118,10 +118,10 @@ impl Operations {
             let state = replica.state();
             let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
                 let mut view = state.view(state.clock(), store, disk);
-                view.effort = Effort::of(env.settings);
-                Ok::<_, ReadFault>((view.check_effort(transaction, true), view.effort))
+                view.work_limit = WorkLimit::of(env.settings);
+                Ok::<_, ReadFault>((view.check_work_limit(transaction, true), view.work_limit))
             });
-            if matches!(checked, Poll::Ready(Ok((_, effort))) if effort.is_near_limit()) {
+            if matches!(checked, Poll::Ready(Ok((_, work_limit))) if work_limit.is_near_limit()) {
                 env.out.event(EventKind::LargeTransaction);
             }
             match checked {
@@ -193,7 +193,7 @@ impl Operations {
     }
 
     /// Answers an operation from the applied entries. A watch without changes continues to wait. A write, which has only
-    /// waited for the disk to check its effort, begins again.
+    /// waited for the disk to check its work limit, begins again.
     pub(crate) fn read(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
         if self.open.get(&id).is_some_and(|operation| operation.need() == Need::Leader) {
             return self.route(env, shards, id);

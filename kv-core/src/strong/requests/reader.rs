@@ -16,7 +16,7 @@ use crate::strong::command::first_portion;
 use crate::strong::prefetch::{has_missed, keys_of_read};
 use crate::strong::shard::replica::ShardReplica;
 use crate::strong::shard::watch_feed::Feed;
-use crate::strong::state::{Bounds, Effort, Failure, State, View};
+use crate::strong::state::{Bounds, Failure, State, View, WorkLimit};
 
 /// The approximate maximum size of the records in one answer.
 const PAGE_BYTES: Limit = Limit { usual: 1 << 20, lowest: 64 };
@@ -47,19 +47,19 @@ impl<'a> Reader<'a> {
             events: waits.step_size(env.settings.limit(PASSED_MAX)),
             whole: first_portion(env),
         };
-        let mut effort = Effort::of(env.settings);
+        let mut work_limit = WorkLimit::of(env.settings);
         let result = env.store.attempt(waits, &*env.disk, |store, disk| {
             let (view, feed) = (state.view(replica.log_time(now), store, disk), &replica.feed);
             let mut reader = Reader { view, feed, state, bounds };
-            reader.view.effort = effort;
+            reader.view.work_limit = work_limit;
             let result = Failure::split(reader.answer(request));
-            effort = reader.view.effort;
+            work_limit = reader.view.work_limit;
             if has_missed(&result) {
                 store.expect_lookups(keys_of_read(state.shard(), request), disk)?;
             }
             result
         });
-        if effort.is_near_limit() {
+        if work_limit.is_near_limit() {
             env.out.event(EventKind::LargeTransaction);
         }
         result

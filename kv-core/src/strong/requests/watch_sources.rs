@@ -132,7 +132,7 @@ impl Sources {
         self.shards.retain(|_, it| now < it.watched_until + Micros(interval));
         self.due = (!self.shards.is_empty()).then_some(now + Micros(interval));
         let probe = |source: &mut Source| match now - source.confirmed_at {
-            age if settings.watch_patience() <= age && !source.is_lost => {
+            age if settings.watch_grace_period() <= age && !source.is_lost => {
                 source.is_lost = true;
                 Probe::Lost
             }

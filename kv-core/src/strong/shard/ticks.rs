@@ -10,7 +10,7 @@ use crate::model::time::{LogTime, Micros};
 use crate::strong::Env;
 use crate::strong::command::{Change, Command, Portion, Retention, first_portion};
 use crate::strong::full_disk::is_out_of_space;
-use crate::strong::state::{Applied, Effort, State};
+use crate::strong::state::{Applied, State, WorkLimit};
 use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many keys one tick deletes, and how many events it removes.
@@ -81,7 +81,7 @@ impl Ticks {
         let step = state.is_deleting().then_some(Change::ContinueDeletion(Portion { keys, bytes }));
         for change in tick.into_iter().chain(step) {
             let command = Command { stamp, keeps_history: !is_out_of_space(env, shard), change };
-            let command = command.encode_with(Some(first_portion(env)), Effort::USUAL);
+            let command = command.encode_with(Some(first_portion(env)), WorkLimit::USUAL);
             // If the group refuses it, the next turn tries again.
             let group = env.groups.touch(shard.group());
             let proposed = group.and_then(|group| group.propose(env.now.mono, command).ok());

@@ -221,7 +221,7 @@ impl View<'_> {
     }
 
     fn list_keys(&mut self, id: LeaseId, lease: &StoredLease) -> Result<Vec<Bytes>, Failure> {
-        if !self.effort.allows(lease.keys, LISTED_MAX) {
+        if !self.work_limit.allows(lease.keys, LISTED_MAX) {
             return Err(Conflict::TooMuchData.into());
         }
         let (mut keys, mut bytes, mut examined) = (Vec::new(), 0, 0);
@@ -233,7 +233,7 @@ impl View<'_> {
             for key in page {
                 bytes += key.len() as u64;
                 examined += u64::from(self.may_be_hidden(&key));
-                if !self.effort.allows(bytes - key.len() as u64, REVISION_BYTES_MAX) {
+                if !self.work_limit.allows(bytes - key.len() as u64, REVISION_BYTES_MAX) {
                     return Err(Conflict::TooMuchData.into());
                 } else if REVISION_KEYS_MAX < examined {
                     return Err(RequestError::Busy.into());

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::paused_scans::PausedScans;
 use super::replaced::Replaced;
-use super::{Effort, Failure, Info, KnownRecords};
+use super::{Failure, Info, KnownRecords, WorkLimit};
 use crate::format::strong::Deletions;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault};
@@ -40,7 +40,7 @@ pub(in crate::strong) struct View<'a> {
     pub(super) disk: &'a dyn Disk,
     /// Only while an entry is applied.
     pub(super) known: Option<&'a mut KnownRecords>,
-    pub(in crate::strong) effort: Effort,
+    pub(in crate::strong) work_limit: WorkLimit,
 }
 
 /// Gets a key with its encoded record, and returns whether to go on.

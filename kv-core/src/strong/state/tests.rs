@@ -32,7 +32,7 @@ struct Machine {
     now: LogTime,
     keeps_history: bool,
     portion: Option<Portion>,
-    effort: Effort,
+    work_limit: WorkLimit,
     /// How often entries have paused.
     pauses: u32,
 }
@@ -48,14 +48,14 @@ impl Machine {
             now: LogTime(0),
             keeps_history: true,
             portion: None,
-            effort: Effort::USUAL,
+            work_limit: WorkLimit::USUAL,
             pauses: 0,
         }
     }
 
     fn apply(&mut self, change: Change) -> Applied {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change }
-            .encode_with(self.portion, self.effort);
+            .encode_with(self.portion, self.work_limit);
         let entry = Entry {
             id: EntryId { term: Term(1), index: self.state.applied().next() },
             payload: Payload::Command(command),
@@ -268,7 +268,7 @@ fn without_portions_neither_a_range_nor_a_lease_can_outgrow_a_step() {
 
 #[test]
 #[ignore = "slow"]
-fn keys_that_a_range_passes_without_finding_them_count_as_effort() {
+fn keys_that_a_range_passes_without_finding_them_count_as_work() {
     let mut machine = Machine::new();
     for first in (0..4_000).step_by(1_000) {
         let keys = (first..first + 1_000).map(|number| format!("k{number}"));
@@ -277,7 +277,7 @@ fn keys_that_a_range_passes_without_finding_them_count_as_effort() {
     let empty = Range { revision: Some(Revision::FIRST), ..Range::of(KeyRange::ALL) };
     let reads = |count| Transaction(alloc::vec![Step::Read(empty.clone()); count]);
     assert!(machine.view().transact(&reads(10)).is_ok());
-    assert_eq!(machine.view().check_effort(&reads(128), true), Err(Conflict::TooMuchData));
+    assert_eq!(machine.view().check_work_limit(&reads(128), true), Err(Conflict::TooMuchData));
 }
 
 #[test]

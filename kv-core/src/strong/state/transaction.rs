@@ -11,7 +11,7 @@ use super::deletions::OPEN_MAX;
 use super::pending_effects::Draft;
 use super::read_at_revision::list;
 use super::selection::Selection;
-use super::{Effort, Failure, View};
+use super::{Failure, View, WorkLimit};
 use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
@@ -42,7 +42,7 @@ struct Run<'a, 'v> {
 
 #[derive(Clone, Copy)]
 struct Cost {
-    effort: Effort,
+    work_limit: WorkLimit,
     examined_keys: u64,
     examined_bytes: u64,
     replaced_bytes: u64,
@@ -66,12 +66,12 @@ impl Draft {
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);
         self.is_read_again = earlier_steps.iter().any(Step::writes);
-        let (portion, cost) = (self.portion, Cost::new(view.effort));
+        let (portion, cost) = (self.portion, Cost::new(view.work_limit));
         let mut run = Run { draft: self, view, effects: Vec::new(), cost, portion, deferred: 0 };
         let result = run.steps(&transaction.0);
         let Run { effects, deferred, cost, .. } = run;
         if !cost.will_shrink {
-            view.effort = cost.effort;
+            view.work_limit = cost.work_limit;
         }
         result?;
         // If it has only met hidden records, it cannot tell whether there will be a revision.
@@ -91,8 +91,8 @@ impl View<'_> {
     ) -> Result<Outcome, Failure> {
         assert!(!transaction.writes(), "writes pass through the log");
         let (mut draft, before) =
-            (Draft::new(self.shard, self.info, &self.deletions, true), self.effort);
-        let checked = self.check_effort(transaction, false).map_err(Failure::from);
+            (Draft::new(self.shard, self.info, &self.deletions, true), self.work_limit);
+        let checked = self.check_work_limit(transaction, false).map_err(Failure::from);
         let result = checked.and_then(|()| draft.transact(self, transaction, &Scope::ALL));
         // Its ranges can be read in parts. So they are near no limit, and need not wait for a deletion.
         if transaction
@@ -100,7 +100,7 @@ impl View<'_> {
             .iter()
             .any(|it| matches!(it, Step::Read(it) if it.keys.only_key().is_none()))
         {
-            self.effort = before;
+            self.work_limit = before;
         }
         result.map_err(|failure| match failure {
             Failure::Refused(RequestError::Busy) => Conflict::TooMuchData.into(),
@@ -112,18 +112,18 @@ impl View<'_> {
     ///
     /// Replicas drop deleted keys at different times, so this must be decided before the transaction is in the log.
     /// If deletes `may_defer`, one of them is free, because it [pauses](super::paused_scans) instead.
-    pub(in crate::strong) fn check_effort(
+    pub(in crate::strong) fn check_work_limit(
         &mut self,
         transaction: &Transaction,
         mut may_defer: bool,
     ) -> Result<(), Conflict> {
-        let (passed_max, current) = (self.effort.limit(PASSED_MAX), self.info.revision);
+        let (passed_max, current) = (self.work_limit.limit(PASSED_MAX), self.info.revision);
         let mut scan_budget = passed_max as usize;
         let mut pass = |keys: &KeyRange, revision: Option<Revision>| {
             if keys.only_key().is_some() || scan_budget == 0 {
                 return;
             }
-            let (at, mut cost) = (revision.unwrap_or(current), Cost::new(self.effort));
+            let (at, mut cost) = (revision.unwrap_or(current), Cost::new(self.work_limit));
             // Other faults show when the transaction is carried out, if it takes this branch.
             let _ = self.walk(keys, at, &mut scan_budget, &mut |_, encoded| {
                 cost.examine(encoded);
@@ -144,7 +144,7 @@ impl View<'_> {
             }
         }
         let fits =
-            self.effort.allows(passed_max - scan_budget as u64, PASSED_MAX) && scan_budget > 0;
+            self.work_limit.allows(passed_max - scan_budget as u64, PASSED_MAX) && scan_budget > 0;
         if fits { Ok(()) } else { Err(Conflict::TooMuchData) }
     }
 }
@@ -330,11 +330,11 @@ impl Run<'_, '_> {
 type Visitor<'a> = dyn FnMut(&[u8], &[u8], &mut Cost) -> Result<(), Failure> + 'a;
 
 impl Cost {
-    fn new(effort: Effort) -> Self {
+    fn new(work_limit: WorkLimit) -> Self {
         let (examined_keys, examined_bytes, replaced_bytes, returned_bytes, largest_record) =
             Default::default();
         Self {
-            effort,
+            work_limit,
             examined_keys,
             examined_bytes,
             replaced_bytes,
@@ -354,9 +354,9 @@ impl Cost {
         let examined = self.examined_bytes.saturating_sub(4 * self.largest_record);
         let changed =
             self.replaced_bytes.max(self.returned_bytes).saturating_sub(self.largest_record);
-        let fits = self.effort.allows_keys(self.examined_keys)
-            && self.effort.allows(examined, EXAMINED_BYTES_MAX)
-            && self.effort.allows(changed, REVISION_BYTES_MAX);
+        let fits = self.work_limit.allows_keys(self.examined_keys)
+            && self.work_limit.allows(examined, EXAMINED_BYTES_MAX)
+            && self.work_limit.allows(changed, REVISION_BYTES_MAX);
         match (fits, self.will_shrink) {
             (true, _) => Ok(()),
             (false, true) => Err(RequestError::Busy.into()),

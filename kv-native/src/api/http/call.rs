@@ -14,7 +14,7 @@ use super::{App, Failure, Query};
 use crate::service::Service;
 
 /// The state of one handler.
-pub(crate) struct Operation {
+pub(crate) struct HandlerState {
     pub(crate) app: Arc<App>,
     pub(crate) parameters: Parameters,
 }
@@ -28,31 +28,37 @@ pub(crate) struct Call {
     pub(crate) query: Query,
     /// They are moved here, so a later extractor finds none.
     pub(crate) headers: HeaderMap,
-    pub(crate) operation: Arc<Operation>,
+    pub(crate) handler: Arc<HandlerState>,
 }
 
 /// A response that is only a JSON body.
 pub(crate) type Answer<T> = Result<Json<T>, Failure>;
 
-impl FromRequestParts<Arc<Operation>> for Call {
+impl FromRequestParts<Arc<HandlerState>> for Call {
     type Rejection = Failure;
 
-    async fn from_request_parts(parts: &mut Parts, of: &Arc<Operation>) -> Result<Self, Failure> {
+    async fn from_request_parts(
+        parts: &mut Parts,
+        of: &Arc<HandlerState>,
+    ) -> Result<Self, Failure> {
         Ok(Self {
             service: service_for(&of.app, parts),
             method: parts.method.clone(),
             uri: parts.uri.clone(),
             query: Query::parse(&parts.uri, &of.parameters.options)?,
             headers: std::mem::take(&mut parts.headers),
-            operation: Arc::clone(of),
+            handler: Arc::clone(of),
         })
     }
 }
 
-impl FromRequestParts<Arc<Operation>> for App {
+impl FromRequestParts<Arc<HandlerState>> for App {
     type Rejection = Failure;
 
-    async fn from_request_parts(parts: &mut Parts, of: &Arc<Operation>) -> Result<Self, Failure> {
+    async fn from_request_parts(
+        parts: &mut Parts,
+        of: &Arc<HandlerState>,
+    ) -> Result<Self, Failure> {
         Ok(Self { service: service_for(&of.app, parts), ..Self::clone(&of.app) })
     }
 }

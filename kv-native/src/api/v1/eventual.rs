@@ -23,7 +23,7 @@ use options::Options;
 
 use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
 use super::{attach_receipt, no_value, params};
-use crate::api::http::call::Operation;
+use crate::api::http::call::HandlerState;
 use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, Endpoint, ReadErrors, WriteErrors, endpoints};
 use crate::api::http::{Call, Failure, body, query};
@@ -34,7 +34,7 @@ use crate::service::eventual::{Read, Written};
 const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
 /// The operations of this keyspace.
-pub(super) fn all() -> Vec<Endpoint<Operation>> {
+pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
     endpoints![get, put, delete, scan::scan, batch::batch, watch::watch]
 }
 

@@ -27,12 +27,12 @@ use serde::de::DeserializeOwned;
 
 use super::invalid_body;
 use crate::api::http::Failure;
-use crate::api::http::call::Operation;
+use crate::api::http::call::HandlerState;
 use crate::api::http::openapi::{Endpoint, endpoints};
 use crate::service::Error;
 
 /// The operations of this keyspace.
-pub(super) fn all() -> Vec<Endpoint<Operation>> {
+pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
     [
         endpoints![keys::get, keys::put, keys::delete, scan::scan, watch::watch],
         endpoints![batch::batch, transaction::transact, session::open],

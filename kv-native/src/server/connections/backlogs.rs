@@ -1,8 +1,8 @@
 //! The requests that wait in the streams of one connection with HTTP/2.
 //!
 //! The HTTP library closes a connection on which about 2,000 small frames are unread. But a client of etcd renews all
-//! its leases at once, each in a frame of its own. So a connection is read in portions that cannot hold as many, and
-//! after each portion, what the handlers have not read moves into reserved memory.
+//! its leases at once, each in a frame of its own. So a connection is read in chunks that cannot hold as many, and
+//! after each chunk, what the handlers have not read moves into reserved memory.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -21,7 +21,7 @@ use crate::server::limits::Reservation;
 use crate::server::mutex::lock;
 
 /// A frame with a message of gRPC has at least 14 bytes.
-const PORTION_BYTES: usize = 20 << 10;
+const CHUNK_BYTES: usize = 20 << 10;
 
 /// The memory budget divided by this is the most that waits in one stream. The rest stays in the HTTP library.
 const BUDGET_SHARE: u64 = 256;
@@ -32,7 +32,7 @@ const PIECE_BYTES: usize = 4 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Backlogs {
     streams: Mutex<Vec<Weak<Mutex<Backlog>>>>,
-    /// How many bytes of the current portion have been read.
+    /// How many bytes of the current chunk have been read.
     read: AtomicUsize,
 }
 
@@ -59,17 +59,17 @@ impl Backlogs {
     }
 
     /// How many more bytes may be read from the socket.
-    pub(super) fn rest_of_portion(&self) -> usize {
-        PORTION_BYTES.saturating_sub(self.read.load(Relaxed))
+    pub(super) fn rest_of_chunk(&self) -> usize {
+        CHUNK_BYTES.saturating_sub(self.read.load(Relaxed))
     }
 
     pub(super) fn note_read(&self, bytes: usize) {
         self.read.fetch_add(bytes, Relaxed);
     }
 
-    /// Begins the next portion if the current one is used up, and returns whether it was.
-    pub(super) fn next_portion(&self) -> bool {
-        let is_used_up = self.rest_of_portion() == 0;
+    /// Begins the next chunk if the current one is used up, and returns whether it was.
+    pub(super) fn next_chunk(&self) -> bool {
+        let is_used_up = self.rest_of_chunk() == 0;
         if is_used_up {
             lock(&self.streams).retain(|it| it.upgrade().map(|it| lock(&it).fill()).is_some());
             self.read.store(0, Relaxed);

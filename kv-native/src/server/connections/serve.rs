@@ -125,10 +125,10 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     let mut serving = pin!(builder.serve_connection_with_upgrades(socket, service));
     let result = tokio::select! {
         biased;
-        result = in_portions(serving.as_mut(), &connection) => result,
+        result = in_chunks(serving.as_mut(), &connection) => result,
         () = closed(close) => {
             serving.as_mut().graceful_shutdown();
-            in_portions(serving, &connection).await
+            in_chunks(serving, &connection).await
         }
     };
     let is_too_large = |error: Box<dyn Error + Send + Sync>| {
@@ -139,15 +139,15 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     }
 }
 
-/// Serves a connection, whose socket pauses after each [portion](super::backlogs).
-async fn in_portions<T>(
+/// Serves a connection, whose socket pauses after each [chunk](super::backlogs).
+async fn in_chunks<T>(
     mut serving: Pin<&mut (dyn Future<Output = T> + Send)>,
     connection: &Connection,
 ) -> T {
     poll_fn(|context| {
         loop {
             let served = serving.as_mut().poll(context);
-            if served.is_ready() || !connection.backlogs.next_portion() {
+            if served.is_ready() || !connection.backlogs.next_chunk() {
                 return served;
             }
         }

@@ -129,8 +129,8 @@ impl AsyncRead for Socket {
             // As if the peer had closed the connection.
             return Poll::Ready(Ok(()));
         }
-        let portion = self.connection.backlogs.rest_of_portion();
-        if portion == 0 {
+        let chunk = self.connection.backlogs.rest_of_chunk();
+        if chunk == 0 {
             // The task of the connection begins the next one.
             return Poll::Pending;
         }
@@ -139,7 +139,7 @@ impl AsyncRead for Socket {
             return Poll::Pending;
         }
         let before = buffer.filled().len();
-        let most = if self.is_http_2() { portion as u64 } else { u64::MAX };
+        let most = if self.is_http_2() { chunk as u64 } else { u64::MAX };
         ready!(pin!(ready!(self.wire.poll_open(context))?.take(most)).poll_read(context, buffer))?;
         self.note_arrival(&buffer.filled()[before..]);
         if self.is_refused() {

@@ -4,7 +4,7 @@ use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
 use kv_core::requests::admission::{
-    Attempts, Gate, Kind, PAUSE_MAX, Patience, REPLY_LIMIT_MIN, Retry, WatchAttempts,
+    Attempts, Gate, Kind, PAUSE_MAX, REPLY_LIMIT_MIN, Retry, RetryPolicy, WatchAttempts,
 };
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::Handle;
 use crate::server::clock::{duration, micros};
 use crate::server::limits::{Admitted, Cause, Shortage, now, with_copies};
-use crate::server::meter::Operation;
+use crate::server::meter::OperationLabel;
 
 /// The memory that a watch takes while it waits for one shard or member, in bytes.
 pub(crate) const WATCH_BYTES: u64 = memory_for(REPLY_LIMIT_MIN);
@@ -29,17 +29,17 @@ impl Handle {
     pub(crate) fn request_with(
         &self,
         request: Request,
-        patience: Patience,
+        retry_policy: RetryPolicy,
     ) -> impl Future<Output = Answer> {
         let (usual, start) = (micros(self.default_time_limit()), now());
-        let mut attempts = Attempts::new(request, patience, usual, start);
+        let mut attempts = Attempts::new(request, retry_policy, usual, start);
         async move {
-            let result = self.attempt(&mut attempts, patience).await;
+            let result = self.attempt(&mut attempts, retry_policy).await;
             if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate() {
                 let operation = match kind {
-                    Kind::Read => Operation::Read,
-                    Kind::Write | Kind::Renewal | Kind::Transaction => Operation::Write,
-                    Kind::Scan => Operation::Scan,
+                    Kind::Read => OperationLabel::Read,
+                    Kind::Write | Kind::Renewal | Kind::Transaction => OperationLabel::Write,
+                    Kind::Scan => OperationLabel::Scan,
                 };
                 let (took, error) = (duration(now() - start), result.as_ref().err());
                 self.meter().request(keyspace, operation, took, error);
@@ -48,14 +48,14 @@ impl Handle {
         }
     }
 
-    async fn attempt(&self, attempts: &mut Attempts, patience: Patience) -> Answer {
+    async fn attempt(&self, attempts: &mut Attempts, retry_policy: RetryPolicy) -> Answer {
         // The node checks the rights. This only keeps callers without them out of the windows.
         self.permissions().check(attempts.request())?;
         let with_values = attempts.gate().filter(|gate| gate.kind.returns_values());
         let mut guess = with_values.and_then(|gate| self.shared.windows.guess(gate));
         loop {
-            let turn = match patience {
-                Patience::List { is_long: true, .. } => {
+            let turn = match retry_policy {
+                RetryPolicy::List { is_long: true, .. } => {
                     Some(Box::pin(KEYS_AT_ONCE.acquire()).await)
                 }
                 _ => None,

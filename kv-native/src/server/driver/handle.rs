@@ -15,7 +15,7 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::Mono;
 use kv_core::node::{Node, NodeView};
-use kv_core::requests::admission::Patience;
+use kv_core::requests::admission::RetryPolicy;
 use tokio::sync::mpsc::{self, Sender, UnboundedSender};
 use tokio::sync::{Semaphore, oneshot, watch};
 use tokio::time::timeout;
@@ -210,7 +210,7 @@ impl Handle {
         request: Request,
     ) -> impl Future<Output = Result<Reply, RequestError>> {
         self.log_change(&request);
-        self.request_with(request, Patience::Timeout)
+        self.request_with(request, RetryPolicy::Timeout)
     }
 
     /// Waits until this node is in a cluster, but no longer than a request may take.
@@ -232,7 +232,7 @@ impl Handle {
     /// Logs a change of the cluster, and sends it without trying again.
     pub(crate) async fn request_logged(&self, request: Request) -> Result<Reply, RequestError> {
         self.log_change(&request);
-        self.request_with(request, Patience::None).await
+        self.request_with(request, RetryPolicy::None).await
     }
 
     /// Puts a request into a queue, and waits for its answer.

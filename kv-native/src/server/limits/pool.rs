@@ -24,9 +24,9 @@ pub(crate) struct Permit {
     amount: u64,
 }
 
-/// An amount that is [held for long](admission::Pool::begin_standing).
+/// An amount that is [held for long](admission::Pool::begin_long_lived).
 #[derive(Debug)]
-pub(crate) struct Standing(Permit);
+pub(crate) struct LongLivedPermit(Permit);
 
 impl Pool {
     pub(crate) fn new(capacity: u64) -> Arc<Self> {
@@ -96,9 +96,9 @@ impl Permit {
         self.amount
     }
 
-    pub(crate) fn into_standing(self) -> Standing {
-        lock(&self.pool.0).begin_standing(&self.client, self.amount);
-        Standing(self)
+    pub(crate) fn into_long_lived(self) -> LongLivedPermit {
+        lock(&self.pool.0).begin_long_lived(&self.client, self.amount);
+        LongLivedPermit(self)
     }
 
     /// Adds another permit of the same client from the same pool.
@@ -123,10 +123,10 @@ impl Drop for Permit {
     }
 }
 
-impl Drop for Standing {
+impl Drop for LongLivedPermit {
     fn drop(&mut self) {
         let Permit { pool, client, amount } = &self.0;
-        lock(&pool.0).end_standing(client, *amount);
+        lock(&pool.0).end_long_lived(client, *amount);
     }
 }
 

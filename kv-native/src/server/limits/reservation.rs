@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use kv_core::cluster::health::NearLimit;
 
-use super::pool::Standing;
+use super::pool::LongLivedPermit;
 use super::{Cause, Claim, Class, Client, Limits, Permit};
 use crate::server::mutex::lock;
 
@@ -61,7 +61,7 @@ struct State {
 /// What a watch keeps while it exists.
 pub(crate) struct WatchMemory {
     _share: Permit,
-    _memory: Standing,
+    _memory: LongLivedPermit,
 }
 
 /// Why a reservation cannot grow. It is unchanged.
@@ -136,7 +136,7 @@ impl Reservation {
         if let Some(_share) = watches.try_take(self.client(), bytes, 0)
             && let Some(permit) = memory.take(self.client(), bytes, 0, MEMORY_WAIT).await
         {
-            return Some(WatchMemory { _share, _memory: permit.into_standing() });
+            return Some(WatchMemory { _share, _memory: permit.into_long_lived() });
         }
         self.count_refusal();
         None

@@ -6,7 +6,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Mono;
-use kv_core::requests::admission::Patience;
+use kv_core::requests::admission::RetryPolicy;
 
 use super::{Eventual, Read, Written};
 use crate::server::driver::Handle;
@@ -60,7 +60,7 @@ impl Bulk {
     ) -> Result<Reply, RequestError> {
         let is_long = length > SHORT;
         self.handle
-            .request_with(request.into(), Patience::List { until: self.deadline, is_long })
+            .request_with(request.into(), RetryPolicy::List { until: self.deadline, is_long })
             .await
     }
 }

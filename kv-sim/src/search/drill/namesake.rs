@@ -3,7 +3,6 @@
 use core::mem;
 
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::node::Node;
 use kv_core::storage::disk::memory::MemoryDisk;
 
 use super::cluster::Cluster;

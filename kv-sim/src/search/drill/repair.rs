@@ -170,8 +170,10 @@ pub(super) fn stray_copy(cluster: &mut Cluster) -> Verdict {
     }
     // A copy that stops while it starts may not have sent its check.
     let is_named = |cluster: &Cluster| {
-        let report =
-            cluster.world.node(nodes[strays.len()]).and_then(|it| it.inspect().report(cluster.world.now()));
+        let report = cluster
+            .world
+            .node(nodes[strays.len()])
+            .and_then(|it| it.inspect().report(cluster.world.now()));
         report.is_some_and(|it| !it.strays.is_empty())
     };
     let was_named = is_named(cluster);

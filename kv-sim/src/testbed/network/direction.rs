@@ -86,9 +86,9 @@ const LATENCY_DRAWS: u32 = 3;
 
 fn latency(rng: &mut Rng, link: LinkConfig, config: &NetworkConfig) -> Micros {
     let normal = rng.between(link.latency_min.0, link.latency_max.0);
-    let is_straggler = rng.chance(config.stragglers);
+    let is_late = rng.chance(config.stragglers);
     let longer = rng.between(normal, normal.saturating_mul(u64::from(config.straggle)));
-    let latency = if is_straggler { longer.min(SimConfig::DELAY_MAX.0) } else { normal };
+    let latency = if is_late { longer.min(SimConfig::DELAY_MAX.0) } else { normal };
     // Every message takes some time, so that each point in time has a finite number of events.
     Micros(latency.max(1))
 }

@@ -53,7 +53,9 @@ pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
         .collect();
     let tree = |node: u16, partition: u16, buckets| {
         let running = cluster.world.node(node);
-        running.and_then(|it| it.inspect().merkle_tree(PartitionId(partition), buckets)).unwrap_or_default()
+        running
+            .and_then(|it| it.inspect().merkle_tree(PartitionId(partition), buckets))
+            .unwrap_or_default()
     };
     let roots = |peer: u16| -> Vec<(u16, u64, u64)> {
         let shared = owned.iter().filter(|(_, owners)| owners.contains(&peer));

@@ -68,7 +68,7 @@ pub(super) fn of(sight: &Sight<'_>, info: &InFlight, parts: &[&RaftMessage]) -> 
     )
 }
 
-/// The receiver's replica just before a message arrives, and its clock. A standing message is delivered now.
+/// The receiver's replica just before a message arrives, and its clock. A stationary message is delivered now.
 fn at_arrival(sight: &Sight<'_>, info: &InFlight, message: &RaftMessage) -> Option<(Group, Mono)> {
     let mut world = sight.world.clone();
     if let Some(after) = sight.messages.gate.left(info.number) {

@@ -225,7 +225,7 @@ fn a_command_brings_its_own_limit_and_says_when_that_is_near() {
     let steps = [Step::Read(Range::of(KeyRange::of_prefix(b"k"))), put("x", Lifetime::Unlimited)];
     for (keys_max, is_refused, is_near) in [(9, true, true), (10, false, true), (14, false, false)]
     {
-        machine.effort = Effort::new(keys_max);
+        machine.work_limit = WorkLimit::new(keys_max);
         let (transaction, reply_limit) = (Transaction(steps.to_vec()), ReplyLimit::ANY);
         let applied = machine.apply(Change::Transact {
             transaction,

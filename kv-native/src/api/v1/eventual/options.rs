@@ -47,11 +47,11 @@ mod tests {
     use kv_core::model::time::Micros;
 
     use super::*;
-    use crate::api::http::call::Operation;
+    use crate::api::http::call::HandlerState;
     use crate::api::http::openapi::{Endpoint, Parameters, endpoints};
     use crate::api::v1::eventual;
 
-    fn parse(mut one: Vec<Endpoint<Operation>>, query: &str) -> Result<QuorumOptions, String> {
+    fn parse(mut one: Vec<Endpoint<HandlerState>>, query: &str) -> Result<QuorumOptions, String> {
         let known = Parameters::of(one.remove(0).1).options;
         let query = Query::parse(&format!("/?{query}").parse().unwrap(), &known);
         let options = query.and_then(|query| Options::parse(&query, || 2));

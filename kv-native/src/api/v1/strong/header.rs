@@ -22,7 +22,7 @@ pub(super) fn check(call: &Call) -> Result<(), Failure> {
     let all = [CONTEXT, IF_MATCH, IF_NONE_MATCH, SESSION, SEQ, ACK];
     let is_known = |name: &&str| {
         call.method.is_safe() && [IF_MATCH, IF_NONE_MATCH].contains(name)
-            || call.operation.parameters.headers.iter().any(|listed| listed == name)
+            || call.handler.parameters.headers.iter().any(|listed| listed == name)
     };
     let Some(name) = all.iter().find(|it| call.headers.contains_key(**it) && !is_known(it)) else {
         return Ok(());

@@ -8,12 +8,12 @@ use crate::model::settings::{Setting, Settings};
 
 /// The limits of one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::strong) struct Effort {
+pub(in crate::strong) struct WorkLimit {
     keys_max: u32,
     is_near_limit: bool,
 }
 
-impl Effort {
+impl WorkLimit {
     pub(in crate::strong) const USUAL: Self = Self::new(REVISION_KEYS_MAX as u32);
 
     pub(in crate::strong) const fn new(keys_max: u32) -> Self {
