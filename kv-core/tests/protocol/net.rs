@@ -28,6 +28,9 @@ use super::calls::is_written;
 
 pub(crate) type Answer = Result<Reply, RequestError>;
 
+/// After how many inputs a node checks its invariants.
+const CHECK_EVERY: u64 = 17;
+
 /// The maximum number of timers at one moment. More indicate an endless loop.
 const TIMERS_MAX: u64 = 10_000;
 
@@ -60,6 +63,7 @@ pub(crate) struct Net {
     checks_folders: bool,
     requests: u64,
     timers: u64,
+    inputs: u64,
 }
 
 pub(crate) fn name(index: usize) -> String {
@@ -84,6 +88,7 @@ impl Net {
             checks_folders: true,
             requests: 0,
             timers: 0,
+            inputs: 0,
         }
     }
 
@@ -420,6 +425,10 @@ impl Net {
         if let Some(node) = &mut host.node {
             inject(self.bugs.get(&index).copied());
             node.handle(self.now, input, &mut host.disk);
+            self.inputs += 1;
+            if self.inputs.is_multiple_of(CHECK_EVERY) {
+                node.check_invariants();
+            }
             inject(None);
             self.drain(index);
         }

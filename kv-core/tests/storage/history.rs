@@ -136,6 +136,7 @@ impl History {
         while let Some(job) = self.store.next_job() {
             self.due.push(job);
         }
+        self.store.check_invariants();
         self.marked = self.store.flushed_position(STREAM).unwrap_or(0);
         stepped
     }
@@ -274,6 +275,7 @@ pub(crate) fn work(store: &mut Store, disk: &mut MemoryDisk) {
     store.synced(store.end());
     while let Some((id, job)) = store.next_job() {
         store.job_done(id, job.run(disk), disk);
+        store.check_invariants();
     }
 }
 

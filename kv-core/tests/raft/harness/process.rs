@@ -84,6 +84,9 @@ pub(crate) struct Member {
     snapshot: Option<(u64, Vec<Bytes>)>,
 }
 
+/// After how many rounds the groups check their invariants.
+const CHECK_EVERY: u64 = 7;
+
 /// What a host has in memory, and loses in a crash.
 pub(crate) struct Process {
     pub(crate) me: Replica,
@@ -101,6 +104,7 @@ pub(crate) struct Process {
     pub(crate) failed: bool,
     /// The state machine is saved after this many entries.
     pub(crate) save_every: u64,
+    rounds: u64,
 }
 
 impl Process {
@@ -127,7 +131,19 @@ impl Process {
         let held = Vec::new();
         let (syncing, refused, failed, save_every) = (None, false, false, 7);
         let config = *config;
-        Ok(Self { me, store, members, config, seed, held, syncing, refused, failed, save_every })
+        Ok(Self {
+            me,
+            store,
+            members,
+            config,
+            seed,
+            held,
+            syncing,
+            refused,
+            failed,
+            save_every,
+            rounds: 0,
+        })
     }
 
     /// Creates a replica of a group.
@@ -209,6 +225,10 @@ impl Process {
 
     /// Writes the changes of all groups in one batch. Returns whether there were any.
     fn write(&mut self, now: Mono, disk: &mut MemoryDisk) -> Result<bool, ProcessError> {
+        self.rounds += 1;
+        if self.rounds.is_multiple_of(CHECK_EVERY) {
+            self.members.values().for_each(|member| member.group.check_invariants());
+        }
         let mut batch = Batch::default();
         let (mut wrote, mut saving) = (Vec::new(), Vec::new());
         for (id, member) in &mut self.members {
