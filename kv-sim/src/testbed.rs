@@ -47,6 +47,9 @@ use crate::testbed::scheduled::Scheduled;
 /// In some runs, the messages of this time arrive together, as they do in a frame of a busy link.
 const FRAME: Micros = Micros::from_millis(2);
 
+/// After how many events a node checks its invariants. It is prime, so that a regular pattern leaves out no node.
+const CHECK_EVERY: u64 = 61;
+
 /// The number of recent events that are always kept.
 const TRACE: u64 = 10_000;
 
@@ -108,6 +111,8 @@ pub struct Testbed {
     shares_frames: bool,
     /// Whether [`Action::WorstCrashes`] was carried out.
     has_worst_crashes: bool,
+    /// Whether [`Action::Bugs`] was carried out. What a bug has broken may outlast it.
+    had_bugs: bool,
 }
 
 impl Testbed {
@@ -134,6 +139,7 @@ impl Testbed {
             is_varied: false,
             shares_frames: false,
             has_worst_crashes: false,
+            had_bugs: false,
             config,
         })
     }
@@ -164,6 +170,7 @@ impl Testbed {
 
     /// Makes an action part of the run.
     pub(crate) fn note_action(&mut self, action: Action) {
+        self.had_bugs |= matches!(action, Action::Bugs(_));
         self.actions.push(TimedAction { at: self.now, action });
     }
 
@@ -289,6 +296,13 @@ impl Testbed {
         }
         self.hash.take(&(truth, index, hash));
         machine.handle(now, input);
+        if cfg!(debug_assertions)
+            && self.steps.is_multiple_of(CHECK_EVERY)
+            && !self.had_bugs
+            && let Some(node) = machine.node()
+        {
+            node.inspect().check_invariants();
+        }
         self.drain(index, listener);
     }
 

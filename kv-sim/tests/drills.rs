@@ -32,7 +32,11 @@ fn check(promise: &str) {
     let wanted = env::var("DRILL").unwrap_or_default();
     let drills =
         DRILLS.iter().filter(|drill| drill.promise == promise && drill.name.contains(&wanted));
-    let broken = drills.flat_map(|drill| seeds().filter_map(|seed| drill.run(seed, trace).err()));
+    let broken = drills.flat_map(|drill| {
+        seeds().filter_map(|seed| {
+            crate::naming_panics(drill.name, seed, || drill.run(seed, trace).err())
+        })
+    });
     let broken: Vec<String> = broken.map(|violation| violation.to_string()).collect();
     assert!(broken.is_empty(), "{} runs break the promise:\n{}", broken.len(), broken.join("\n"));
 }

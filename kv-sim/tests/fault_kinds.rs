@@ -13,7 +13,7 @@ use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Requirements};
 
 use crate::bugs::sloppy;
-use crate::test_or_soak;
+use crate::{naming_panics, test_or_soak};
 
 #[test]
 fn there_is_no_violation_in_the_first_runs() {
@@ -89,7 +89,7 @@ fn the_nemesis_injects_only_the_selected_kinds_of_faults() {
 fn check_seeds(name: &str, seeds: Vec<u64>, plan: &Plan) -> BTreeMap<&'static str, u64> {
     let (mut failed, mut counts) = (Vec::new(), BTreeMap::new());
     for seed in seeds {
-        let report = trial::of_seed(seed, plan).unwrap();
+        let report = naming_panics(name, seed, || trial::of_seed(seed, plan)).unwrap();
         assert!(report.run.steps > 100, "seed {seed} did nothing");
         failed.extend(report.violation.map(|violation| format!("seed {seed}: {violation}")));
         failed.extend(report.undecided.map(|reason| format!("seed {seed} is undecided: {reason}")));

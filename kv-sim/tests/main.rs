@@ -16,6 +16,8 @@ mod silent_cuts;
 mod snapshots;
 mod world;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use kv_core::model::time::Micros;
 use kv_sim::{Action, World};
 
@@ -26,6 +28,11 @@ fn pass(world: &mut World, millis: u64) {
 /// Carries out commands that are separated by semicolons.
 fn act(world: &mut World, commands: &str) {
     commands.split(';').for_each(|it| world.act(Action::parse(world, it).unwrap()).expect(it));
+}
+
+/// Names the run in which a node panics, as it does if an invariant is broken.
+fn naming_panics<T>(name: &str, seed: u64, run: impl FnOnce() -> T) -> T {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| panic!("{name}: seed {seed} panicked"))
 }
 
 /// Chooses the size of a test: a small one for `cargo xtask test`, or a large one for `cargo xtask soak`.

@@ -427,7 +427,7 @@ impl Net {
             node.handle(self.now, input, &mut host.disk);
             self.inputs += 1;
             if self.inputs.is_multiple_of(CHECK_EVERY) {
-                node.check_invariants();
+                node.inspect().check_invariants();
             }
             inject(None);
             self.drain(index);
