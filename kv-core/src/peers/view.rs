@@ -1,6 +1,6 @@
-//! The three questions that a keyspace may ask about another member.
+//! All that a keyspace knows about another member.
 //!
-//! | question | the answer is no if the member |
+//! | it asks | the answer is no if the member |
 //! | --- | --- |
 //! | [Can I reach it?](View::can_reach) | has no link, is suspected, is stopping, hears nobody, or its disk hangs |
 //! | [Should I ask it first?](View::prefers) | has worked much worse than the others lately, or keeps getting lost |
