@@ -280,6 +280,7 @@ impl Node {
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
             layout_switch::adopt(self, now, adoption, disk);
         }
+        self.requests.withdraw_doubted(now.mono, &mut self.keyspaces);
         self.with_keyspaces(now, disk, Keyspaces::on_timer);
         if self.review_at <= now.mono {
             self.metadata.request_review();

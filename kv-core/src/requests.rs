@@ -19,7 +19,7 @@ pub mod admission;
 mod in_flight;
 mod known_users;
 mod replay_window;
-pub(crate) mod rules;
+pub mod rules;
 #[cfg(test)]
 mod tests;
 mod waiting;
@@ -41,7 +41,7 @@ use crate::io::outbox::Outbox;
 use crate::model::Keyspace;
 use crate::model::auth::AccessRules;
 use crate::model::error::{RequestError, Unavailable};
-use crate::model::id::{NodeId, PrefetchId, Replica, RequestId};
+use crate::model::id::{Epoch, NodeId, PrefetchId, Replica, RequestId};
 use crate::model::request::Request;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
@@ -51,7 +51,7 @@ use crate::storage::Store;
 use crate::storage::disk::Disk;
 use crate::util::injected_bugs::{Bug, is_injected};
 
-/// What the checks need from the node.
+/// What the checks need from the node. `node/wiring.rs` supplies it.
 pub(crate) struct Env<'a> {
     pub now: Mono,
     pub settings: &'a Settings,
@@ -78,6 +78,8 @@ pub(crate) struct Requests {
     waiting: Waiting,
     users: KnownUsers,
     access: Access,
+    /// The last epoch in which the users changed while rights were checked.
+    users_changed_in: Epoch,
     /// For `eventual` and `causal`. `strong` forwards in batches, and checks them as it unpacks them.
     forwarded: [ReplayWindow; 2],
 }
@@ -89,6 +91,7 @@ impl Requests {
             waiting: Waiting::default(),
             users: KnownUsers::new(rules.rights_delay),
             access: Access::new(rules.has_secret),
+            users_changed_in: Epoch(0),
             forwarded: Default::default(),
         }
     }
@@ -126,7 +129,9 @@ impl Requests {
         env: &mut Env<'_>,
         pending: &mut Pending,
     ) -> Result<Option<Reason>, RequestError> {
-        if pending.deadline.is_some_and(|deadline| deadline <= env.now) {
+        let has_old_rights = pending.work.was_forwarded_before(self.users_changed_in)
+            && pending.work.may_wait_unchecked();
+        if has_old_rights || pending.deadline.is_some_and(|deadline| deadline <= env.now) {
             return Err(RequestError::Busy);
         }
         if let Work::Call(call) = &pending.work {
@@ -230,9 +235,13 @@ impl Requests {
         self.waiting.wake(Reason::Users, |_| true);
         self.check_writes_again(now.mono, keyspaces);
         if users.enabled && !is_injected(Bug::WaitingWriteNotRecalled) {
-            // Only the node with the client knows the caller. It checks the rights when it tries again.
-            for write in keyspaces.withdraw(now.mono, Whose::Peers) {
+            self.users_changed_in = layout.epoch;
+            let whose = Whose::Peers { waiting_beyond: now.mono + rules::UNCHECKED_WAIT_MAX };
+            for write in keyspaces.withdraw(now.mono, whose) {
                 work::refuse_withdrawn(out, &write, RequestError::Busy);
+            }
+            for pending in self.waiting.take(Work::may_wait_unchecked) {
+                pending.work.refuse(out, RequestError::Busy);
             }
         }
     }
@@ -250,10 +259,16 @@ impl Requests {
     }
 
     fn check_writes_again(&mut self, now: Mono, keyspaces: &mut dyn Withdraw) {
-        if is_injected(Bug::WaitingWriteNotRecalled) {
-            return;
+        if !is_injected(Bug::WaitingWriteNotRecalled) {
+            self.access.doubt_open_writes();
+            self.withdraw_doubted(now, keyspaces);
         }
-        for (id, caller) in self.access.open_writes() {
+    }
+
+    /// Takes back the writes whose rights must be checked again. Call it with each timer too, because one that was under
+    /// way may have come back without an effect.
+    pub(crate) fn withdraw_doubted(&mut self, now: Mono, keyspaces: &mut dyn Withdraw) {
+        for (id, caller) in self.access.doubted_writes() {
             if let Some(Withdrawn { request, reply_limit, .. }) =
                 keyspaces.withdraw(now, Whose::Client(id)).pop()
             {

@@ -6,7 +6,7 @@
 //! Left out: which rights a request needs.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -31,6 +31,8 @@ pub(super) struct Access {
     users: Option<Arc<Auth>>,
     users_status: UsersStatus,
     open: BTreeMap<RequestId, Open>,
+    /// The open writes whose rights must be checked again, if they can still be withdrawn.
+    doubted: BTreeSet<RequestId>,
     /// The answers that have waited, and may leave.
     answers: VecDeque<Output>,
 }
@@ -102,13 +104,18 @@ impl Access {
         Some(work)
     }
 
-    /// The requests that have begun, and whose answers are not checked.
-    pub(super) fn open_writes(&self) -> Vec<(RequestId, Caller)> {
-        let write = |(id, open): (&RequestId, &Open)| match open {
+    /// Notes that the checks of the writes that have begun no longer hold.
+    pub(super) fn doubt_open_writes(&mut self) {
+        let writes = self.open.iter().filter(|(_, open)| matches!(open, Open::Other(_)));
+        self.doubted = writes.map(|(id, _)| *id).collect();
+    }
+
+    pub(super) fn doubted_writes(&self) -> Vec<(RequestId, Caller)> {
+        let write = |id: &RequestId| match self.open.get(id)? {
             Open::Other(caller) => Some((*id, caller.clone())),
             Open::Read(_) => None,
         };
-        self.open.iter().filter_map(write).collect()
+        self.doubted.iter().filter_map(write).collect()
     }
 
     /// Returns the next output that may leave. Answers that must wait for the users go to `hold`.
@@ -123,6 +130,7 @@ impl Access {
                 None => return self.answers.pop_front(),
                 other => return other,
             };
+            self.doubted.remove(&id);
             match (self.open.remove(&id).filter(|_| !is_injected(Bug::AnswerNotChecked)), result) {
                 (Some(Open::Read(read)), Ok(reply)) if self.users_status.serves_keys() => {
                     return Some(self.answer(id, &read, reply));
@@ -137,6 +145,7 @@ impl Access {
 
     pub(super) fn forget(&mut self, id: RequestId) {
         self.open.remove(&id);
+        self.doubted.remove(&id);
     }
 
     pub(super) fn len(&self) -> usize {

@@ -46,8 +46,10 @@ pub(crate) enum Origin {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Whose {
     Client(RequestId),
-    /// Those that other members have forwarded.
-    Peers,
+    /// Those that other members have forwarded, if their deadline is later than this.
+    Peers {
+        waiting_beyond: Mono,
+    },
 }
 
 /// A write that its keyspace has given back without any effect.
@@ -133,9 +135,11 @@ impl<T: OpenRequest> InFlight<T> {
                 let own = self.clients.get(&id).filter(|it| self.open[it].is_unwritten());
                 own.copied().into_iter().collect()
             }
-            Whose::Peers => {
-                self.select(|it| matches!(it.origin(), Origin::Peer(..)) && it.is_unwritten())
-            }
+            Whose::Peers { waiting_beyond } => self.select(|it| {
+                matches!(it.origin(), Origin::Peer(..))
+                    && waiting_beyond < it.deadline()
+                    && it.is_unwritten()
+            }),
         }
     }
 

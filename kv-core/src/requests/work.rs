@@ -11,7 +11,7 @@ use crate::model::Keyspace;
 use crate::model::auth::Caller;
 use crate::model::error::RequestError;
 use crate::model::event::DropReason;
-use crate::model::id::{ClusterId, LogPosition, NodeId, Replica, RequestId};
+use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, Replica, RequestId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
@@ -21,6 +21,7 @@ use crate::model::message::export::ExportMessage;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Message};
 use crate::model::request::admin::{AdminRequest, Certainty};
+use crate::model::request::eventual::EventualRequest;
 use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
@@ -163,6 +164,29 @@ impl Work {
             }
             _ => None,
         }
+    }
+
+    /// Whether it is a forwarded request that may wait for longer than [`rules::UNCHECKED_WAIT_MAX`].
+    pub(super) fn may_wait_unchecked(&self) -> bool {
+        let Self::Message { message, .. } = self else { return false };
+        match message {
+            Message::Eventual(EventualMessage::Forward { request, .. })
+                if matches!(**request, EventualRequest::Watch(_)) =>
+            {
+                false
+            }
+            Message::Eventual(EventualMessage::Forward { timeout, .. })
+            | Message::Causal(CausalMessage::Forward { timeout, .. }) => {
+                rules::UNCHECKED_WAIT_MAX < *timeout
+            }
+            _ => false,
+        }
+    }
+
+    /// Only the messages of `eventual` say in which epoch they were sent.
+    pub(super) fn was_forwarded_before(&self, since: Epoch) -> bool {
+        let Self::Message { message: Message::Eventual(message), .. } = self else { return false };
+        matches!(message, EventualMessage::Forward { epoch, .. } if *epoch < since)
     }
 
     /// How long the keyspace may take. A request that has no limit of its own gets the `usual` one.

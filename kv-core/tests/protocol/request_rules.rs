@@ -35,6 +35,7 @@ table! {
     a_waiting_write_ends_with_its_user,
     a_forwarded_write_ends_with_its_user,
     a_waiting_write_outlasts_a_change_of_other_users,
+    a_forwarded_write_with_a_short_timeout_outlasts_a_change_of_users,
     // Back pressure.
     writes_are_refused_while_the_other_replicas_are_behind,
     // Cold reads. `slow_reads.rs` has more.
@@ -60,7 +61,7 @@ fn no_request_waits_longer_than_ten_minutes(case: &mut Case) {
 
 fn a_forwarded_write_leaves_time_to_say_that_nothing_changed(case: &mut Case) {
     let delete = within(1_000, case.blocked_delete());
-    let write = case.forward_slowly(delete);
+    let write = case.delay_outsider(|case| case.net.request(case.outsider, delete));
     case.net.run(1_000);
     case.assert_unavailable(case.outsider, write);
     assert!(case.keeps_value());
@@ -109,6 +110,15 @@ fn a_waiting_write_outlasts_a_change_of_other_users(case: &mut Case) {
     assert!(case.net.await_answer(case.server, write).is_ok());
 }
 
+fn a_forwarded_write_with_a_short_timeout_outlasts_a_change_of_users(case: &mut Case) {
+    case.add_users();
+    let delete = within(4_000, case.blocked_delete());
+    let write = case.net.request(case.outsider, delete);
+    case.change_users(AuthChange::RemoveUser("other".into()));
+    assert!(!case.keeps_value());
+    assert!(case.net.await_answer(case.outsider, write).is_ok());
+}
+
 fn writes_are_refused_while_the_other_replicas_are_behind(case: &mut Case) {
     for (congested, expected) in [(true, Some(RequestError::Busy)), (false, None)] {
         for peer in (0..NODES).filter(|it| *it != case.server).map(id) {
@@ -135,5 +145,31 @@ fn a_forwarded_write_whose_disk_hangs_is_known_to_have_changed_nothing() {
         case.slow_down_disks();
         let answer = case.net.ask(case.outsider, within(500, case.put("new")));
         assert_eq!(answer, Err(RequestError::Busy));
+    }
+}
+
+#[test]
+fn a_forwarded_write_that_waits_for_the_disk_ends_with_a_change_of_users() {
+    for mut case in [Keyspace::Eventual, Keyspace::Causal].map(Case::new) {
+        case.add_users();
+        case.slow_down_disks();
+        let write = case.net.request(case.outsider, within(600_000, case.put("new")));
+        case.change_users(AuthChange::RemoveUser("writer".into()));
+        assert_eq!(case.net.answer(case.outsider, write), Some(&Err(RequestError::Busy)));
+    }
+}
+
+/// In `causal`, a forwarded write waits for at most 20 seconds anyway.
+#[test]
+fn a_write_that_is_under_way_while_its_user_is_removed_does_not_begin_to_wait() {
+    for mut case in [Keyspace::Eventual, Keyspace::Strong].map(Case::new) {
+        case.add_users();
+        let delete = case.blocked_delete();
+        case.delay_outsider(|case| {
+            case.request_as_writer(case.outsider, delete);
+            case.change_users(AuthChange::RemoveUser("writer".into()));
+        });
+        case.net.run(500);
+        assert!(case.keeps_value());
     }
 }

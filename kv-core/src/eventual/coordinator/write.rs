@@ -219,6 +219,7 @@ impl Steps<'_, '_> {
         let EventualMessage::Forward { correlation, request, .. } = message else { return };
         if self.open.get(&correlation).is_some_and(|it| it.is_forwarded_to(peer))
             && let Some(operation) = self.open.remove(&correlation)
+            && operation.call.origin != Origin::Nobody
         {
             let time_left = operation.call.plan.deadline - self.env.now.mono;
             self.start(operation.call.origin, *request, Some(time_left), ReplyLimit::ANY);

@@ -16,7 +16,7 @@ use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::status::Agreement;
 use crate::peers::Size;
 use crate::raft::Group;
-use crate::requests::{Origin, rules};
+use crate::requests::{OpenRequest, Origin, rules};
 use crate::strong::command::Change;
 use crate::strong::placement::lost_majority::is_outdated;
 use crate::strong::prefetch::has_backlog;
@@ -35,6 +35,10 @@ impl Operations {
     /// Carries out an operation here, asks another node, or waits.
     pub(super) fn route(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
         let Some(operation) = self.open.get_mut(&id) else { return };
+        if operation.origin == Origin::Nobody && operation.is_unwritten() {
+            self.forget(id); // Its client has left during an attempt that changed nothing.
+            return;
+        }
         let serves = match may_serve(env, operation.shard) {
             Ok(serves) => serves,
             Err(error) => return self.fail(env, id, error),

@@ -115,30 +115,43 @@ impl Case {
         }
     }
 
-    /// Lets the outsider forward a blocked request, over a link that takes 20 ms.
-    pub(super) fn forward_slowly(&mut self, request: Request) -> RequestId {
+    /// Delays what the outsider forwards until 20 ms after these steps. A blocked delete stays blocked.
+    pub(super) fn delay_outsider<R>(&mut self, steps: impl FnOnce(&mut Self) -> R) -> R {
         let (outsider, blocks) = (id(self.outsider), self.blocker());
-        self.net.hold(move |it| it.from == outsider || blocks(it));
-        let request = self.net.request(self.outsider, request);
+        let is_for_keys = |it: &Envelope| {
+            matches!(it.message, Message::Eventual(_) | Message::Causal(_) | Message::Strong(_))
+        };
+        self.net.hold(move |it| it.from == outsider && is_for_keys(it) || blocks(it));
+        let result = steps(self);
         self.net.run(20);
         self.net.hold(blocks);
         self.net.held.retain(|it| !blocks(it));
         (0..NODES).for_each(|node| self.net.release_together(node));
-        request
+        result
     }
 
-    /// Creates the users "writer" and "other", and sends a blocked delete of the first to a node.
-    pub(super) fn blocked_delete_of_user(&mut self, node: usize) -> RequestId {
+    /// Creates the users "writer" and "other", and requires tokens.
+    pub(super) fn add_users(&mut self) {
         for name in ["writer", "other"] {
             let (password, roles) = (Some(Hidden("hash".into())), Some(["root".into()].into()));
             let (name, key) = (name.into(), Hidden::default());
             self.change_users(AuthChange::User { name, password, key, roles, is_new: true });
         }
         self.change_users(AuthChange::Enabled(true));
+    }
+
+    pub(super) fn request_as_writer(&mut self, node: usize, request: Request) -> RequestId {
         let (name, key, expires) = ("writer".into(), Hidden::default(), Wall(u64::MAX));
         let caller = Caller::User(Identity { name, key, expires, is_required: false });
-        let (id, request) = (RequestId(1 << 40), Box::new(self.blocked_delete()));
+        let (id, request) = (RequestId(1 << 40), Box::new(request));
         self.net.handle(node, Input::Request { id, caller, request, reply_limit: ReplyLimit::ANY });
+        id
+    }
+
+    pub(super) fn blocked_delete_of_user(&mut self, node: usize) -> RequestId {
+        self.add_users();
+        let delete = self.blocked_delete();
+        let id = self.request_as_writer(node, delete);
         self.net.run(205);
         assert_eq!(self.net.answer(node, id), None);
         id

@@ -13,7 +13,7 @@ use crate::client::{Client, NodeAddress};
 use crate::server::config::LISTEN;
 
 /// Nodes shorten any longer time limit to this one.
-const TIMEOUT_MS_MAX: u64 = 600_000;
+const TIMEOUT_MS_MAX: u64 = kv_core::requests::rules::TIMEOUT_MAX.0 / 1_000;
 
 /// Parses the id of a lease.
 pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
