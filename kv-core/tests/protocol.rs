@@ -6,6 +6,7 @@
 mod basics;
 mod batch;
 mod boundary;
+mod busy_watch;
 mod calls;
 mod chaos;
 mod checks;

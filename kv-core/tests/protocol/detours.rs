@@ -8,6 +8,7 @@ use kv_core::model::message::{Lane, Message};
 use kv_core::model::request::Request;
 use kv_core::model::request::strong::{LeaseAction, Scope, StrongRequest};
 use kv_core::model::time::{Micros, Mono};
+use kv_core::raft::Group;
 
 use super::calls::{is_written, put, with_quorums};
 use super::net::{Net, id};
@@ -112,4 +113,23 @@ fn a_star_has_all_its_quorums_but_needs_its_centre() {
     assert!(diagnosis.services.iter().all(|it| it.unwritable == 0), "{diagnosis:?}");
     let safe = Vec::from_iter(diagnosis.members.iter().map(|it| it.safe_to_stop));
     assert_eq!(safe, [true, true, true, false]);
+}
+
+#[test]
+fn replicas_elect_a_leader_as_soon_as_a_detour_joins_them() {
+    for millis in [4_000, 4_700, 5_400] {
+        let mut net = Net::cluster(4);
+        let between = outsider(&net);
+        let [a, b, lost] = [1, 2, 3].map(|step| (between + step) % 4);
+        net.hold(|it| matches!(it.message, Message::Detour(_)));
+        net.crash(lost);
+        net.unlink(a, b);
+        net.run(millis);
+        net.lose_held();
+        net.run_until(10_000, |net| has_detour(net, a, b) && has_detour(net, b, a));
+        net.run_until(300, |net| {
+            let group = |node| net.node(node).inspect().raft_group(ShardId(0).group());
+            [a, b].into_iter().filter_map(group).any(Group::is_leader)
+        });
+    }
 }

@@ -9,7 +9,7 @@ use kv_core::io::{Boot, Founding, Input, Output};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Index, LogPosition, MessageId, NodeId, PrefetchId, RequestId, ShardId};
 use kv_core::model::limit::Scale;
-use kv_core::model::message::{Envelope, Hello, Message};
+use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::release::{ClusterVersion, Release};
 use kv_core::model::request::ReplyLimit;
 use kv_core::model::request::{Reply, Request};
@@ -50,6 +50,7 @@ struct Host {
 pub(crate) struct Net {
     hosts: Vec<Host>,
     links: BTreeSet<(usize, usize)>,
+    full_link: Option<(NodeId, NodeId)>,
     pub(crate) now: Now,
     queue: VecDeque<Envelope>,
     /// Which messages are held back.
@@ -79,6 +80,7 @@ impl Net {
         Self {
             hosts: Vec::new(),
             links: BTreeSet::new(),
+            full_link: None,
             now: Now { mono: Mono(1_000_000), wall: Wall(1_700_000_000_000_000) },
             queue: VecDeque::new(),
             hold: Box::new(|_| false),
@@ -375,6 +377,11 @@ impl Net {
         self.hold = Box::new(is_held);
     }
 
+    /// From now on, holds back the bulk lane in this direction.
+    pub(crate) fn fill_link(&mut self, from: usize, to: usize) {
+        self.full_link = Some((id(from), id(to)));
+    }
+
     /// Drops all messages that were held back, and holds back no more.
     pub(crate) fn lose_held(&mut self) {
         self.held.clear();
@@ -440,6 +447,11 @@ impl Net {
         let Some(node) = &mut host.node else { return };
         while let Some(output) = node.poll() {
             match output {
+                Output::Send { envelope, lane: Lane::Bulk }
+                    if self.full_link == Some((envelope.from, envelope.to)) =>
+                {
+                    self.held.push(*envelope);
+                }
                 Output::Send { envelope, .. } => self.queue.push_back(*envelope),
                 Output::Reply { id, result } => {
                     let before = host.answers.insert(id, result);

@@ -1,6 +1,7 @@
 //! Every rule for requests, tried on every keyspace. A rule is one function, and one line in the table.
 
 mod case;
+mod poor_links;
 
 use kv_core::io::Input;
 use kv_core::model::Keyspace;

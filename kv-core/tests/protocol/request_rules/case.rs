@@ -30,7 +30,7 @@ pub(super) struct Case {
     /// The node to which it forwards writes.
     pub(super) server: usize,
     /// Another node with a copy.
-    replica: usize,
+    pub(super) replica: usize,
 }
 
 impl Case {
