@@ -44,8 +44,8 @@ use crate::model::ring::spread;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::Timer;
-use crate::util::collections;
-use crate::util::invariant;
+use crate::primitives::collections;
+use crate::primitives::invariant;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
 const RETRY: Micros = Micros::from_millis(300);

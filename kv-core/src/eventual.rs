@@ -59,10 +59,10 @@ use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{Origin, Whose, Withdrawn};
 use crate::storage::disk::Disk;
 use crate::storage::{Store, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 pub(crate) use self::merge_copies::values_of;
 pub use self::objects::{object_key, parse_object_key};

@@ -51,7 +51,7 @@ use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
-use crate::util::codec::{self, DecodeError};
+use crate::primitives::codec::{self, DecodeError};
 
 /// A value that is stored. Its encoding begins with a tag, so it is never mistaken for another record or version.
 pub trait Record: Serialize {

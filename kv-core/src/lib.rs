@@ -57,7 +57,7 @@ pub use self::{
     model::version::Context,
     model::{Keyspace, error, id, request, status, time},
     node::{Halt, Node, OpenError},
-    util::codec::{DecodeError, decode_frame, encode_frame},
+    primitives::codec::{DecodeError, decode_frame, encode_frame},
 };
 
 // Not part of the API: only for kv's own simulator, shells and tests.
@@ -81,13 +81,13 @@ pub mod node;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod peers;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
+pub mod primitives;
+#[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod raft;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod requests;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub mod strong;
-#[cfg_attr(all(doc, not(internals)), doc(hidden))]
-pub mod util;
 
 /// A stamp of the sources this core was built from. Nodes report it in their status.
 pub const BUILD: &str = env!("KV_BUILD");

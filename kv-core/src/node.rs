@@ -64,6 +64,8 @@ use crate::model::timers::earliest;
 use crate::peers::Peers;
 use crate::peers::detours::Detours;
 use crate::peers::outdated_folders::FolderChecks;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::rng::Rng;
 use crate::raft::Group;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
@@ -72,8 +74,6 @@ use crate::storage::disk::{Disk, DiskError};
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{JobResult, Outcome, Store};
 use crate::strong::Strong;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::rng::Rng;
 
 pub use halt::Halt;
 pub use inspect::Inspector;

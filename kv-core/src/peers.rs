@@ -37,7 +37,7 @@ use crate::model::message::gossip::{Condition, GossipMessage};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, SettingsDocument};
 use crate::model::time::{AgreedTime, Micros, Now};
-use crate::util::rng::Rng;
+use crate::primitives::rng::Rng;
 
 /// What a node needs to send heartbeats.
 #[allow(missing_docs, reason = "the names of plain fields say what they are")]

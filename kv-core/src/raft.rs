@@ -81,9 +81,9 @@ use crate::model::replication_lag::CatchUp;
 pub use crate::model::status::RaftRole;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
-use crate::util::rng::Rng;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
+use crate::primitives::rng::Rng;
 
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

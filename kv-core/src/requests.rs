@@ -47,9 +47,9 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Mono, Now};
 use crate::model::timers::earliest;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// What the checks need from the node. `node/wiring.rs` supplies it.
 pub(crate) struct Env<'a> {

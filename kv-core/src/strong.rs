@@ -70,6 +70,7 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::earliest;
 use crate::peers;
+use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError, Opened, RaftEvent};
@@ -77,7 +78,6 @@ use crate::requests::{Origin, Whose, Withdrawn};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Batch, Store, Unreadable};
-use crate::util::rng::Rng;
 
 /// The parts of the node that the strong keyspace uses during a call.
 #[allow(missing_docs, reason = "the other fields are described by their types")]

@@ -14,7 +14,7 @@ use kv_core::model::ring::layout::{Layout, Member};
 use kv_core::model::settings::{Setting, Settings, SettingsDocument};
 use kv_core::model::time::{Micros, Mono, Now, Stamp, Wall};
 use kv_core::peers::{Env, Peers};
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 /// A member and its gossip output.
 struct TestNode {

@@ -28,8 +28,8 @@ use kv_core::model::event::EventKind;
 use kv_core::model::id::RequestId;
 use kv_core::model::request::strong::{SessionSeq, StrongRequest};
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_core::requests::admission;
-use kv_core::util::rng::{Ratio, Rng};
 
 use crate::clients::client::{ClientId, PacedClient, Question, Situation};
 use crate::clients::disk_losses::DiskLosses;

@@ -34,7 +34,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Halt, Node};
 use kv_core::peers::links::{Parcel, connect_wait};
-use kv_core::util::hash::{self, Rolling};
+use kv_core::primitives::hash::{self, Rolling};
 
 use crate::testbed::action::{Action, TimedAction};
 use crate::testbed::config::{ActionRefused, SimConfig};

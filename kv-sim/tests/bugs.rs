@@ -9,7 +9,7 @@ use std::path::Path;
 
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Mono;
-use kv_core::util::injected_bugs::{Bug, inject};
+use kv_core::primitives::injected_bugs::{Bug, inject};
 use kv_sim::checker::{Guarantee, Property};
 use kv_sim::shrink::Shrinking;
 use kv_sim::trial::{self, Plan, Report, Requirements, Schedule};

@@ -9,7 +9,7 @@ mod versions;
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::checker::{Answer, End, Kind, Operation, Outcome, Verdict, Violation};
 
 fn value(text: &str) -> Bytes {

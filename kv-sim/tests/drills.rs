@@ -6,7 +6,7 @@
 use std::env;
 use std::ops::Range;
 
-use kv_core::util::injected_bugs::{Bug, inject};
+use kv_core::primitives::injected_bugs::{Bug, inject};
 use kv_sim::TraceEntry;
 use kv_sim::drill::DRILLS;
 

@@ -7,7 +7,7 @@ use kv_core::model::event::EventKind;
 use kv_core::model::id::FileId;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_sim::nemesis::{self, Nemesis};
 use kv_sim::trial::Plan;
 use kv_sim::{

@@ -1,6 +1,6 @@
 //! Sorts lists with little code. Each use of the standard sort would add kilobytes to the page.
 
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 /// The items of a list in ascending order, each once.
 pub(crate) fn distinct<T: Ord>(mut items: Vec<T>) -> Vec<T> {

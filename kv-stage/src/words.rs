@@ -70,7 +70,7 @@ pub(crate) fn sentence(clause: &str) -> String {
 
 /// A key or a value, shortened to fit on the stage.
 pub(crate) fn text(bytes: &[u8]) -> String {
-    let text = kv_core::util::text::of_bytes(&bytes[..bytes.len().min(8 * TEXT_MAX)]);
+    let text = kv_core::primitives::text::of_bytes(&bytes[..bytes.len().min(8 * TEXT_MAX)]);
     let more = text.chars().nth(TEXT_MAX).map(|_| '…');
     text.chars().take(TEXT_MAX).chain(more).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::challenge::{Core, Game, Solution, Status, grade, verify, verify_variant};
 
 use crate::{Reader, assert_has, example, script, scripts, test_or_soak};

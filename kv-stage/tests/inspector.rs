@@ -1,6 +1,6 @@
 //! The inspector says what a message will do, stepping finds each message, and neither changes the run.
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::Tape;
 use kv_stage::challenge::{Core, Game};
 use kv_stage::inspection::{Inspected, Inspection};

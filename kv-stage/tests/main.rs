@@ -18,7 +18,7 @@ mod truth;
 use std::fs;
 use std::path::Path;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::scene::{Phase, Scene, Traffic};
 use kv_stage::{Tape, lesson};
 

@@ -1,6 +1,6 @@
 //! Clients with a purpose, and regions: each figure breaks without its cure, and holds with it.
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::Tape;
 use kv_stage::scene::{Scene, Tone};
 

@@ -1,7 +1,7 @@
 //! A recording shows the same frames again: after going back, on another branch, and to somebody else.
 
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::{Action, SimConfig, World, nemesis};
 use kv_stage::lesson::draft;
 use kv_stage::scene::{Phase, Scene, Traffic};

@@ -1,6 +1,6 @@
 //! Switches rules of the core off: in the famous failures, and in the Lab.
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::World;
 use kv_stage::scene::{Picture, Slider, Tone, Word};
 use kv_stage::{Tape, lesson};

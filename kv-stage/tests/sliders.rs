@@ -1,7 +1,7 @@
 //! Every slider answers: it offers only what is accepted, says what it has done, and has a run in which it matters.
 
 use kv_core::model::settings::TABLE;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::Tape;
 use kv_stage::scene::Slider;
 

@@ -13,7 +13,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::{Action, OperationRecord, World};
 use kv_stage::Tape;
 use kv_stage::claim::Claim;

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::{Batch, Direction, Store, StoreOptions};
-use kv_core::util::rng::Rng;
 use kv_native::server::disk::FileDisk;
 
 /// Options so small that tables are written and merged all the time.

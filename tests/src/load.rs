@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, RwLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use serde_json::json;
 
 use crate::history::{History, Outcome};

@@ -13,7 +13,7 @@ use kv_core::model::message::{Envelope, Hello, Message};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::release::Release;
 use kv_core::model::ring::Placement;
-use kv_core::util::codec::encode_frame;
+use kv_core::primitives::codec::encode_frame;
 use kv_native::local::Signal;
 use kv_tests::{
     Cluster, NodeProcess, assert_contains, eventually, send_signal, wait_for_text, wait_until,

@@ -21,7 +21,7 @@ use std::thread;
 use std::time::Instant;
 
 use kv_core::model::status::PeerStatus;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_tests::eventual_load::Load;
 use kv_tests::history::Outcome;
 use kv_tests::{Cluster, NodeProcess, addresses_of, kv, kv_path, wait_until};

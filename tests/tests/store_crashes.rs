@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use kv_core::model::id::{FileId, FileKind};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::Store;
 use kv_core::storage::disk::Disk as _;
-use kv_core::util::rng::Rng;
 use kv_native::server::disk::FileDisk;
 use kv_tests::batches::{self, Contents, OPTIONS};
 

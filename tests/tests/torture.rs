@@ -15,7 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_tests::history::Outcome;
 use kv_tests::strong_load::Load;
 use kv_tests::{Cluster, addresses_of, eventually};

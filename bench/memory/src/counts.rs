@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::{array, env, fs};
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::codec;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::codec;
+use kv_core::primitives::rng::Ratio;
 use kv_sim::{Action, NetworkConfig, SimConfig, Workload, World};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 

@@ -1,7 +1,7 @@
 //! A linearizable history, for measuring the checker.
 
 use kv_core::model::time::Mono;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_sim::checker::{Answer, End, Kind, Operation, Outcome};
 
 /// Returns a random history with this number of operations, keys and clients. Half of the operations are

@@ -3,8 +3,8 @@
 
 use kv_core::model::id::ShardId;
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Ratio;
 use kv_core::raft::RaftRole;
-use kv_core::util::rng::Ratio;
 use kv_sim::{Action, SimConfig, Workload, World};
 
 const NODES: [u16; 4] = [3, 10, 30, 100];

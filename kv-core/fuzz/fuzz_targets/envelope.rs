@@ -2,8 +2,8 @@
 
 #![no_main]
 
-use kv_core::util::codec::{decode_frame, decode_frame_of_many, encode_frame};
 use kv_core::model::message::{Envelope, Hello};
+use kv_core::primitives::codec::{decode_frame, decode_frame_of_many, encode_frame};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

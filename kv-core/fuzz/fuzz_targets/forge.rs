@@ -7,8 +7,8 @@ mod image;
 use std::collections::BTreeMap;
 
 pub(crate) use image::{Image, disk_of, image_of};
-use kv_core::util::codec;
 use kv_core::model::id::FileId;
+use kv_core::primitives::codec;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Store, StoreOptions, Suspect, TableMeta};
 use serde::{Deserialize, Serialize};

@@ -6,7 +6,7 @@
 mod forge;
 
 use forge::Edit;
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 use kv_core::storage::{Job, JobResult};
 use libfuzzer_sys::fuzz_target;
 

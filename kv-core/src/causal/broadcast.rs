@@ -23,8 +23,8 @@ use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// A repair is large if its size times this exceeds that of a full message.
 const LARGE_PER_MESSAGE: u64 = 16;

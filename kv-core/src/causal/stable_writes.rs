@@ -15,7 +15,7 @@ use crate::model::causality::{CausalContext, CausalDot, Vector};
 use crate::model::id::{Generation, LogPosition, NodeId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::ring::sharding::Sharding;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// What a replica knows about the stable writes of the current generation.
 #[derive(Clone, Debug, Default)]

@@ -23,9 +23,9 @@ use crate::model::message::causal::Update;
 use crate::model::ring::layout::Layout;
 use crate::model::ring::sharding::Progress;
 use crate::model::time::Stamp;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::{Batch, StoreError, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;

@@ -31,8 +31,8 @@ use crate::model::message::causal::Update;
 use crate::model::request::causal::Cursor;
 use crate::model::ring::sharding::Sharding;
 use crate::model::settings::Settings;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many tombstones a node keeps track of. It searches its store for the others later.
 const KNOWN_MAX: Limit = Limit { usual: 50_000, lowest: 4 };

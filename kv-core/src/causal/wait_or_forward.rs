@@ -23,9 +23,9 @@ use crate::model::request::{ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{InFlight, OpenRequest, Origin, Whose, Withdrawn, rules};
 use crate::storage::Waits;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a forwarded request waits at most. The replica does not learn when its client gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);

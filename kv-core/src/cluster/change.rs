@@ -18,8 +18,8 @@ use crate::model::ring::Ring;
 use crate::model::ring::layout::{FOUNDED_AT, Layout, Member, Move, SHARDS, Shard, Stage};
 use crate::model::ring::sharding::{Sharding, ShardingChange};
 use crate::model::settings::Setting;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// The maximum number of members of a cluster.
 pub const MEMBERS_MAX: usize = 200;

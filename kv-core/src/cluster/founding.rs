@@ -32,10 +32,10 @@ use crate::model::message::Hello;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::time::{Micros, Mono};
+use crate::primitives::codec;
+use crate::primitives::hash;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::util::codec;
-use crate::util::hash;
 
 /// How long the other nodes of a list leave the founding to its first node.
 const FIRST_WAIT: Micros = Micros::from_millis(1_000);
@@ -507,6 +507,6 @@ impl Cluster {
         let linked =
             self.linked.values().chain([&self.me]).find(|it| it.node == node).map(|it| &it.name);
         let name = listed.map(|(_, name)| name).or(linked);
-        name.map_or_else(|| format!("{node}"), |name| crate::util::text::line(name))
+        name.map_or_else(|| format!("{node}"), |name| crate::primitives::text::line(name))
     }
 }

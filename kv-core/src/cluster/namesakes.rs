@@ -13,7 +13,7 @@ use crate::model::id::{Incarnation, NodeId, Replica};
 use crate::model::message::Hello;
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// For how long after its last attempt a namesake is reported.
 const REPORTED_FOR: Micros = Micros::from_millis(600_000);

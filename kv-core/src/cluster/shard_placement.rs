@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use crate::model::id::{Epoch, NodeId, ShardId};
 use crate::model::ring::layout::{Layout, Shard};
 use crate::model::ring::spread;
-use crate::util::collections;
+use crate::primitives::collections;
 
 /// Brings each shard one step closer to its best placement. `before` is the layout before the current command.
 /// Returns whether any shard must move.

@@ -33,8 +33,8 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{InFlight, Origin, Whose, Withdrawn};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Coordinator {

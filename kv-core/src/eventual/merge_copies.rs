@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::model::request::eventual::ReadValue;
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Dot, Object, Sibling};
-use crate::util::collections;
+use crate::primitives::collections;
 
 /// What a replica holds under a key.
 #[derive(Clone, Debug)]

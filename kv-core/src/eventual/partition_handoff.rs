@@ -39,9 +39,9 @@ use crate::model::ring::layout::{Layout, Stage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;

@@ -37,8 +37,8 @@ use crate::model::message::eventual::anti_entropy::Covered;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Stamp;
 use crate::model::version::{Clock, Dot, Object};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Store, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of objects to examine in one step.
 pub(super) const STEP_OBJECTS: Limit = Limit { usual: 512, lowest: 4 };

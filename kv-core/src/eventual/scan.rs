@@ -36,10 +36,10 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono, Wall};
 use crate::model::version::{Clock, Object};
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{InFlight, OpenRequest, Origin, rules};
 use crate::storage::Waits;
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of scans at a time.
 const SCANS_MAX: usize = 100;

@@ -20,7 +20,7 @@ use self::tracer::Tracer;
 use super::{Record, strong};
 use crate::model::message::{Envelope, Hello};
 use crate::model::release::ClusterVersion;
-use crate::util::codec;
+use crate::primitives::codec;
 
 const NEWEST: u16 = ClusterVersion::NEWEST.0;
 

@@ -23,9 +23,9 @@ use crate::model::message::{Envelope, Lane, Message};
 use crate::model::request::Reply;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::{Job, Prefetch};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 /// How long a reply may wait for a hung disk after its request has timed out.
 const LAST_SYNC: Micros = Micros::from_millis(200);
@@ -363,7 +363,7 @@ mod tests {
     use super::*;
     use crate::model::id::FileId;
     use crate::model::message::eventual::EventualMessage;
-    use crate::util::injected_bugs::{Bugs, Constant};
+    use crate::primitives::injected_bugs::{Bugs, Constant};
 
     fn at(offset: u64) -> LogPosition {
         LogPosition { segment: FileId(1), offset }

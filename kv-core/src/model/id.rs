@@ -11,7 +11,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::model::time::Wall;
-use crate::util::hash;
+use crate::primitives::hash;
 
 macro_rules! identifiers {
     ($($(#[$doc:meta])* $name:ident($inner:ty);)*) => {$(

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::util::hash;
+use crate::primitives::hash;
 
 /// A limit on a number or a size. [`Settings::limit`](super::settings::Settings::limit) gives its value.
 #[derive(Clone, Copy, Debug)]

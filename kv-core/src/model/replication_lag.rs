@@ -4,7 +4,7 @@
 //! counts as caught up if it reaches such positions quickly.
 
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// Follows the positions of type `T` that another replica reports. A new one has not caught up.
 #[derive(Clone, Debug, Default)]

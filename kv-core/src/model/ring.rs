@@ -25,7 +25,7 @@ use alloc::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{NodeId, PartitionId};
-use crate::util::hash;
+use crate::primitives::hash;
 
 /// The range for the number of partitions of a cluster, which must be a power of two.
 pub const PARTITIONS: core::ops::RangeInclusive<u16> = 8..=4096;
@@ -150,7 +150,7 @@ mod tests {
     use alloc::string::ToString;
 
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     /// Members that have stated neither a weight nor a zone.
     fn members(ids: impl IntoIterator<Item = u64>) -> BTreeMap<NodeId, Placement> {

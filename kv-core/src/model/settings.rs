@@ -22,8 +22,8 @@ use crate::model::id::NodeId;
 use crate::model::limit::{Limit, Scale};
 use crate::model::memory::Share;
 use crate::model::time::{Micros, Stamp, Wall};
-use crate::util::codec;
-use crate::util::hash;
+use crate::primitives::codec;
+use crate::primitives::hash;
 pub use error::SettingError;
 
 /// A live setting. Its discriminant is its index in [`TABLE`] and its encoding on the wire.

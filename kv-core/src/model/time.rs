@@ -208,7 +208,7 @@ mod tests {
     use alloc::string::ToString;
 
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     #[test]
     fn stamps_grow_while_the_wall_clock_jumps_back() {

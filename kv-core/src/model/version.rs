@@ -33,10 +33,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::id::{ClusterId, Incarnation};
 use crate::model::time::{Stamp, Wall};
-use crate::util::codec;
-use crate::util::collections::pairs::Pairs;
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::codec;
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The unique name of one write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -490,7 +490,7 @@ impl Object {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     fn dot(actor: u64, counter: u64) -> Dot {
         Dot { actor: Incarnation(actor), counter }

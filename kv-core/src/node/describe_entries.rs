@@ -95,7 +95,7 @@ fn describe_bytes(value: &[u8]) -> String {
 }
 
 fn text(bytes: &[u8]) -> String {
-    if bytes.is_empty() { "\"\"".into() } else { crate::util::text::exact(bytes) }
+    if bytes.is_empty() { "\"\"".into() } else { crate::primitives::text::exact(bytes) }
 }
 
 #[cfg(test)]

@@ -49,7 +49,7 @@ pub(super) fn follow_verdict(node: &mut Node, now: Now) -> bool {
 pub(super) fn as_outdated(node: &mut Node, by: NodeId, has_run: bool) {
     let (event, layout) = (EventKind::Outdated { by }, node.cluster.layout());
     let name = |other: NodeId| match node.folder_checks.peer(other) {
-        Some(peer) => crate::util::text::line(&peer.name),
+        Some(peer) => crate::primitives::text::line(&peer.name),
         None => layout.map_or_else(|| other.to_string(), |it| it.name_of(other)),
     };
     let has_diverged = has_run || node.opened_logs != ends_of_logs(&node.groups);

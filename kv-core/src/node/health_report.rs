@@ -73,7 +73,7 @@ pub(super) fn member(node: &Node, layout: &Layout, now: Mono) -> MemberReport {
         strays: node
             .folder_checks
             .strays(layout)
-            .map(|peer| crate::util::text::line(&peer.name))
+            .map(|peer| crate::primitives::text::line(&peer.name))
             .collect(),
         refilling: node.is_refilling,
         lossy_links: peers.performance().lossy_links(now).map(|it| layout.name_of(it)).collect(),

@@ -15,6 +15,8 @@ use crate::model::time::{HybridClock, Mono, Now};
 use crate::model::timers::earliest;
 use crate::peers::Peers;
 use crate::peers::outdated_folders::FolderChecks;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::requests::{Call, Lookups, Whose, Withdraw, Withdrawn, Work};
@@ -22,8 +24,6 @@ use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
 use crate::strong::{self, Strong};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::rng::Rng;
 
 #[derive(Clone, Debug)]
 pub(super) struct Keyspaces {

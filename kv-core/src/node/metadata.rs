@@ -27,13 +27,13 @@ use crate::model::ring::layout::{FOUNDED_AT, Layout};
 use crate::model::settings::{Setting, Settings};
 use crate::model::status::Agreement;
 use crate::model::time::Mono;
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, Limits, OpenError, Opened, ReadId};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The id of the metadata group.
 pub const METADATA: GroupId = GroupId(0);

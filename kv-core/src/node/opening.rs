@@ -35,6 +35,8 @@ use crate::model::time::{HybridClock, Now};
 use crate::peers::Peers;
 use crate::peers::detours::Detours;
 use crate::peers::outdated_folders::{FolderChecks, Record, is_log_outdated};
+use crate::primitives::hash;
+use crate::primitives::rng::Rng;
 use crate::raft;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
@@ -42,8 +44,6 @@ use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{self, Batch, Store};
 use crate::strong::{self, Strong};
-use crate::util::hash;
-use crate::util::rng::Rng;
 
 const LOG_OUTDATED: &str = "the log is older than the tables";
 

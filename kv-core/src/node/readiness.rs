@@ -15,9 +15,9 @@ use crate::model::message::raft::Membership;
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
 use crate::peers::Peers;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::Group;
 use crate::raft::groups::Groups;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Why a node is not ready.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -90,7 +90,7 @@ impl NotReady {
 impl NodeView {
     /// Adds why a peer refuses links, which only the server knows, if the node is not ready for lack of links.
     pub fn explain_missing_links(&mut self, refusal: &str) {
-        let reason = crate::util::text::line(refusal);
+        let reason = crate::primitives::text::line(refusal);
         if let Some(waits_for) = &mut self.waits_for {
             *waits_for = format!("links are refused: {reason}. Meanwhile, {waits_for}");
             self.not_ready = Some(NotReady::Joining { waits_for: waits_for.as_str().into() });

@@ -26,12 +26,12 @@ use crate::model::ring::layout::{Layout, Member};
 use crate::model::settings::SettingsDocument;
 use crate::model::time::Mono;
 use crate::peers::outdated_folders::is_log_outdated;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, Opened};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
 use crate::storage::{self, Batch, Store, StoreOptions};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Renews the folder of a stopped node. `has_diverged` is from [`Halt::Outdated`](super::Halt::Outdated), and `entropy`
 /// must be random.

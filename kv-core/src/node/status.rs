@@ -16,9 +16,9 @@ use crate::model::status::{
     StorageStatus, SuspectStatus, TableStatus,
 };
 use crate::model::time::Micros;
+use crate::primitives::collections;
 use crate::raft::{self, GroupView};
 use crate::storage::{LevelView, StoreView, Suspect, TableView};
-use crate::util::collections;
 
 impl NodeView {
     /// The part of this view that may leave the process.

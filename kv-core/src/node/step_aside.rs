@@ -19,8 +19,8 @@ use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::{self, Timer};
 use crate::peers::Peers;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::Store;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How often a stopping node asks the members that have not released it.
 const ASK_AGAIN: Micros = Micros::from_millis(20);

@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 
 use crate::model::id::NodeId;
 use crate::model::time::{AgreedTime, Micros, Mono, Now, Wall};
-use crate::util::collections;
-use crate::util::collections::pairs::Pairs;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections;
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How far a clock may be from the median and still count as right. This must exceed the latency of links.
 const TOLERANCE: Micros = Micros::from_millis(1_000);

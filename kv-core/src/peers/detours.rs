@@ -27,7 +27,7 @@ use crate::model::message::correlation_base;
 use crate::model::message::detour::{Cargo, DetourId, DetourMessage, Load};
 use crate::model::message::{CorrelationId, Envelope, Hello, Lane, Message};
 use crate::model::ring::layout::Layout;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// What the machine needs from its node.
 pub(crate) struct Env<'a> {

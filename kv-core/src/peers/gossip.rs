@@ -29,8 +29,8 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::Timer;
-use crate::util::collections::pairs::Pairs;
-use crate::util::rng::Rng;
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::rng::Rng;
 
 /// The number of members that a node gossips to per interval.
 const FAN_OUT: u64 = 3;

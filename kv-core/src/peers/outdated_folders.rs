@@ -35,9 +35,9 @@ use crate::model::request::admin::AdminRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::{self, Timer};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a member that starts waits for the checks of the others, unless its shell needs longer.
 const START_WAIT: Micros = Micros::from_millis(300);

@@ -14,9 +14,9 @@ use super::round_trips::{RETRANSMISSION, RoundTrips, millis};
 use crate::model::id::NodeId;
 use crate::model::message::gossip::{Millis, Timing};
 use crate::model::time::{Micros, Mono};
-use crate::util::collections;
-use crate::util::collections::pairs::Pairs;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections;
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// A smaller difference is not worth a change of leaders, in milliseconds.
 const MARGIN: u32 = 25;

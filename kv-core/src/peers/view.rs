@@ -14,7 +14,7 @@ use super::performance::{self, Performance};
 use crate::model::id::NodeId;
 use crate::model::message::detour::Load;
 use crate::model::message::gossip::Condition;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How much room a write needs on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,9 +19,9 @@ use crate::model::message::raft::{
 };
 use crate::model::replication_lag::CatchUp;
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, Constant, altered, is_injected};
-use crate::util::invariant;
-use crate::util::rng::Rng;
+use crate::primitives::injected_bugs::{Bug, Constant, altered, is_injected};
+use crate::primitives::invariant;
+use crate::primitives::rng::Rng;
 
 /// The fields of a replica that do not depend on its role.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use super::{Group, RaftEvent, Role};
 use crate::model::id::{NodeId, Replica, Term};
 use crate::model::message::raft::{EntryId, RaftBody};
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// After how many election timeouts a removed replica asks again.
 const REMOVED_PAUSE: u64 = 10;

@@ -11,8 +11,8 @@ use super::{DropReason, RaftEvent, ReadError, ReadId};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
 use crate::model::time::Mono;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// A replica that neither leads nor wants to.
 #[derive(Clone, Debug, Default)]

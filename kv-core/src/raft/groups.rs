@@ -14,9 +14,9 @@ use crate::model::message::raft::{Entry, RaftMessage};
 use crate::model::message::{Lane, Message};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
+use crate::primitives::invariant;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
-use crate::util::invariant;
 
 /// The Raft groups of a node.
 #[derive(Clone, Debug, Default)]

@@ -24,8 +24,8 @@ use super::{RaftEvent, TransferError};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Entry, Manifest, Payload, RaftBody};
 use crate::model::time::Mono;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// The state of a leader.
 #[derive(Clone, Debug)]

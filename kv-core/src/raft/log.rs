@@ -13,8 +13,8 @@ use alloc::sync::Arc;
 
 use crate::model::id::{Index, LogPosition, Term};
 use crate::model::message::raft::{Entry, EntryId, Membership, Payload};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// The Raft log of one replica.
 #[derive(Clone, Debug)]

@@ -28,9 +28,9 @@ use crate::format::keys::group::{BASE, CHUNK, ENTRY, INCOMING, STATE};
 use crate::format::raft::{Ballot, Base, LogEntry};
 use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{Entry, EntryId, Manifest, Membership};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A replica of a Raft group as read from disk.
 #[derive(Debug)]

@@ -17,8 +17,8 @@ use alloc::sync::Arc;
 use crate::model::id::Index;
 use crate::model::message::raft::Manifest;
 use crate::model::time::Mono;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// A replica is stuck if it lacks something, and has accepted nothing for this many heartbeats.
 const STUCK_AFTER: u32 = 100;

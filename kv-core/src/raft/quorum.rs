@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 
 use crate::model::id::Replica;
 use crate::model::message::raft::Membership;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The result of an election so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
     use crate::model::id::{Incarnation, Index, NodeId};
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     fn replica(number: u64) -> Replica {
         Replica { node: NodeId(number), incarnation: Incarnation(1) }

@@ -15,8 +15,8 @@ use super::core::{After, Core};
 use super::{DropReason, RaftEvent};
 use crate::model::id::{Index, Replica, Term};
 use crate::model::message::raft::{Appended, Manifest, RaftBody};
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// A snapshot of which some chunks have arrived.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use super::{DropReason, Group, RaftEvent, Role, snapshot};
 use crate::model::id::{Replica, Term};
 use crate::model::message::raft::{RaftBody, RaftMessage};
 use crate::model::time::Mono;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// How far the term of a message may be ahead of this replica's term. No series of elections gets this far
 /// while a replica is away.

@@ -21,7 +21,7 @@ use crate::model::request::admin::{AdminRequest, Certainty};
 use crate::model::request::{Permissions, Reply, Request};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The users by which rights are checked, and the callers of the requests that have begun.
 #[derive(Clone, Debug, Default)]

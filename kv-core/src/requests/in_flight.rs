@@ -14,7 +14,7 @@ use crate::model::message::{CorrelationId, correlation_base};
 use crate::model::request::{ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// Requests with values of up to this many bytes are limited only by their number.
 const SMALL_BYTES: u64 = 4 << 10;

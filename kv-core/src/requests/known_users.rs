@@ -23,7 +23,7 @@ use self::confirmations::Confirmations;
 use crate::model::id::{Epoch, NodeId, Replica};
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono, Now};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How long a member is awaited that is being dialled, or is about to send its layout.
 const SLOW_WAIT: Micros = Micros::from_millis(7_000);

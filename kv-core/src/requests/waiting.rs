@@ -9,7 +9,7 @@ use crate::model::id::{PrefetchId, RequestId};
 use crate::model::memory;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// The most inputs that wait for the disk.
 pub(crate) const DISK_WAITS_MAX: usize = 4_096;

@@ -11,7 +11,7 @@ use hashbrown::HashTable;
 use super::table::block::Block;
 use crate::model::id::FileId;
 use crate::model::status::{CacheStatus, Quotient};
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// A cache of blocks.
 #[derive(Clone, Debug, Default)]

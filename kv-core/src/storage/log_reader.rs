@@ -239,8 +239,8 @@ mod tests {
     use super::super::batch::Batch;
     use super::super::log_record::Writer;
     use super::*;
+    use crate::primitives::rng::Rng;
     use crate::storage::disk::memory::MemoryDisk;
-    use crate::util::rng::Rng;
 
     const SEGMENT: FileId = FileId::log(1);
 

@@ -12,8 +12,8 @@ use super::log_writer::Segment;
 use super::memtable::Memtable;
 use super::root::Root;
 use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::{Disk, DiskError};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// What opening a store found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use core::fmt;
 use super::batch::Batch;
 use super::log_record::{FORMAT, SegmentStart, Writer};
 use crate::model::id::{FileId, LogPosition};
+use crate::primitives::invariant;
 use crate::storage::disk::{Disk, DiskError};
-use crate::util::invariant;
 
 /// Why a batch was not appended.
 #[derive(Clone, Debug, PartialEq, Eq)]

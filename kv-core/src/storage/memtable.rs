@@ -20,7 +20,7 @@ use serde::{Serialize, Serializer};
 
 use self::arena::{Arena, Place};
 use super::range_tombstones::Ranges;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// Versions of keys and removed ranges, in memory.
 #[derive(Clone, Default)]
@@ -322,7 +322,7 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     type Model = BTreeMap<(Vec<u8>, core::cmp::Reverse<u64>), Option<Vec<u8>>>;
 

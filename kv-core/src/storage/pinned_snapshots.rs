@@ -18,9 +18,9 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::export::{ExportCursor, ExportPage};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
 use crate::storage::{Direction, Scan, Snapshot, Step, Store, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a pin lasts without a read, and how long a page may take to arrive.
 pub const TIMEOUT: Micros = Micros::from_millis(60_000);

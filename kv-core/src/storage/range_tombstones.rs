@@ -232,7 +232,7 @@ fn union(a: &[u64], b: &[u64], snapshots: &[u64]) -> Vec<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     fn key(number: u64) -> Bytes {
         Bytes::copy_from_slice(&[number as u8])

@@ -22,9 +22,9 @@ use super::log_recovery::OpenError;
 use super::table::TableMeta;
 use super::table::section::checksum;
 use crate::model::id::{FileId, FileKind};
+use crate::primitives::codec;
+use crate::primitives::invariant;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
-use crate::util::codec;
-use crate::util::invariant;
 
 /// The files that belong to a store, and where its log begins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -40,8 +40,8 @@ use super::options::StoreOptions;
 use super::prefetcher::Prefetcher;
 use super::root::{self, Flushed};
 use crate::model::id::LogPosition;
+use crate::primitives::invariant;
 use crate::storage::disk::{Disk, DiskError};
-use crate::util::invariant;
 
 /// All durable state of a node. Clones share memtables, tables and cached blocks until one of them changes.
 #[derive(Clone, Debug)]

@@ -26,9 +26,9 @@ use crate::model::id::{NodeId, ShardId, Term};
 use crate::model::message::raft::{Entry, Payload, RaftBody, RaftMessage};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
+use crate::primitives::hash;
 use crate::raft::Group;
 use crate::storage::{Loan, StoreError};
-use crate::util::hash;
 
 /// The maximum size of an entry in the log without its command, in bytes.
 const ENTRY_HEAD: u64 = 128;

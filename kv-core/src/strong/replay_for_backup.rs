@@ -20,10 +20,10 @@ use crate::model::id::{Index, Replica, ShardId};
 use crate::model::message::raft::{Entry, EntryId, Payload};
 use crate::model::ring::layout::{FOUNDED_AT, SHARDS};
 use crate::model::time::{LogTime, Mono, Wall};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::{Group, Limits, OpenError, Opened};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 const INCOMPLETE: ReadFault = ReadFault::Undecodable("a snapshot of a shard");
 

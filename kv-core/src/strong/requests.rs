@@ -34,8 +34,8 @@ use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
+use crate::primitives::invariant;
 use crate::requests::{InFlight, Origin, ReplayWindow, Whose, Withdrawn};
-use crate::util::invariant;
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;

@@ -18,8 +18,8 @@ use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
 use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
 use crate::model::time::{LogTime, Micros};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
 const SESSIONS_MAX: usize = 10_000;

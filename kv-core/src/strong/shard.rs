@@ -46,11 +46,11 @@ use crate::model::request::strong::Condition;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
 use crate::model::timers::earliest;
+use crate::primitives::invariant;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::util::invariant;
 
 /// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
 const TURN_BYTES: u64 = 16 << 20;

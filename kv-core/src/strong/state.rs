@@ -50,9 +50,9 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{KeyChange, Scope, StrongReply, Transaction};
 use crate::model::time::LogTime;
 use crate::model::timers::earliest;
+use crate::primitives::invariant;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
-use crate::util::invariant;
 
 /// The most bytes of a transaction's answer that a session keeps.
 const SESSION_REPLY_BYTES: u64 = 8 << 10;

@@ -182,7 +182,7 @@ pub(super) fn parse_expiring(store_key: &[u8]) -> Option<(LogTime, Expiring<'_>)
 pub fn describe_key(store_key: &[u8]) -> Option<String> {
     let (shard, rest) = store_key.strip_prefix(&[SHARDS])?.split_first_chunk::<4>()?;
     let (kind, rest) = rest.split_first()?;
-    let text = crate::util::text::exact;
+    let text = crate::primitives::text::exact;
     let what = match *kind {
         DATA => text(rest),
         DELETIONS => String::from("large deletes"),

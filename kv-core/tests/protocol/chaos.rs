@@ -7,7 +7,7 @@ use kv_core::model::id::RequestId;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::settings::Setting;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 use super::calls::{add_peer, get, is_written, put, set, values};
 use super::net::{Net, id, name};

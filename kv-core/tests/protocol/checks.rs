@@ -12,7 +12,7 @@ use kv_core::model::request::strong::Freshness;
 use kv_core::model::status::Agreement::{self, Agrees, Conflicts, Differs, Disputed, Rebuilt};
 use kv_core::model::time::Mono;
 use kv_core::node::metadata::METADATA;
-use kv_core::util::injected_bugs::Bug;
+use kv_core::primitives::injected_bugs::Bug;
 
 use super::calls::get;
 use super::damaged_shards::{assert_repaired, key, read, read_as, written};

@@ -6,7 +6,7 @@ use kv_core::model::id::{Index, ShardId};
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::request::strong::{Freshness, StrongReply};
 use kv_core::model::request::{Reply, Request};
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 
 use super::calls::has_raft;
 use super::damaged_tables::tables;

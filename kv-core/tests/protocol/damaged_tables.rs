@@ -9,9 +9,9 @@ use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::Basis;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::{Dot, Sibling};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::{Batch, Store, StoreOptions, Suspect};
-use kv_core::util::rng::Rng;
 
 use super::calls::{
     get, is_fetched, is_written, put, put_with, set, values, with_quorums, write_keys,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kv_core::io::Founding;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::ClusterId;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 use super::calls::{get, put, values};
 use super::net::{Net, id, name};

@@ -19,10 +19,10 @@ use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Mono, Now, Wall};
 use kv_core::model::version::Object;
 use kv_core::node::Node;
+use kv_core::primitives::injected_bugs::{Bug, inject};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Prefetch, StoreOptions};
-use kv_core::util::injected_bugs::{Bug, inject};
-use kv_core::util::rng::Rng;
 
 use super::calls::is_written;
 

@@ -222,7 +222,7 @@ fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself(
             .map(|it| {
                 format!(
                     "{:x}",
-                    kv_core::util::hash::of(
+                    kv_core::primitives::hash::of(
                         &[it.to_le_bytes(), (number as u64).to_le_bytes()].concat()
                     )
                 )

@@ -6,8 +6,8 @@ use kv_core::model::id::{RequestId, Revision, ShardId};
 use kv_core::model::request::strong::{KeyChange, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::strong::{OPERATIONS_MAX, WATCHES_MAX};
-use kv_core::util::rng::Rng;
 
 use super::calls::remove;
 use super::net::{Answer, Net, id};

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 
-use kv_core::util::injected_bugs::{Bug, inject};
+use kv_core::primitives::injected_bugs::{Bug, inject};
 
 use super::harness::fuzz::{Profile, attack};
 use super::scripts;

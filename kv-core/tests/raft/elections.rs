@@ -2,8 +2,8 @@
 
 use kv_core::model::id::GroupId;
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::raft::RaftEvent;
-use kv_core::util::rng::Rng;
 
 use super::harness::{Cluster, Config};
 

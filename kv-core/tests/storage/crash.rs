@@ -2,10 +2,10 @@
 //! that contains everything acknowledged.
 
 use kv_core::model::id::{FileId, FileKind};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Recovery, Store, StoreOptions};
-use kv_core::util::rng::Rng;
 
 use super::history::{
     Change, Contents, History, SMALL, STREAM, Step, after, any_changes, any_step, contents_of,

@@ -4,13 +4,13 @@
 
 use bytes::Bytes;
 use kv_core::model::id::{FileId, FileKind};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{
     Direction, Job, JobResult, OpenError, Outcome, Store, StoreError, StoreOptions, Suspect,
     TableMeta, Unreadable,
 };
-use kv_core::util::rng::Rng;
 
 use super::history::{
     Change, Contents, Entry, History, SMALL, Step, any_changes, batch, contents_of, entries, work,

@@ -1,9 +1,9 @@
 //! A full disk refuses writes and changes nothing. A disk that fails stops the store for good.
 
 use kv_core::model::id::{FileId, FileKind};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Store, StoreError, StoreOptions, StoreView};
-use kv_core::util::rng::Rng;
 
 use super::history::{Change, History, SMALL, Step, any_changes, any_step, batch, contents_of};
 use super::image::{image_of, of_kind};

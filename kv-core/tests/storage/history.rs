@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use kv_core::model::id::{JobId, LogPosition};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::DiskError;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{
     Batch, Direction, Job, JobResult, Outcome, Scan, Store, StoreError, StoreOptions, Unreadable,
 };
-use kv_core::util::rng::Rng;
 
 /// These sizes are so small that even a short history has many segments, tables and levels.
 pub(crate) const SMALL: StoreOptions = StoreOptions {

@@ -1,12 +1,12 @@
 //! Damage to the log, which must be distinguished from a torn write at its end.
 
 use kv_core::model::id::{FileId, LogPosition};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::DiskError;
 use kv_core::storage::{
     Damage, Fault, Job, JobResult, OpenError, Outcome, Recovery, Store, StoreOptions,
     verify_segment,
 };
-use kv_core::util::rng::Rng;
 
 use super::history::{History, Step, any_changes, batch, contents_of, work};
 use super::image::{Image, disk_of, image_of};

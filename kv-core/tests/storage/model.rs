@@ -2,8 +2,8 @@
 //! any order.
 
 use kv_core::model::id::LogPosition;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions};
-use kv_core::util::rng::Rng;
 
 use super::history::{Change, Contents, History, SMALL, Step, any_step, entries};
 

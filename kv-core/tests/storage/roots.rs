@@ -1,10 +1,10 @@
 //! The two slots of the root, when power fails between their writes, and again during their repair.
 
 use kv_core::model::id::{FileId, FileKind};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{Batch, Job, JobResult, Store};
-use kv_core::util::rng::Rng;
 
 use super::history::{SMALL, STREAM, batch, contents_of};
 

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kv_core::util::text;
+use kv_core::primitives::text;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kv_core::model::ring::partition_of;
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 
 use super::server::Server;
 use crate::api::http::Failure;

@@ -9,7 +9,7 @@ use axum::http::header::HOST;
 use axum::http::{HeaderMap, Method, Request, StatusCode};
 use bytes::Bytes;
 use kv_core::model::error::{Code, RequestError};
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 use tokio::time::{Instant, timeout_at};
 
 use super::pool::{NoResponse, Pool};

@@ -1,7 +1,7 @@
 //! The links between nodes: WebSocket connections that carry binary frames.
 //!
 //! Each side first sends its [`Hello`] and the identity of its process, then [`Envelope`]s, one or several
-//! in each frame ([`kv_core::util::codec::decode_frame_of_many`]). This file runs a connection, whoever dialled it. `accept.rs`
+//! in each frame ([`kv_core::primitives::codec::decode_frame_of_many`]). This file runs a connection, whoever dialled it. `accept.rs`
 //! and `dial.rs` open connections, `handshake.rs` checks the version and identity of the peer, and
 //! [the core](kv_core::peers::links) decides which connection to keep, and for how long. If a peer violates the
 //! protocol, its connection is closed. That is counted and logged, and has no other effect.
@@ -39,7 +39,7 @@ use kv_core::node::claims_place;
 use kv_core::peers::links::{
     AddressCheck, CloseReason, ConnectionId, Liveness, Process, Pulse, Traffic, Verdict,
 };
-use kv_core::util::codec::{self, DecodeError};
+use kv_core::primitives::codec::{self, DecodeError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;

@@ -9,7 +9,7 @@ use kv_core::backup::{Position, Progress};
 use kv_core::format::backup::Part;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::id::{NodeId, PartitionId};
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 
 use super::{Error, Service};
 use crate::server::auth::new_key;

@@ -35,7 +35,7 @@ use core::fmt;
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 /// The result of a checker.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -123,7 +123,7 @@ impl Monitor {
 
     /// Whether a version vector of this key has lost pairs, so that it no longer says what a write has replaced.
     pub(crate) fn was_pruned(&self, key: &[u8]) -> bool {
-        self.pruned.contains(&kv_core::util::hash::of(key))
+        self.pruned.contains(&kv_core::primitives::hash::of(key))
     }
 
     /// Remembers the first event that says that replicas differ.

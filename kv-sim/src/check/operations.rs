@@ -11,7 +11,7 @@ use kv_core::model::request::causal::{CausalReply, KeyReply};
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Context, Dot};
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 
 use crate::check::consistency::{Answer, End, Kind, Operation, Outcome, Property, Versions};
 use crate::clients::history::History;
@@ -168,7 +168,7 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
 #[cfg(test)]
 mod tests {
     use kv_core::model::time::Micros;
-    use kv_core::util::rng::Ratio;
+    use kv_core::primitives::rng::Ratio;
 
     use super::*;
     use crate::check::consistency::{Guarantee, Verdict, versions};

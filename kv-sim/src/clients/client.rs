@@ -11,7 +11,7 @@ use core::fmt::Debug;
 use kv_core::model::request::Request;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::Node;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 use crate::clients::history::Exchange;
 use crate::clients::requests::Outcome;

@@ -11,7 +11,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use kv_core::model::Keyspace;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use crate::clients::client::Client;
 use crate::clients::history::History;

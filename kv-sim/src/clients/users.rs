@@ -19,7 +19,7 @@ use kv_core::model::request::strong::{
     Detail, Freshness, LeaseAction, Scope, Step, StrongRequest, Transaction,
 };
 use kv_core::model::time::{Micros, Wall};
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use crate::clients::client::{Client, Question, Situation};
 use crate::clients::mixed::one_of;

@@ -8,7 +8,7 @@ use alloc::format;
 
 use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 use crate::clients::client::{Client, PacedClient, Question, Situation};
 use crate::testbed::Testbed;

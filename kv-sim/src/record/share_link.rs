@@ -15,7 +15,7 @@ use core::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kv_core::model::time::Mono;
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 use serde::{Deserialize, Serialize};
 
 use crate::BUILD;
@@ -219,7 +219,7 @@ mod tests {
     use kv_core::model::id::FileId;
     use kv_core::model::settings::Setting;
     use kv_core::model::time::Micros;
-    use kv_core::util::rng::{Ratio, Rng};
+    use kv_core::primitives::rng::{Ratio, Rng};
 
     use super::*;
     use crate::testbed::action::ClientOperation;

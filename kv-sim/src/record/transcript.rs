@@ -14,8 +14,8 @@ use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
-use kv_core::util::collections;
-use kv_core::util::text;
+use kv_core::primitives::collections;
+use kv_core::primitives::text;
 
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Outcome;

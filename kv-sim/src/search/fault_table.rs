@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use kv_core::model::id::Incarnation;
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 pub(super) use operator::change_settings;
 
 use crate::search::agenda::Agenda;

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use core::iter;
 
 use kv_core::model::time::{Micros, Mono};
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_core::storage::disk::memory::READ_ERROR;
-use kv_core::util::rng::{Ratio, Rng};
 
 use crate::search::fault_table::{self, Chance, Draw, FAULTS, Memory, Round};
 use crate::search::plan::Plan;

@@ -4,7 +4,7 @@ use alloc::vec;
 
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 use crate::check::consistency::Property;
 use crate::search::plan::{Faults, Plan};

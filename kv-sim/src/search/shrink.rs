@@ -10,7 +10,7 @@
 //! of later messages, so this step tries several seeds.
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use crate::check::consistency::Guarantee;
 use crate::search::trial::{self, Report, Schedule};

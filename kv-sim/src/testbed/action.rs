@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use kv_core::model::id::{FileId, FileKind, GroupId};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::primitives::injected_bugs::Bugs;
+use kv_core::primitives::rng::Ratio;
 use kv_core::storage::disk::memory::BadSector;
-use kv_core::util::injected_bugs::Bugs;
-use kv_core::util::rng::Ratio;
 use serde::{Deserialize, Serialize};
 
 use crate::testbed::arrangement::Arrangement;

@@ -97,7 +97,7 @@ fn scale(span: u64, times: u64, over: u64) -> (u64, bool) {
 
 #[cfg(test)]
 mod tests {
-    use kv_core::util::rng::Rng;
+    use kv_core::primitives::rng::Rng;
 
     use super::*;
 

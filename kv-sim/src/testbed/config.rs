@@ -12,7 +12,7 @@ use kv_core::model::ring::PARTITIONS;
 use kv_core::model::ring::layout::SHARDS;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::Micros;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 use serde::{Deserialize, Serialize};
 
 /// The state in which a run begins.

@@ -13,8 +13,8 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::node::offline_recovery::{RecoveryError, Survivor};
 use kv_core::node::{Halt, Node};
 use kv_core::peers::links::{AddressCheck, Liveness};
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::{Job, StoreOptions};
-use kv_core::util::rng::Rng;
 
 use crate::testbed::arrangement::Arrangement;
 use crate::testbed::config::{ActionRefused, RandomSource, refuse};

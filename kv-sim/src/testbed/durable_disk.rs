@@ -67,8 +67,8 @@ impl Image {
 
 #[cfg(test)]
 mod tests {
+    use kv_core::primitives::rng::Rng;
     use kv_core::storage::Batch;
-    use kv_core::util::rng::Rng;
 
     use super::*;
 

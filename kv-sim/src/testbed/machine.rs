@@ -16,9 +16,9 @@ use kv_core::model::ring::sharding::ContextKey;
 use kv_core::model::time::{Micros, Now};
 use kv_core::node::{Node, OpenError};
 use kv_core::peers::links::AddressCheck;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Job, StoreOptions};
-use kv_core::util::rng::Rng;
 
 use crate::testbed::clock::Clocks;
 use crate::testbed::config::{RandomSource, SimConfig};

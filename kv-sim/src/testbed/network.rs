@@ -31,8 +31,8 @@ use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Hello, Lane, Message};
 use kv_core::model::time::Mono;
 use kv_core::peers::links::Links;
-use kv_core::util::codec;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::codec;
+use kv_core::primitives::rng::Rng;
 
 use crate::testbed::config::{ActionRefused, LinkConfig, NetworkConfig, RandomSource, refuse};
 use connection::Bandwidth;
@@ -383,7 +383,7 @@ mod tests {
     use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::ring::Placement;
     use kv_core::model::time::Micros;
-    use kv_core::util::rng::Ratio;
+    use kv_core::primitives::rng::Ratio;
 
     use super::direction::Delivery;
     use super::*;

@@ -29,7 +29,7 @@ pub(super) fn check(testbed: &Testbed, action: &Action) -> Result<(), ActionRefu
             groups.len()
         )),
         Action::Add => SimConfig { nodes: nodes + 1, ..SimConfig::default() }.check(),
-        Action::Bugs(_) if !kv_core::util::injected_bugs::IS_SUPPORTED => refuse(
+        Action::Bugs(_) if !kv_core::primitives::injected_bugs::IS_SUPPORTED => refuse(
             "this run switches off a rule or alters a constant of the core, which only the page can do; open the link there",
         ),
         Action::Network(network) => network.check(),

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::checker::linearizability::{Bounds, check};
 use kv_sim::checker::{Kind, Operation, Verdict, Violation};
 

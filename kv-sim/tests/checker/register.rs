@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_sim::checker::{Answer, End, Kind, Operation, Outcome};
 
 use super::{expected, value, written};

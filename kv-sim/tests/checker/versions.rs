@@ -3,7 +3,7 @@
 use kv_core::model::id::{Epoch, Incarnation};
 use kv_core::model::time::{Mono, Stamp};
 use kv_core::model::version::{Clock, Context, Dot};
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 use kv_sim::checker::{
     Answer, End, Kind, Operation, Outcome, Verdict, Versions, sessions, versions,
 };

@@ -6,7 +6,7 @@ use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
 use super::answer_anomalies::{is_read, missed_write, sources};

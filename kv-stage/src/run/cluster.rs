@@ -5,8 +5,8 @@ use kv_core::model::id::{NodeId, PartitionId};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::peers::gossip::HeartbeatView;
+use kv_core::primitives::collections;
 use kv_core::raft::GroupView;
-use kv_core::util::collections;
 use kv_sim::action::command::quoted;
 use kv_sim::{Action, ActionRefused, SimConfig, World};
 

@@ -9,8 +9,8 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
+use kv_core::primitives::collections;
 use kv_core::raft::{Group, GroupView, RaftRole};
-use kv_core::util::collections;
 use kv_sim::{Action, OperationRecord};
 
 use super::cluster::Cluster;

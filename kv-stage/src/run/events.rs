@@ -2,7 +2,7 @@
 
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 use kv_sim::Action;
 
 use super::cluster::Cluster;

@@ -3,7 +3,7 @@
 //! Only messages with a word stop. Heartbeats and other routine messages pass, or every move would be about them.
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 use kv_sim::{Action, ActionRefused, InFlight, SimConfig, World};
 
 /// How far a message gets before it stops, in thousandths.

@@ -1,7 +1,7 @@
 //! What follows from the keyspace that is shown: the requests of the generated clients.
 
 use kv_core::model::Keyspace;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 use kv_sim::{Action, ActionRefused, Workload};
 
 use super::cluster::Cluster;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 use kv_sim::World;
 
 use super::answer_anomalies::missed_write;

@@ -1,7 +1,7 @@
 //! The rules of the core that a reader, a lesson or a challenge can switch off. That takes a build with the feature
 //! `bugs`: a rule is off while the nodes of a world have its bugs.
 
-use kv_core::util::injected_bugs::{Bug, Bugs};
+use kv_core::primitives::injected_bugs::{Bug, Bugs};
 use kv_sim::{Action, ActionRefused, World};
 
 use crate::words::{count, listed};

@@ -2,7 +2,7 @@
 
 use kv_core::model::settings::{Kind, Setting};
 use kv_core::model::time::Micros;
-use kv_core::util::injected_bugs::Constant;
+use kv_core::primitives::injected_bugs::Constant;
 use kv_sim::{Action, ActionRefused, World};
 use std::sync::LazyLock;
 

@@ -3,7 +3,7 @@
 //! A slider offers only the values that would be accepted now. The number of copies takes the quorums along.
 
 use kv_core::model::settings::{Setting, Settings};
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 use kv_sim::{Action, TimedAction};
 
 use super::cluster::Cluster;

@@ -15,7 +15,7 @@ use crate::scene::Slots;
 pub(super) fn of_requests(sight: &Sight<'_>) -> Vec<(u16, Slots)> {
     let mut records: Vec<_> = sight.clients.iter().filter_map(|it| latest(sight, it)).collect();
     records.retain(|it| it.operation.keyspace() == Keyspace::Eventual);
-    kv_core::util::collections::sort_by_key(&mut records, |it| std::cmp::Reverse(it.number));
+    kv_core::primitives::collections::sort_by_key(&mut records, |it| std::cmp::Reverse(it.number));
     records.into_iter().filter_map(|record| of_request(sight, record)).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Compares each new sentence with the world in its frame: in the Lab, and in challenges, where a rule may be off.
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::challenge::{Core, Game};
 
 use super::watcher::Watcher;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_stage::Tape;
 use kv_stage::claim::Claim;
 

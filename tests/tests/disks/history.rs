@@ -4,10 +4,10 @@
 use std::fmt::Debug;
 
 use kv_core::model::id::{FileId, LogPosition};
+use kv_core::primitives::hash;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, DiskError, JobDisk};
-use kv_core::util::hash;
-use kv_core::util::rng::Rng;
 
 use super::machine::{Machine, Process};
 

@@ -1,9 +1,9 @@
 //! The real disk and the simulated one behind a common trait, with crashes.
 
 use kv_core::model::id::LogPosition;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{DiskError, JobDisk};
-use kv_core::util::rng::Rng;
 use kv_native::server::disk::{FileDisk, LogSync};
 
 /// A machine with a disk.

@@ -25,10 +25,10 @@ use std::fmt::Write as _;
 use goldenscript::{Command, Context, Runner};
 use kv_core::model::id::{FileId, LogPosition};
 use kv_core::model::status::MemtableStatus;
+use kv_core::primitives::hash;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::disk::{Disk, JobDisk};
 use kv_core::storage::{Batch, Direction, Outcome, Snapshot, Store, StoreOptions};
-use kv_core::util::hash;
 
 use super::machine::{Machine, Process};
 use super::scripts::{file_named, run_all, shown};

@@ -3,11 +3,11 @@
 //! on every platform.
 
 use kv_core::model::id::JobId;
+use kv_core::primitives::hash;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Direction, Job, Snapshot, Store, StoreError, StoreOptions};
-use kv_core::util::hash;
-use kv_core::util::rng::Rng;
 
 /// The number of recorded histories.
 pub(crate) const SEEDS: u64 = 8;

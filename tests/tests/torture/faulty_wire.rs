@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex};
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_native::local::relay::{self, Link};
 use kv_tests::wait_for;
 

@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_tests::load::{CERTIFICATE, Target};
 use kv_tests::{Cluster, Execute, NodeProcess, eventual_load, new_secret, strong_load};
 

@@ -25,7 +25,16 @@ const CORE: [(&str, &[Level]); 2] = [
     (
         "crate",
         &[
-            Ordered(&["util", "model", "format", "storage", "io", "peers", "requests", "raft"]),
+            Ordered(&[
+                "primitives",
+                "model",
+                "format",
+                "storage",
+                "io",
+                "peers",
+                "requests",
+                "raft",
+            ]),
             Independent(&["cluster", "eventual", "strong", "causal"]),
             Ordered(&["backup", "node"]),
         ],
@@ -269,11 +278,14 @@ mod tests {
     #[test]
     fn a_module_may_use_only_lower_levels() {
         assert!(
-            lines("storage/log_writer.rs", "use crate::{model::id::NodeId, util::{rng}};")
+            lines("storage/log_writer.rs", "use crate::{model::id::NodeId, primitives::{rng}};")
                 .is_empty()
         );
         assert_eq!(lines("model/id.rs", "use crate::model::ring::Ring;"), [1]);
-        assert_eq!(lines("util.rs", "use crate::{\n    model::id,\n    node::Node,\n};"), [2, 3]);
+        assert_eq!(
+            lines("primitives.rs", "use crate::{\n    model::id,\n    node::Node,\n};"),
+            [2, 3]
+        );
     }
 
     #[test]
@@ -292,7 +304,7 @@ mod tests {
     fn tests_and_comments_are_ignored() {
         assert!(
             lines(
-                "util.rs",
+                "primitives.rs",
                 "// crate::node::Node\n#[cfg(test)]\nmod tests { use crate::node::N; }"
             )
             .is_empty()

@@ -23,10 +23,18 @@ const EXEMPT: [(&str, &str, &str); 7] = [
     ("kv-core/src/format/tests.rs", "std::", "this test reads its golden files"),
     ("kv-core/src/format/tests/tracer.rs", "f32", "serde's trait requires it; it fails the test"),
     ("kv-core/src/format/tests/tracer.rs", "f64", "serde's trait requires it; it fails the test"),
-    ("kv-core/src/util/injected_bugs.rs", "std::", "only the feature `bugs` has this switch"),
+    ("kv-core/src/primitives/injected_bugs.rs", "std::", "only the feature `bugs` has this switch"),
     ("kv-core/src/model/status/quotient.rs", "f64", "only shells can read the number"),
-    ("kv-core/src/util/hash/fields.rs", "f32", "serde's trait requires it; it returns an error"),
-    ("kv-core/src/util/hash/fields.rs", "f64", "serde's trait requires it; it returns an error"),
+    (
+        "kv-core/src/primitives/hash/fields.rs",
+        "f32",
+        "serde's trait requires it; it returns an error",
+    ),
+    (
+        "kv-core/src/primitives/hash/fields.rs",
+        "f64",
+        "serde's trait requires it; it returns an error",
+    ),
 ];
 
 /// This file is not checked, because it contains the words that it looks for.

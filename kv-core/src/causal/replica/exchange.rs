@@ -22,8 +22,8 @@ use crate::model::message::causal::{CausalMessage, Update};
 use crate::model::request::causal::Cursor;
 use crate::model::time::Stamp;
 use crate::peers::Size;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Replica {
     /// Handles another replica's report of what it has on disk.

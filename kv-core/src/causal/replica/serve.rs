@@ -23,8 +23,8 @@ use crate::model::request::causal::{
 };
 use crate::model::request::{Coverage, Reply};
 use crate::model::time::Stamp;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Replica {
     pub(crate) fn serves(&self, partition: u16) -> bool {

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use super::{Finding, Problem};
-use crate::util::collections;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// Moves each effect behind its cause, and leaves the advice to the cause. `findings` has the most urgent first.
 pub(super) fn group(findings: Vec<Finding>) -> Vec<Finding> {

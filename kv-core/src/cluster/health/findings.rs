@@ -18,7 +18,7 @@ use super::quorums::{Quorum, Service};
 use super::words::{by_number, count, listed, span};
 use super::{Availability, Diagnosis, Finding, MemberReport, Presence, Problem, causes};
 use crate::model::settings::Setting;
-use crate::util::collections;
+use crate::primitives::collections;
 
 /// The most observations that a finding lists.
 const EVIDENCE_MAX: usize = 12;
@@ -152,7 +152,7 @@ fn silent(seen: &Observations<'_>, so_far: &Diagnosis) -> Option<Finding> {
         seen.reports().find_map(|(_, report)| report.refused_dials.get(seen.name(*member)))
     };
     let remedy = match members.iter().find_map(refusal) {
-        Some(reason) => format!("Links are refused: {}", crate::util::text::line(reason)),
+        Some(reason) => format!("Links are refused: {}", crate::primitives::text::line(reason)),
         None => format!("Check the process and the network of {}", seen.names(&members)),
     };
     Some(Finding {

@@ -11,7 +11,7 @@ use alloc::{format, vec};
 use super::observations::Observations;
 use super::words;
 use crate::model::settings::Setting;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// What a quorum serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

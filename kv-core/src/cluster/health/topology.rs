@@ -11,7 +11,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings, TABLE};
 #[cfg(feature = "openapi")]
 use crate::model::status::schema_prelude::*;
-use crate::util::collections;
+use crate::primitives::collections;
 
 /// The members of a cluster, their data and the settings. Numbers in lists are positions in `members`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

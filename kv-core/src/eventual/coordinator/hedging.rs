@@ -19,8 +19,8 @@ use crate::model::message::CorrelationId;
 use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::util::collections;
-use crate::util::hash;
+use crate::primitives::collections;
+use crate::primitives::hash;
 
 /// A coordinator is busy while this many operations are open, and for [`BUSY_AFTERWARDS`].
 const BUSY_OPERATIONS: Limit = Limit { usual: 8, lowest: 1 };

@@ -24,8 +24,8 @@ use crate::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOp
 use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
+use crate::primitives::hash;
 use crate::requests::{InFlight, OpenRequest, Origin};
-use crate::util::hash;
 
 /// A read or write that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]

@@ -31,9 +31,9 @@ use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions};
 use crate::model::version::{Clock, Context, Object};
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::Origin;
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
     pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {

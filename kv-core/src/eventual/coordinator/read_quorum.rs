@@ -17,8 +17,8 @@ use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::Receipt;
 use crate::model::time::Mono;
 use crate::model::version::{Clock, Object};
-use crate::util::collections::pairs::Pairs;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readers {

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use crate::eventual::Env;
 use crate::model::id::{NodeId, PartitionId};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// Nodes of which a certain number must confirm.
 #[derive(Clone, Debug, Default)]

@@ -16,7 +16,7 @@ use crate::model::id::{NodeId, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::Mono;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of copies to wait for. Beyond that, the oldest become hints at once.
 const COPIES_MAX: usize = 50_000;

@@ -25,8 +25,8 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{Basis, EventualReply, EventualRequest, KeyWrite};
 use crate::model::version::Context;
 use crate::peers::Size;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{Origin, rules};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
     /// Starts a write, or forwards its request if another node must coordinate it.

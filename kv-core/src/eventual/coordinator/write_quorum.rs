@@ -17,7 +17,7 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::eventual::{EventualReply, Receipt};
 use crate::model::settings::{Setting, Settings};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// A write that waits for its quorums. Its receipt lists those who have confirmed.
 #[derive(Clone, Debug)]

@@ -13,8 +13,8 @@ use crate::model::event::EventKind;
 use crate::model::id::NodeId;
 use crate::model::message::eventual::anti_entropy::{AntiEntropy, Versions};
 use crate::model::version::Object;
+use crate::primitives::hash;
 use crate::storage::Waits;
-use crate::util::hash;
 
 /// The maximum number of objects to compare with those of another node at once. It lists fewer, but this node
 /// may hold more in the same range.

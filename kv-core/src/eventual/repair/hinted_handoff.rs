@@ -28,9 +28,9 @@ use crate::model::message::eventual::anti_entropy::{AntiEntropy, Covered, Versio
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::Waits;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 /// How long an owner may take to answer.
 const TIMEOUT: Micros = Micros::from_millis(2_000);

@@ -16,8 +16,8 @@ use crate::model::event::EventKind;
 use crate::model::id::PartitionId;
 use crate::model::message::eventual::Refusal;
 use crate::model::version::Clock;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::Waits;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Examines some tombstones from `start` on. Returns where to continue, unless the walk has ended.
 pub(super) fn remove_tombstones(

@@ -25,10 +25,10 @@ use crate::model::request::eventual::watch::WatchRequest;
 use crate::model::request::{RECORD_BYTES, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::version::Object;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::Origin;
 use crate::storage::disk::Disk;
 use crate::storage::{PASSED_MAX, Step, Store, Waits};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Values of fewer bytes are sent back even if they are equal, because leaving them out would save little.
 const OMITTED_FROM_BYTES: Limit = Limit { usual: 64, lowest: 1 };

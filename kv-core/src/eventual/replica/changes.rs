@@ -18,9 +18,9 @@ use crate::model::request::SIBLINGS_BYTES_MAX;
 use crate::model::request::eventual::{Basis, KeyWrite};
 use crate::model::time::Wall;
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, StoreError};
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_MAX: u64 = 128 << 20;

@@ -22,11 +22,11 @@ use alloc::vec::Vec;
 use crate::format::{self, keys::RESERVATIONS, node};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId};
 use crate::model::version::Dot;
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 /// The number of counters in one reservation.
 const RESERVED: u64 = 1_024;

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use crate::model::id::PartitionId;
 use crate::model::time::Wall;
 use crate::model::version::Object;
-use crate::util::hash::{self, Rolling};
-use crate::util::invariant;
+use crate::primitives::hash::{self, Rolling};
+use crate::primitives::invariant;
 
 /// The number of leaves of a tree, and the maximum number of buckets.
 pub(super) const LEAVES: usize = 1_024;
@@ -333,7 +333,7 @@ mod tests {
     use crate::model::id::Incarnation;
     use crate::model::time::Stamp;
     use crate::model::version::{Context, Dot, Sibling};
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     const PARTITIONS: u16 = 8;
 

@@ -6,8 +6,8 @@ use crate::model::id::{LogPosition, NodeId, PartitionId};
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::settings::Setting;
-use crate::util::codec;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::codec;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The traffic of repairs, in both directions.
 #[derive(Clone, Debug, Default)]

@@ -24,9 +24,9 @@ use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::model::version::Object;
+use crate::primitives::hash;
+use crate::primitives::invariant;
 use crate::requests::{InFlight, OpenRequest, Origin};
-use crate::util::hash;
-use crate::util::invariant;
 
 /// The maximum number of keys in one answer.
 const PAGE_KEYS: Limit = Limit { usual: 256, lowest: 8 };

@@ -14,7 +14,7 @@ use serde::de::{
     VariantAccess, Visitor,
 };
 
-use crate::util::rng::Rng;
+use crate::primitives::rng::Rng;
 
 type Traced<T> = Result<T, Error>;
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Auth, Grant, Hidden, ROOT, User, VIEW};
 use crate::model::error::{Conflict, Invalid, RequestError};
-use crate::util::codec;
+use crate::primitives::codec;
 
 /// The range for the length of the name of a user or role, in bytes.
 pub const NAME_BYTES: core::ops::RangeInclusive<usize> = 1..=64;

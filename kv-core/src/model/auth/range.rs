@@ -101,7 +101,7 @@ mod tests {
     use alloc::collections::BTreeSet;
 
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     #[test]
     fn a_prefix_is_a_range() {

@@ -6,7 +6,7 @@ use core::fmt;
 
 use super::{DropReason, EventKind};
 use crate::model::id::{GroupId, NodeId, ShardId};
-use crate::util::text;
+use crate::primitives::text;
 
 fn in_group(group: GroupId, text: &str) -> String {
     match ShardId::of_group(group) {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CorrelationId, Envelope, Hello, Lane};
 use crate::model::id::NodeId;
-use crate::util::codec;
+use crate::primitives::codec;
 
 /// The member that has opened a detour, and its number for it.
 pub type DetourId = (NodeId, CorrelationId);

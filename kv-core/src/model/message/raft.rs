@@ -25,8 +25,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{Era, GroupId, Incarnation, Index, Replica, Term};
-use crate::util::codec;
-use crate::util::hash;
+use crate::primitives::codec;
+use crate::primitives::hash;
 
 /// A message from one replica of a Raft group to another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use super::shares::{Share, Zones};
 use super::{Placement, Ring};
 use crate::model::id::NodeId;
-use crate::util::rng::Rng;
+use crate::primitives::rng::Rng;
 
 /// How many steps along the ring the search may take for each partition, and in all.
 const STEPS_MAX: (usize, usize) = (8_192, 1 << 22);

@@ -10,9 +10,9 @@ use core::cmp::Reverse;
 
 use super::{Placement, spread};
 use crate::model::id::NodeId;
-use crate::util::collections;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::rng::Rng;
+use crate::primitives::collections;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::rng::Rng;
 
 /// How many partitions in a row should have different claimants, where that is possible.
 const SPREAD: usize = 3;

@@ -31,9 +31,9 @@ use crate::model::limit::Limit;
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::settings::Setting;
 use crate::model::settings::Settings;
-use crate::util::collections;
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
+use crate::primitives::collections;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
 const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);

@@ -16,8 +16,8 @@ use crate::model::auth::Hidden;
 use crate::model::causality::{Actor, PARTITIONS, Span};
 use crate::model::error::{Conflict, RequestError, ShardingConflict};
 use crate::model::id::{Generation, NodeId};
-use crate::util::collections;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The fewest nodes that resharding gives a shard.
 pub const SHARD_NODES_MIN: usize = 2;

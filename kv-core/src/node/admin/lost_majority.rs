@@ -18,8 +18,8 @@ use crate::model::ring::layout::{Layout, Shard};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::node::metadata;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::is_quorum;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How long a survey waits for answers, besides the time after which a silent member is suspected.
 const TIMEOUT: Micros = Micros::from_millis(10_000);

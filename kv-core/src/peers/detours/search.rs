@@ -11,7 +11,7 @@ use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::message::detour::{Cargo, DetourId, DetourMessage, Search};
 use crate::model::message::gossip::Heartbeat;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How often a search is sent at most. Trails change while it follows them, so it could go in circles.
 const STEPS_MAX: u8 = 32;

@@ -10,8 +10,8 @@ use crate::model::id::NodeId;
 use crate::model::message::gossip::Heartbeat;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
-use crate::util::collections::pairs::Pairs;
-use crate::util::rng::Rng;
+use crate::primitives::collections::pairs::Pairs;
+use crate::primitives::rng::Rng;
 
 /// For how many rounds a node gossips to a member that has not heard of it.
 const EXTRA_ROUNDS: u64 = 10;

@@ -10,7 +10,7 @@ use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The checks that one process makes.
 #[derive(Clone, Copy, Debug, Default)]

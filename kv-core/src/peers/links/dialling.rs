@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::model::id::NodeId;
 use crate::model::message::Hello;
 use crate::model::time::{Micros, Mono};
-use crate::util::rng::Rng;
+use crate::primitives::rng::Rng;
 
 /// How long a dial may take until its connection is open.
 pub const DIAL_WAIT: Micros = Micros::from_millis(3_000);

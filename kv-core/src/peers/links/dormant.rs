@@ -21,8 +21,8 @@ use crate::model::id::NodeId;
 use crate::model::message::{Envelope, Hello, Lane};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
-use crate::util::codec;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::codec;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How long a connection stays open without messages.
 const UNUSED_MAX: Micros = Micros::from_millis(10_000);

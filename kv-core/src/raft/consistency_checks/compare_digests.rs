@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use crate::model::id::Replica;
 use crate::model::message::check::{Digests, Verdict};
 use crate::model::message::raft::Membership;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::is_quorum;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The verdict for each replica that has sent digests. There is none if these agree, but are too few to be a majority.
 pub(super) fn verdicts(

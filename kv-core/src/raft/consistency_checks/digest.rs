@@ -12,10 +12,10 @@ use crate::model::id::Index;
 use crate::model::limit::Limit;
 use crate::model::message::check::Check;
 use crate::model::settings::Settings;
+use crate::primitives::hash::Rolling;
 use crate::raft::log::Log;
 use crate::storage::disk::Disk;
 use crate::storage::{Direction, PASSED_MAX, Snapshot, Step, Store, Unreadable, Waits};
-use crate::util::hash::Rolling;
 
 /// The most entries in the digest of a log, and the size after which it ends. Both are part of the format.
 pub(super) const LOG_ENTRIES: u64 = 1_000;

@@ -18,10 +18,10 @@ use super::{Leader, Leadership};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Membership, Payload, RaftBody};
 use crate::model::time::Mono;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::raft::core::{After, Core};
 use crate::raft::{ChangeError, RaftEvent};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 /// A requested membership change.
 #[derive(Clone, Debug)]

@@ -11,9 +11,9 @@ use super::Leader;
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::RaftBody;
 use crate::model::time::Mono;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::core::{After, Core};
 use crate::raft::{ReadError, ReadId, quorum};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The reads that wait until the leader has confirmed that it still leads.
 #[derive(Clone, Debug, Default)]

@@ -11,11 +11,11 @@ use super::{Leader, Leadership};
 use crate::model::id::{Index, NodeId, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, Manifest, RaftBody};
 use crate::model::time::Mono;
+use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::raft::core::{After, Core};
 use crate::raft::progress::{Flow, Progress};
 use crate::raft::{DropReason, RaftEvent};
-use crate::util::injected_bugs::{Bug, is_injected};
-use crate::util::invariant;
 
 impl Leader {
     /// Sends every replica what it may get now. Called once at the end of a turn, so that all proposals of

@@ -7,7 +7,7 @@
 use alloc::collections::BTreeSet;
 
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// The greatest allowance, in bytes.
 pub(super) const MOST: u64 = 2 << 20;

@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 
 use crate::model::auth::AccessRules;
 use crate::model::time::{Micros, Mono, Now};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How often the read is repeated while something waits for it.
 const READ_AGAIN: Micros = Micros::from_millis(100);

@@ -24,7 +24,7 @@ use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
-use crate::util::hash;
+use crate::primitives::hash;
 
 /// How many keys are read at once.
 const READS: usize = 16;

@@ -14,7 +14,7 @@ use crate::model::request::eventual::EventualRequest;
 use crate::model::request::eventual::watch::{ChangedKeys, Cursor, FeedPosition, WatchRequest};
 use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug)]
 pub(super) struct Feeds {

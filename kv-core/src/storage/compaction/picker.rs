@@ -6,7 +6,7 @@ use super::super::options::StoreOptions;
 use super::super::root::{LEVELS, Root};
 use super::super::table::TableMeta;
 use crate::model::id::FileId;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// The next compaction.
 #[derive(Clone, Debug, PartialEq, Eq)]

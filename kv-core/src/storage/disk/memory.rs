@@ -19,9 +19,9 @@ use file::{File, SECTOR};
 use serde::{Deserialize, Serialize};
 
 use crate::model::id::{FileId, FileKind, LogPosition};
+use crate::primitives::hash::Rolling;
+use crate::primitives::rng::{Ratio, Rng};
 use crate::storage::disk::{Disk, DiskError, JobDisk};
-use crate::util::hash::Rolling;
-use crate::util::rng::{Ratio, Rng};
 
 /// The files of one simulated node, and the faults of its disk.
 #[derive(Clone, Debug, Default)]

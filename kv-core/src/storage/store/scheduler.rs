@@ -21,8 +21,8 @@ use super::super::table::TableMeta;
 use super::blocked_jobs::{Shortages, Space};
 use super::{FlushState, Store};
 use crate::model::id::{FileId, JobId, LogPosition};
+use crate::primitives::invariant;
 use crate::storage::disk::{Disk, DiskError};
-use crate::util::invariant;
 
 /// The running jobs, and the edits that wait to be installed.
 #[derive(Clone, Debug)]

@@ -11,8 +11,8 @@ use super::super::sweep::Sweep;
 use super::super::table::TableMeta;
 use super::{LEVEL_0_MAX, Store};
 use crate::model::id::FileId;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// An ordinary pass leaves a table alone unless more than this percentage of it is dead.
 const DEAD_PERCENT: u64 = 10;

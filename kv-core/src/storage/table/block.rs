@@ -298,7 +298,7 @@ pub(super) fn common(a: &[u8], b: &[u8]) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     type Row = (Vec<u8>, u64, Option<Vec<u8>>);
 

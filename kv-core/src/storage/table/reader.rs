@@ -12,9 +12,9 @@ use super::section::{self, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta};
 pub use crate::model::error::Unreadable;
 use crate::model::id::FileId;
+use crate::primitives::codec;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::{Disk, DiskError};
-use crate::util::codec;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A table of the store. An unreadable table stays in the list, so that reads of its keys fail instead of
 /// returning older values.

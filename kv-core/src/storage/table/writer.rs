@@ -11,10 +11,10 @@ use super::index::{self, separator};
 use super::section::{self, TRAILER, checksum};
 use super::{FOOTER, FORMAT, MAGIC, Properties, PropertiesSection, TableMeta, block, successor};
 use crate::model::id::FileId;
+use crate::primitives::codec;
+use crate::primitives::injected_bugs::{Constant, altered};
 use crate::storage::disk::{DiskError, JobDisk};
 use crate::storage::options::TableForm;
-use crate::util::codec;
-use crate::util::injected_bugs::{Constant, altered};
 
 /// A table that is being written. It cannot be used before [`Self::finish`].
 pub(in super::super) struct TableWriter {

@@ -23,6 +23,7 @@ use crate::model::request::strong::{
     Compare, Detail, Lifetime, Operand, Relation, Scope, Step, Transaction,
 };
 use crate::model::time::{LogTime, Wall};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::Group;
 use crate::raft::groups::Groups;
 use crate::storage::Batch;
@@ -31,7 +32,6 @@ use crate::strong::command::{Change, Command};
 use crate::strong::requests::Operations;
 use crate::strong::shard::Shards;
 use crate::strong::state::WorkLimit;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 impl Placement {
     /// Lets a replica that [gives way](gives_way) receive the leader's snapshot, and replaces it once that is complete.

@@ -15,11 +15,11 @@ use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::time::Micros;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::Group;
 use crate::requests::{Origin, rules};
 use crate::strong::Env;
 use crate::strong::shard::Shards;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The first pause between two attempts. It doubles after each failed attempt, up to four times.
 const RETRY_PAUSE: Micros = Micros::from_millis(10);

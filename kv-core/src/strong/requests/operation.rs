@@ -13,11 +13,11 @@ use crate::model::request::strong::{
     Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
 };
 use crate::model::time::{Micros, Mono};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{OpenRequest, Origin, rules};
 use crate::storage::Waits;
 use crate::strong::Env;
 use crate::strong::command::{Change, WriteId};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// An open request.
 #[derive(Clone, Debug)]

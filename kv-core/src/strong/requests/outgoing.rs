@@ -10,8 +10,8 @@ use crate::model::id::NodeId;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{Lane, Message};
 use crate::model::request::strong::StrongRequest;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::strong::Env;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The approximate size of values at which a message is sent without waiting for more. The receiver can begin only once
 /// all of it has arrived.

@@ -148,7 +148,7 @@ fn check_operations(env: &Env<'_>, operations: &[WriteOperation]) -> Result<(), 
     }
     check_total(env, bytes)?;
     let mut keys: Vec<_> = operations.iter().map(|operation| &operation.key).collect();
-    crate::util::collections::sort(&mut keys);
+    crate::primitives::collections::sort(&mut keys);
     if let Some([key, _]) =
         keys.windows(2).find(|pair| matches!(pair, [one, other] if one == other))
     {

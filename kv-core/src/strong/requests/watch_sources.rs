@@ -17,7 +17,7 @@ use crate::model::request::strong::{Freshness, Range, StrongRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sources {

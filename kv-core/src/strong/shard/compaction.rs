@@ -4,9 +4,9 @@ use alloc::collections::BTreeSet;
 
 use crate::model::id::Index;
 use crate::model::memory;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::strong::Env;
 use crate::strong::state::State;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// Unless the disk is full, a log is emptied only once its size divided by this has been deleted.
 const LOG_PER_DEAD: u64 = 8;

@@ -9,10 +9,10 @@ use crate::model::id::{Index, NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::earliest;
+use crate::primitives::invariant;
 use crate::storage::Batch;
 use crate::strong::Env;
 use crate::strong::state::NotApplied;
-use crate::util::invariant;
 
 /// The minimum time between two ticks.
 const INTERVAL_MIN: Micros = Micros::from_millis(10);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::model::id::{Index, NodeId, Term};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::EntryId;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Proposals {

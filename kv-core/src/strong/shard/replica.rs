@@ -22,11 +22,11 @@ use crate::model::message::CorrelationId;
 use crate::model::message::raft::Entry;
 use crate::model::request::strong::StrongReply;
 use crate::model::time::{LogTime, Micros, Mono, Now};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{PASSED_MAX, Store};
 use crate::strong::Env;
 use crate::strong::prefetch::EntryPrefetch;
 use crate::strong::state::{NotApplied, State};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ShardReplica {

@@ -21,13 +21,13 @@ use crate::model::id::{Index, NodeId, PrefetchId, ShardId};
 use crate::model::limit::Limit;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
+use crate::primitives::hash;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Direction, RETRY_WHILE_READING, Snapshot, Store, Unreadable, Waits};
 use crate::strong::state::{NotApplied, State};
 use crate::strong::{Env, store_key};
-use crate::util::hash;
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The approximate size of the keys and values in a chunk.
 pub(crate) const CHUNK_BYTES: Limit = Limit { usual: 256 << 10, lowest: 256 };

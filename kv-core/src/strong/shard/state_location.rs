@@ -11,11 +11,11 @@ use crate::format::keys::STREAMS;
 use crate::format::strong::Stream;
 use crate::model::id::{Revision, ShardId};
 use crate::model::ring::layout::FOUNDED_AT;
+use crate::primitives::rng::Rng;
 use crate::raft::Opened;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
 use crate::strong::store_key;
-use crate::util::rng::Rng;
 
 /// The range of store keys that contains the state of a shard. The end is exclusive.
 pub(crate) fn range(shard: ShardId) -> ([u8; 5], [u8; 6]) {
@@ -83,7 +83,7 @@ pub fn peek(
 ///
 /// If a part of the state cannot be read.
 pub fn digest(shard: ShardId, store: &Store, disk: &dyn Disk) -> Result<u64, Unreadable> {
-    let mut rolling = crate::util::hash::Rolling::default();
+    let mut rolling = crate::primitives::hash::Rolling::default();
     let (start, end) = range(shard);
     let mut scan = store.scan(&start, Some(&end), crate::storage::Direction::Forward);
     while let Some(item) = scan.next(disk)? {

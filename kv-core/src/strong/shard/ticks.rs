@@ -7,11 +7,11 @@ use crate::model::id::{Index, ShardId};
 use crate::model::limit::Limit;
 use crate::model::settings::Setting;
 use crate::model::time::{LogTime, Micros};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::strong::Env;
 use crate::strong::command::{Change, Command, Portion, Retention, first_portion};
 use crate::strong::full_disk::is_out_of_space;
 use crate::strong::state::{Applied, State, WorkLimit};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many keys one tick deletes, and how many events it removes.
 const WORK_PER_TICK: Limit = Limit { usual: 2_000, lowest: 8 };

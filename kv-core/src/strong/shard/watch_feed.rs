@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use crate::model::auth::KeyRange;
 use crate::model::id::Revision;
 use crate::model::request::strong::KeyChange;
-use crate::util::invariant;
+use crate::primitives::invariant;
 
 /// The approximate memory of a change without its key and value.
 const CHANGE_BYTES: u64 = 144;

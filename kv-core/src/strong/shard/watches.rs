@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn the_search_finds_all_matching_watches() {
-        let mut rng = crate::util::rng::Rng::new(7);
+        let mut rng = crate::primitives::rng::Rng::new(7);
         let mut random_key = || {
             let length = rng.below(5) as usize;
             (0..length).map(|_| b'a' + rng.below(3) as u8).collect::<Vec<u8>>()

@@ -15,8 +15,8 @@ use crate::model::auth::KeyRange;
 use crate::model::error::ReadFault;
 use crate::model::id::{LeaseId, Revision};
 use crate::model::request::strong::StrongReply;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::strong::store_key::{End, Stored};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// How many deletions may be open before transactions must wait. A transaction of etcd has up to this many steps.
 pub(super) const OPEN_MAX: usize = 128;

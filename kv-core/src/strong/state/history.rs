@@ -20,10 +20,10 @@ use crate::model::id::{Revision, ShardId};
 use crate::model::request::RECORD_BYTES;
 use crate::model::request::strong::{KeyChange, Record, StrongReply};
 use crate::model::time::{LogTime, Micros};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Item, Scan, Store};
 use crate::strong::command::Retention;
 use crate::strong::store_key::{self, Stored};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// A limit divided by this is how much history is removed at once, so that ticks are rare.
 const SLACK: u64 = 8;

@@ -12,10 +12,10 @@ use super::{Failure, View};
 use crate::model::error::ReadFault;
 use crate::model::id::ShardId;
 use crate::model::time::LogTime;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
 use crate::storage::{Scan, Store};
 use crate::strong::store_key::{self, Expiring};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// After this many bytes of records, a tick leaves the rest to the next one.
 const BYTES_PER_TICK: u64 = 4 << 20;

@@ -20,9 +20,9 @@ use crate::model::request::strong::{
     Lease, LeaseAction, PAGE_MAX, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Scope,
 };
 use crate::model::time::LogTime;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::Direction;
 use crate::strong::store_key::{self, Expiring};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The most keys of a lease that are listed, because that is done in one step.
 const LISTED_MAX: u64 = 250_000;

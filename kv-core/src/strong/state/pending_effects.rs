@@ -14,9 +14,9 @@ use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
 use crate::model::timers::earliest;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Key};
 use crate::strong::store_key::{self, End, Expiring, Stored};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// About what the event of a change adds to a batch, besides the key.
 const BOOKKEEPING_BYTES: usize = 96;

@@ -17,9 +17,9 @@ use crate::model::request::strong::{
     Detail, LeaseAction, Lifetime, Listing, REVISION_KEYS_MAX, Range, Step,
 };
 use crate::model::time::Micros;
+use crate::primitives::rng::Rng;
 use crate::storage::disk::memory::MemoryDisk;
 use crate::storage::{Direction, StoreOptions};
-use crate::util::rng::Rng;
 
 const SHARD: ShardId = ShardId(0);
 const FOREVER: Retention = Retention { age: Micros(u64::MAX / 2), bytes: u64::MAX };

@@ -20,8 +20,8 @@ use crate::model::request::strong::{
     Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, Range, Scope, Step,
     Transaction,
 };
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::strong::store_key::{End, Stored};
-use crate::util::injected_bugs::{Bug, is_injected};
 
 /// The most bytes of records that a transaction may examine.
 const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
@@ -61,7 +61,7 @@ impl Draft {
         scope: &Scope,
     ) -> Result<Outcome, Failure> {
         let mut leases: Vec<_> = transaction.leases().collect();
-        crate::util::collections::sort(&mut leases);
+        crate::primitives::collections::sort(&mut leases);
         leases.dedup();
         leases.into_iter().try_for_each(|lease| view.check_scope(lease, scope))?;
         let earlier_steps = transaction.0.split_last().map_or(&[][..], |(_, earlier)| earlier);

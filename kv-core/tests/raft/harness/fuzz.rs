@@ -20,9 +20,9 @@ use std::panic::catch_unwind;
 use kv_core::model::id::{GroupId, Replica};
 use kv_core::model::message::raft::{Membership, Payload};
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::raft::Group;
 use kv_core::raft::log::Log;
-use kv_core::util::rng::Rng;
 
 pub(crate) use self::profile::Profile;
 use super::{Cluster, Config};

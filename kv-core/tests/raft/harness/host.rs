@@ -3,10 +3,10 @@
 use kv_core::model::id::{GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
 use kv_core::model::message::raft::EntryId;
 use kv_core::model::time::{Micros, Mono};
+use kv_core::primitives::rng::Rng;
 use kv_core::raft::Opened;
 use kv_core::storage::Store;
 use kv_core::storage::disk::memory::MemoryDisk;
-use kv_core::util::rng::Rng;
 
 use super::cluster::Config;
 use super::process::{Process, ProcessError, STORE};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kv_core::model::id::Replica;
 use kv_core::model::message::raft::RaftMessage;
 use kv_core::model::time::Micros;
-use kv_core::util::rng::{Ratio, Rng};
+use kv_core::primitives::rng::{Ratio, Rng};
 
 /// A message in flight.
 #[derive(Clone, Debug)]

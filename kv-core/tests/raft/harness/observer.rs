@@ -16,10 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kv_core::model::id::{GroupId, Index, Replica, Term};
 use kv_core::model::message::raft::{EntryId, Membership};
+use kv_core::primitives::codec;
+use kv_core::primitives::hash;
 use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, Limits, RaftRole};
-use kv_core::util::codec;
-use kv_core::util::hash;
 
 use self::monotonic::LastTurn;
 use super::host::Host;

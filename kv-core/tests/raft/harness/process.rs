@@ -11,11 +11,11 @@ use bytes::Bytes;
 use kv_core::model::id::{GroupId, Index, LogPosition, Replica};
 use kv_core::model::message::raft::{Entry, Manifest, Membership, RaftMessage};
 use kv_core::model::time::Mono;
+use kv_core::primitives::codec;
+use kv_core::primitives::hash;
 use kv_core::raft::{Group, Opened, RaftEvent, ReadError, ReadId};
 use kv_core::storage::disk::memory::MemoryDisk;
 use kv_core::storage::{Batch, Store, StoreError, StoreOptions};
-use kv_core::util::codec;
-use kv_core::util::hash;
 
 use super::cluster::Config;
 use super::state_machine::StateMachine;

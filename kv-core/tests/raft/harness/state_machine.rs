@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use kv_core::model::id::{GroupId, Index};
 use kv_core::model::message::raft::{Entry, Payload};
-use kv_core::util::codec;
-use kv_core::util::hash;
+use kv_core::primitives::codec;
+use kv_core::primitives::hash;
 use serde::{Deserialize, Serialize};
 
 /// The number of registers.

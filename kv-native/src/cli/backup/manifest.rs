@@ -114,7 +114,7 @@ impl Manifest {
         if let Some(node) = node {
             text += &format!(
                 ". It has the keys, users and settings as {} last stored them, and nothing that only other nodes have",
-                kv_core::util::text::line(node)
+                kv_core::primitives::text::line(node)
             );
         }
         if !gaps.is_empty() {

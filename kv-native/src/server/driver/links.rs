@@ -8,7 +8,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::time::Mono;
 use kv_core::peers::links::{self, Parcel, Wire};
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 use tracing::warn;

@@ -7,7 +7,7 @@ use std::mem::{replace, take};
 
 use bytes::Bytes;
 use kv_core::model::message::Envelope;
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 
 use super::{FRAME_MESSAGES_MAX, Outgoing, weight_of};
 

@@ -8,7 +8,7 @@ use futures_util::{Sink, SinkExt, Stream};
 use kv_core::model::id::NodeId;
 use kv_core::model::message::Hello;
 use kv_core::peers::links::{CloseReason, HELLO_WAIT, NameClash, Process};
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 use tokio::time::timeout;
 use tracing::debug;
 

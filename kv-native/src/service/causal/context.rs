@@ -11,7 +11,7 @@ use kv_core::model::causality::CausalContext;
 use kv_core::model::error::Unavailable;
 use kv_core::model::id::ClusterId;
 use kv_core::model::ring::layout::Layout;
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 use ring::digest::SHA256_OUTPUT_LEN;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use serde::Serialize;

@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use kv_core::model::time::Mono;
 use kv_core::model::version::Dot;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 use super::history::value_text;
 use super::{Guarantee, Kind, Operation, Verdict, Violation, list};

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 /// Returns the earliest of these moments at which the history, as far as it was known then, violates the
 /// promise. It must do so at the last moment. Uses binary search.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use kv_core::model::id::Epoch;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 /// One operation of a client on one key.
 #[derive(Clone, Debug, PartialEq, Eq)]

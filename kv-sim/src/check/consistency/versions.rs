@@ -18,7 +18,7 @@ use bytes::Bytes;
 use kv_core::model::id::Incarnation;
 use kv_core::model::time::Mono;
 use kv_core::model::version::{Context, Dot};
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 use super::history::{End, Kind, Operation, Outcome, Versions, value_text};
 use super::{Guarantee, Verdict, Violation, by_key, list};

@@ -12,7 +12,7 @@ use kv_core::model::request::strong::{
     Detail, Effect, KeyChange, LeaseAction, Lifetime, Record, Step, StrongReply, StrongRequest,
 };
 use kv_core::model::time::Mono;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 use super::model::{self, Records, Run, apply, are_alike, bare, timeless, without_time};
 use crate::clients::history::Exchange;

@@ -8,7 +8,7 @@ use kv_core::model::request::strong::{
     Action, Condition, Freshness, StrongRequest, WriteOperation,
 };
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use super::one_of;
 use super::transactions::{TAG, key, shard};

@@ -8,7 +8,7 @@ use kv_core::model::causality::PARTITIONS;
 use kv_core::model::request::causal::{CausalReply, CausalRequest, CausalScan, Cursor};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::{Coverage, Reply, Request};
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use super::one_of;
 use super::unique_keys::PREFIX;

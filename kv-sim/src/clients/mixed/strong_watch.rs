@@ -10,8 +10,8 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{self, Freshness, Range, StrongReply, Transaction};
 use kv_core::model::settings::Settings;
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::requests::watch::{End, ShardWatch, Slot, Step, Subject};
-use kv_core::util::rng::Rng;
 
 use super::transactions::{TAG, shard, transact};
 use crate::clients::client::{Client, Question, Situation};

@@ -14,7 +14,7 @@ use kv_core::model::request::strong::{
     Step, StrongRequest, Transaction,
 };
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use super::one_of;
 use super::strong_watch::COMPLETE;

@@ -11,7 +11,7 @@ use kv_core::model::request::Reply;
 use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{Basis, EventualRequest, KeyWrite, QuorumOptions};
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use crate::clients::client::{Client, Question, Situation};
 use crate::clients::operations::{quorums, request};

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use kv_core::util::injected_bugs::{Bugs, Constant};
+use kv_core::primitives::injected_bugs::{Bugs, Constant};
 
 use super::{Pairs, number};
 use crate::testbed::config::{ActionRefused, refuse};

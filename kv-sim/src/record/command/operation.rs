@@ -7,7 +7,7 @@ use core::fmt;
 use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::id::{Revision, ShardId};
-use kv_core::util::text::is_printable;
+use kv_core::primitives::text::is_printable;
 
 use super::{Pairs, duration, each, node_of, number};
 use crate::testbed::action::{Action, ClientOperation, Verb};

@@ -9,7 +9,7 @@ use kv_core::model::Keyspace;
 use kv_core::model::id::{GroupId, ShardId};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use super::cluster::{Cluster, failure};
 use super::keyspace::{KEYSPACES, get, has, key, put, replicas};

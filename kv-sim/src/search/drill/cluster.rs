@@ -15,9 +15,9 @@ use kv_core::model::settings::{Setting, Settings};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
 use kv_core::peers::links::AddressCheck;
+use kv_core::primitives::rng::Rng;
 use kv_core::requests::admission;
 use kv_core::storage::disk::memory::MemoryDisk;
-use kv_core::util::rng::Rng;
 
 use super::keyspace::request;
 use super::{Verdict, require};

@@ -12,7 +12,7 @@ use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, get, has, key, put, replicas};

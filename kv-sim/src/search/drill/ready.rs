@@ -17,7 +17,7 @@ use kv_core::model::request::admin::{AdminRequest, Certainty};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::metadata::METADATA;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use super::cluster::{Cluster, failure};
 use super::keyspace::{KEYSPACES, get, key, new_role, put, replicas};

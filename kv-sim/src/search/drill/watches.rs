@@ -17,7 +17,7 @@ use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use super::bad_member::Flaw;
 use super::cluster::Cluster;

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 use alloc::{vec, vec::Vec};
 
 use kv_core::model::time::Micros;
-use kv_core::util::rng::Ratio;
+use kv_core::primitives::rng::Ratio;
 
 use super::Chance::{OneIn, Repair, Weight};
 use super::{Fault, Round, actions};

@@ -8,10 +8,10 @@ use alloc::{vec, vec::Vec};
 use kv_core::model::id::{FileKind, Replica};
 use kv_core::model::message::folder::Past;
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::disk::memory::BadSector;
 use kv_core::storage::{Store, StoreOptions};
-use kv_core::util::rng::Rng;
 
 use super::Chance::OneIn;
 use super::disk_corruption_loss::give_up_disk;

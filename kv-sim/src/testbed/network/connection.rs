@@ -10,7 +10,7 @@ use kv_core::model::id::NodeId;
 use kv_core::model::message::{Envelope, Lane};
 use kv_core::model::time::{Micros, Mono};
 use kv_core::peers::links::{BacklogLimits, Connection, Links, Parcel, Verdict};
-use kv_core::util::codec;
+use kv_core::primitives::codec;
 
 use super::wire::SimWire;
 use super::{Link, Network, Notice};

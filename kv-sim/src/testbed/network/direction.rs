@@ -5,7 +5,7 @@
 
 use kv_core::model::message::Lane;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 
 use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig};
 

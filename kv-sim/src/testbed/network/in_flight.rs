@@ -136,7 +136,7 @@ mod tests {
     use kv_core::model::message::cluster::ClusterMessage;
     use kv_core::model::message::{Lane, Message};
     use kv_core::model::time::Mono;
-    use kv_core::util::rng::Rng;
+    use kv_core::primitives::rng::Rng;
 
     use super::*;
 

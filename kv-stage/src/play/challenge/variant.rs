@@ -1,7 +1,7 @@
 //! Gives each student a variant of a challenge, which follows from their name.
 
-use kv_core::util::hash;
-use kv_core::util::rng::Rng;
+use kv_core::primitives::hash;
+use kv_core::primitives::rng::Rng;
 use kv_sim::ActionRefused;
 
 use crate::script::lesson::{LessonError, Line, lines};

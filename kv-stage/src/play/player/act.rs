@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::collections;
-use kv_core::util::hash;
+use kv_core::primitives::collections;
+use kv_core::primitives::hash;
 use kv_sim::action::command::number;
 use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, World};

@@ -2,7 +2,7 @@
 //!
 //! The attacker has the same moves as the reader, and waits for each answer. So what it finds can be followed by eye.
 
-use kv_core::util::rng::Rng;
+use kv_core::primitives::rng::Rng;
 use kv_sim::action::command::quoted;
 
 use crate::run::Sight;

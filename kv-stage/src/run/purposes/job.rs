@@ -3,7 +3,7 @@
 use kv_core::model::Keyspace;
 use kv_core::model::error::Unknown;
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::hash;
+use kv_core::primitives::hash;
 use kv_sim::{ACTIONS_MAX, Action, ClientOperation, Outcome, World};
 
 use super::ledger::Ledger;

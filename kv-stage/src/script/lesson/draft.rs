@@ -1,7 +1,7 @@
 //! Writes a recorded run as a lesson: to show it, or for a teacher to add the words.
 
 use kv_core::model::time::{Micros, Mono};
-use kv_core::util::injected_bugs::Bugs;
+use kv_core::primitives::injected_bugs::Bugs;
 use kv_sim::action::command::quoted;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, ClientOperation, NetworkConfig, Run, TimedAction};

@@ -1,6 +1,6 @@
 //! The gossip tables: the latest heartbeat that each node knows of each other one, and its timer.
 
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 use serde::Serialize;
 use tsify::Tsify;
 

@@ -4,7 +4,7 @@ use kv_core::eventual::TreeView;
 use kv_core::model::id::PartitionId;
 use kv_core::model::settings::Setting;
 use kv_core::model::{Keyspace, ring};
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 use serde::Serialize;
 use tsify::Tsify;
 

@@ -7,7 +7,7 @@ use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Dot;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 use serde::Serialize;
 use tsify::Tsify;
 

@@ -16,7 +16,7 @@ use crate::model::ring::layout::voters_among;
 use crate::model::ring::sharding::{SHARD_NODES_MIN, exchange_across_zones};
 use crate::model::ring::shares::Zones;
 use crate::model::settings::Setting;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 pub(super) fn findings(seen: &Observations<'_>, existing: &[Quorum]) -> Vec<Finding> {
     // An outage comes first. Resharding would even leave out the members that are down.

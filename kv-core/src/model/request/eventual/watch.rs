@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 use crate::model::id::{Epoch, NodeId, PartitionId};
 use crate::model::ring::layout::Layout;
 use crate::model::time::Micros;
-use crate::util::codec;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::codec;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// Asks a member for the next keys in its feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

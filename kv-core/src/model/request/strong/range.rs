@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::Record;
 use crate::model::auth::KeyRange;
 use crate::model::id::Revision;
-use crate::util::collections;
-use crate::util::injected_bugs::{Bug, is_injected};
+use crate::primitives::collections;
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// Which records to read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -94,7 +94,7 @@ impl Content {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     #[test]
     fn it_behaves_like_a_vector_of_bytes() {

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::CrashDamage;
 use super::content::Content;
-use crate::util::rng::Rng;
+use crate::primitives::rng::Rng;
 
 /// The unit that a device writes completely or not at all, in bytes.
 pub(super) const SECTOR: u64 = 512;

@@ -4,8 +4,8 @@
 //! draws a profile, which makes some events more likely and others less.
 
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 use kv_core::raft::Limits;
-use kv_core::util::rng::Rng;
 
 use super::TIMEOUT;
 use super::actions::Action;

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use kv_core::model::id::{GroupId, Index, Replica, Term};
 use kv_core::model::message::raft::{Entry, EntryId, Membership, Payload};
+use kv_core::primitives::codec;
 use kv_core::raft::log::Log;
 use kv_core::raft::{GroupView, RaftRole};
-use kv_core::util::codec;
 
 use super::{CheckResult, Observer};
 use crate::raft::harness::host::Host;

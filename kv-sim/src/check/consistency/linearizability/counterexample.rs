@@ -17,7 +17,7 @@ use core::ops::Range;
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 use super::item::{Item, Value};
 use super::search::{Found, search};

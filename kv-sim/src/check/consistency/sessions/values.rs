@@ -23,7 +23,7 @@ use core::fmt;
 
 use bytes::Bytes;
 use kv_core::model::time::Mono;
-use kv_core::util::collections;
+use kv_core::primitives::collections;
 
 use super::{clients, guarantee_of};
 use crate::check::consistency::counterexample::{first_moment, shrink};

@@ -141,8 +141,8 @@ mod tests {
     use alloc::collections::BTreeMap;
 
     use super::*;
-    use crate::util::codec;
-    use crate::util::rng::Rng;
+    use crate::primitives::codec;
+    use crate::primitives::rng::Rng;
 
     #[test]
     fn it_behaves_like_a_tree_and_has_the_same_encoding() {

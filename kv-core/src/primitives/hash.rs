@@ -80,7 +80,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::util::rng::Rng;
+    use crate::primitives::rng::Rng;
 
     #[test]
     fn the_hash_of_known_bytes_never_changes() {

@@ -44,7 +44,7 @@ impl Rng {
         let mut bytes = [0; 16];
         bytes[..8].copy_from_slice(&seed.to_le_bytes());
         bytes[8..].copy_from_slice(&stream.to_le_bytes());
-        Self::new(crate::util::hash::of(&bytes))
+        Self::new(crate::primitives::hash::of(&bytes))
     }
 
     /// Returns any 64-bit number.

@@ -1,4 +1,4 @@
-//! Small tools that know nothing of keys or clusters.
+//! Encoding, hashing, randomness and assertions: building blocks that know nothing of keys or clusters.
 
 pub mod codec;
 pub mod collections;
@@ -15,7 +15,7 @@ macro_rules! invariant {
         if cfg!(debug_assertions) {
             let holds: bool = $condition;
             if !holds {
-                $crate::util::report_broken($sentence);
+                $crate::primitives::report_broken($sentence);
             }
         }
     };
