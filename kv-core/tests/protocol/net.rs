@@ -28,9 +28,6 @@ use super::calls::is_written;
 
 pub(crate) type Answer = Result<Reply, RequestError>;
 
-/// After how many inputs a node checks its invariants.
-const CHECK_EVERY: u64 = 17;
-
 /// The maximum number of timers at one moment. More indicate an endless loop.
 const TIMERS_MAX: u64 = 10_000;
 
@@ -433,7 +430,8 @@ impl Net {
             inject(self.bugs.get(&index).copied());
             node.handle(self.now, input, &mut host.disk);
             self.inputs += 1;
-            if self.inputs.is_multiple_of(CHECK_EVERY) {
+            // The gaps grow, because a check takes longer with each open request.
+            if self.inputs.isqrt().pow(2) == self.inputs {
                 node.inspect().check_invariants();
             }
             inject(None);
