@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use super::Operations;
 use super::operation::{Need, Operation, Phase, change_of};
 use super::reader::Reader;
+use super::{Answer, Operations};
 use crate::model::error::{Conflict, Invalid, ReadFault, RequestError, Unavailable};
 use crate::model::event::EventKind;
 use crate::model::id::{Index, LogPosition, NodeId, Revision, ShardId};
@@ -58,11 +58,7 @@ impl Operations {
                 if replica.leader() == Some(self.me)
                     && let StrongRequest::MoveLeader { shard, to } = operation.request =>
             {
-                let result =
-                    match to == self.me || transfer_leadership(env, shard, |node| node == to) {
-                        true => Ok(StrongReply::Leader(self.me)),
-                        false => Err(StrongRefusal::Error(Conflict::NotVoter.into())),
-                    };
+                let result = move_leader(env, shard, to);
                 self.finish(env, id, result);
             }
             (Need::Leader, Some(replica))
@@ -288,6 +284,14 @@ impl Operations {
             None => replica.state().revision().max(after.unwrap_or_default()),
         };
         self.finish(env, id, Ok(StrongReply::Changes { changes: Vec::new(), upto }));
+    }
+}
+
+/// Begins to hand over a shard that this node leads.
+fn move_leader(env: &mut Env<'_>, shard: ShardId, to: NodeId) -> Answer {
+    match to == env.me.node || transfer_leadership(env, shard, |node| node == to) {
+        true => Ok(StrongReply::Leader(env.me.node)),
+        false => Err(StrongRefusal::Error(Conflict::NotVoter.into())),
     }
 }
 
