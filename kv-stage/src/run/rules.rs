@@ -160,7 +160,7 @@ pub(crate) static RULES: [Rule; 16] = [
         text: "A server whose sync fails halts, because it cannot know what is on its disk.",
         hint: "Let the next sync of each owner fail, and save. Then crash and start them.",
         bugs: &[Bug::SyncErrorIgnored],
-        source: ("node.rs", "self.halt_with(Halt::Disk, &error);"),
+        source: ("node.rs", "self.halt(Halt::Disk, error.to_string(), None);"),
     },
 ];
 
