@@ -114,11 +114,11 @@ impl fmt::Display for OpenError {
                  support; nothing was changed. Start the release that the other members run"
                 )
             }
-            Self::Version { version, release: Release { name, oldest, .. } } => write!(
+            Self::Version { version, release: Release { oldest, .. } } => write!(
                 f,
-                "its cluster has version {version}, but release {name} needs at least version \
+                "its cluster has version {version}, but this program needs at least version \
                  {oldest}; nothing was changed. Start all members with release 0.3.0, run kv \
-                 upgrade finalize, and then return to this release"
+                 upgrade finalize, and then return to this program"
             ),
             Self::LogOutdated => write!(
                 f,
