@@ -21,7 +21,7 @@ use crate::format::keys::{
 };
 use crate::format::node::Identity;
 use crate::model::causality::Seen;
-use crate::model::id::{BootCount, Epoch, Incarnation, NodeId, Replica, ShardId};
+use crate::model::id::{BootCount, Epoch, FileId, Incarnation, NodeId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::settings::SettingsDocument;
 use crate::model::time::Mono;
@@ -53,11 +53,17 @@ pub fn renew(
     // A single read may have returned wrong bytes.
     match unless_lost(plan().or_else(|_| plan()))? {
         Some(store) => store.replace_log(&Batch::default(), disk).map_err(failed),
-        None => disk
-            .list()
-            .and_then(|all| all.into_iter().try_for_each(|it| disk.remove(it)))
-            .map_err(failed),
+        None => remove_all(disk).map_err(failed),
     }
+}
+
+/// Empties a folder for good. If a crash brought back an old segment, the node would start as its former incarnation.
+fn remove_all(disk: &mut dyn JobDisk) -> Result<(), DiskError> {
+    disk.list()?.into_iter().try_for_each(|file| disk.remove(file))?;
+    // Syncing a new file also syncs its folder.
+    disk.create(FileId::RESERVE, 0)?;
+    disk.sync(FileId::RESERVE)?;
+    disk.remove(FileId::RESERVE)
 }
 
 /// The store as it will be, in memory. `None` if its node was removed, and so has nothing that the cluster needs.

@@ -87,7 +87,8 @@ pub trait Disk {
 
 /// The disk of a job: the same files, with a sync that waits for the device.
 pub trait JobDisk: Disk {
-    /// Makes a file durable: that it exists, and all that was written to it.
+    /// Makes a file durable: that it exists, and all that was written to it. The first sync of a file also makes
+    /// earlier removals durable.
     ///
     /// # Errors
     ///

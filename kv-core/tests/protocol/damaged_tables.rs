@@ -223,3 +223,14 @@ fn a_node_starts_although_the_value_before_its_raft_logs_is_damaged() {
     net.run(60_000);
     assert_eq!(siblings(&net, 2, "{tag}b"), siblings(&net, 0, "{tag}b"));
 }
+
+#[test]
+fn a_folder_that_its_renewal_has_emptied_stays_empty_after_a_crash() {
+    let mut net = Net::cluster(4);
+    net.change(0, super::calls::remove(3));
+    net.run(1_000);
+    net.crash(3);
+    kv_core::node::renew(StoreOptions::SIMULATED, false, 1, net.disk(3)).unwrap();
+    assert_eq!(net.disk(3).list(), Ok(Vec::new()), "a removed node keeps nothing");
+    assert_eq!(net.disk(3).durable().used(), 0);
+}
