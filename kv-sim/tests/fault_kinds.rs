@@ -39,6 +39,13 @@ fn there_is_no_violation_while_partitions_move() {
 
 #[test]
 #[ignore = "slow"]
+fn a_renewed_replica_may_ask_for_a_snapshot_in_a_term_that_it_has_not_stored() {
+    let plan = Plan { moves: true, varied: true, ..Plan::default() };
+    check_seeds("replaced history", vec![780_004], &plan);
+}
+
+#[test]
+#[ignore = "slow"]
 fn there_is_no_violation_while_settings_change_all_the_time() {
     let plan = Plan { settings_every: Some(Micros::from_millis(50)), ..Plan::default() };
     check_seeds("changing settings", seeds(80).into_iter().step_by(8).collect(), &plan);

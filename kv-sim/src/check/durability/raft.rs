@@ -65,6 +65,7 @@ impl Sent {
             self.terms.insert((sender.node, message.group), state.0);
             if self.is_durable(message, (sender, receiver), state, &stored)
                 || is_obsolete(message, sender, &stored, &view)
+                || view(message.group).is_some_and(|view| asks_for_other_history(message, &view))
             {
                 return None;
             }
@@ -109,6 +110,18 @@ impl Sent {
             _ => *term <= durable,
         }
     }
+}
+
+/// A replica whose history must be replaced asks for a snapshot in the leader's term, which it has not entered itself.
+/// These answers confirm no entry, read or vote.
+fn asks_for_other_history(message: &RaftMessage, sender: &GroupView) -> bool {
+    sender.term < message.term
+        && matches!(
+            message.body,
+            RaftBody::AppendReply(Appended::Missing { .. })
+                | RaftBody::HeartbeatReply { read: 0 }
+                | RaftBody::Have { .. }
+        )
 }
 
 /// Whether the claim no longer matters: the sender no longer has a replica of the group, or asks for votes in
