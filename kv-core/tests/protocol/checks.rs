@@ -185,8 +185,9 @@ fn a_replica_keeps_the_writes_that_its_leader_has_lost_and_serves_nothing() {
     net.check_folders(true);
     net.wipe(0);
     net.start_linked(0);
-    // After so many restarts, the node counts as impaired for a minute.
-    net.run(70_000);
+    net.run(10_000);
     assert_repaired(&mut net);
+    assert_eq!(problems(&net), [Problem::Impaired], "it has restarted too often");
+    net.run(60_000);
     assert_eq!(problems(&net), []);
 }
