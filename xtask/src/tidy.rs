@@ -6,7 +6,7 @@
 //! | crates depend in one direction | `tidy/crates.rs` |
 //! | modules use only levels below their own | `tidy/levels.rs` |
 //! | files and functions are short | `tidy/sizes.rs` |
-//! | a type has at most 65 methods | `tidy/impls.rs` |
+//! | a type has at most 60 methods | `tidy/impls.rs` |
 //! | every file begins with a description | `tidy/openings.rs` |
 //! | tests named in documents exist | `tidy/test_names.rs` |
 //! | links and source paths in documents exist | `tidy/links.rs` |
