@@ -91,6 +91,7 @@ pub use prefetches::Prefetch;
 pub use root::Suspect;
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use scrub::verify_segment;
+pub(crate) use store::Opening;
 pub use store::{
     Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Probe, Scan,
     Snapshot, Step, Store, StoreView, TableView,

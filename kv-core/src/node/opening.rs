@@ -42,7 +42,7 @@ use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
-use crate::storage::{self, Batch, Store};
+use crate::storage::{self, Batch, Opening, Store};
 use crate::strong::{self, Strong};
 
 const LOG_OUTDATED: &str = "the log is older than the tables";
@@ -161,6 +161,7 @@ pub(super) fn open(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, O
         opened => opened,
     };
     opened.map_err(|error| match error.loss() {
+        Some(_) if let Err(refusal) = check_release(boot, &*disk) => refusal,
         Some(loss) if has_other_members(boot, &*disk) => OpenError::Outdated(loss),
         _ => error,
     })
@@ -184,12 +185,13 @@ fn has_other_members(boot: &Boot, disk: &dyn Disk) -> bool {
 }
 
 fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenError> {
-    let (mut store, recovery) = Store::open(boot.storage, disk).map_err(OpenError::Storage)?;
+    let mut opening = Opening::read(boot.storage, &*disk).map_err(OpenError::Storage)?;
     let mut rng = Rng::new(boot.entropy);
-    let identity = identify(&mut store, &*disk, &boot.name, &mut rng)?;
+    let identity = identify(opening.store(), &*disk, &boot.name, &mut rng)?;
     let me = NodeId::of_name(&boot.name);
-    let mut layout: Option<Layout> = read(&mut store, &*disk, LAYOUT, "the layout")?;
+    let mut layout: Option<Layout> = read(opening.store(), &*disk, LAYOUT, "the layout")?;
     check_version(layout.as_ref(), &boot.release)?;
+    let (mut store, recovery) = opening.finish(disk).map_err(OpenError::Storage)?;
     let former = layout.take_if(|layout| layout.is_member(me, Member::GIVEN_UP));
     let restored = restored(&mut store, &*disk)?;
     let document: SettingsDocument =
@@ -307,8 +309,8 @@ fn hello(boot: &Boot, identity: &Identity, layout: Option<&Layout>) -> Hello {
     }
 }
 
-/// Refuses a folder that is too old or too new for the release, and only reads it. [`Node::open`] refuses it too, but
-/// may tidy its files first. All other faults are left to that.
+/// Refuses a folder that is too old or too new for the release, as [`Node::open`] does, and only reads it. It is for a
+/// shell that must change the folder before it opens the node. All other faults are left to that.
 ///
 /// # Errors
 ///

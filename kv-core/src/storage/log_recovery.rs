@@ -162,6 +162,9 @@ pub(super) struct Recovered {
     pub(super) durable_seq: u64,
 }
 
+/// What recovery must still change on the disk, before anything is appended.
+pub(super) struct Repair(Reading);
+
 /// A log that was read and checked. Nothing on the disk has changed yet.
 pub(super) struct Reading {
     chain: Chain,
@@ -223,24 +226,32 @@ pub(super) fn remains(root: &Root, disk: &dyn Disk) -> Result<Remains, OpenError
     })
 }
 
-/// Reads the log from the position that the root gives, and cuts off a torn end.
-pub(super) fn recover(root: &Root, disk: &mut dyn Disk) -> Result<Recovered, OpenError> {
-    let Reading { chain, replay, cut } = read(root, &*disk)?;
-    chain.cut(replay.end, cut.is_some(), disk)?;
-    replay.rewrite_unproven(disk)?;
-    Ok(Recovered {
-        memtable: replay.memtable,
+/// Reads the log from the position that the root gives, and changes nothing yet.
+pub(super) fn recover(root: &Root, disk: &dyn Disk) -> Result<(Recovered, Repair), OpenError> {
+    let Reading { chain, mut replay, cut } = read(root, disk)?;
+    let recovered = Recovered {
+        memtable: core::mem::take(&mut replay.memtable),
         serial: replay.serial,
         recovery: Recovery { records: replay.records, cut },
         appendable: cut.is_none() && !replay.segments.is_empty(),
-        segments: replay.segments,
+        segments: replay.segments.clone(),
         end: replay.end,
         next_segment: chain.next_segment(root),
         last_seq: replay.last_seq,
         last_change_seq: replay.last_change_seq,
         recorded_durable_seq: replay.recorded_durable_seq,
         durable_seq: replay.durable_seq,
-    })
+    };
+    Ok((recovered, Repair(Reading { chain, replay, cut })))
+}
+
+impl Repair {
+    /// Cuts off a torn end, and prepares the rest for the first sync.
+    pub(super) fn carry_out(self, disk: &mut dyn Disk) -> Result<(), DiskError> {
+        let Reading { chain, replay, cut } = self.0;
+        chain.cut(replay.end, cut.is_some(), disk)?;
+        replay.rewrite_unproven(disk)
+    }
 }
 
 impl Reading {

@@ -8,6 +8,7 @@
 mod blocked_jobs;
 mod disk_reserve;
 mod offline;
+mod opening;
 mod orphan_files;
 mod read;
 mod scan;
@@ -28,13 +29,14 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+pub(crate) use self::opening::Opening;
 use self::read::{Counts, Tables};
 use self::scheduler::Work;
 use self::sweep_schedule::Reclaim;
 use super::batch::{Batch, Key};
 use super::cache::Cache;
 use super::log_recovery::{self, OpenError, Recovery};
-use super::log_writer::{Log, StoreError, Unsynced};
+use super::log_writer::{Log, StoreError};
 use super::memtable::Memtable;
 use super::options::StoreOptions;
 use super::prefetcher::Prefetcher;
@@ -117,46 +119,7 @@ impl Store {
     /// If the disk fails, the root or the durable log is damaged, or a file has an unknown format. After any error but
     /// [`OpenError::Disk`], the disk is unchanged.
     pub fn open(options: StoreOptions, disk: &mut dyn Disk) -> Result<(Self, Recovery), OpenError> {
-        let slots = root::read(&*disk)?;
-        let is_new = slots.root.is_none();
-        let mut root = slots.root.unwrap_or_else(root::Root::empty);
-        let recovered = log_recovery::recover(&root, disk)?;
-        let (mut orphans, next_table) = orphan_files::find(&root, is_new, &*disk)?;
-        root.next_table = root.next_table.max(next_table);
-        if slots.agree {
-            for file in orphans.drain(..) {
-                disk.remove(file)?;
-            }
-        }
-        let unsynced = Unsynced {
-            seq: recovered.last_seq,
-            serials: (root.serial + 1, recovered.serial),
-            end: recovered.end,
-            bytes: 0,
-        };
-        let log = Log {
-            segments: recovered.segments,
-            appendable: recovered.appendable,
-            next_segment: recovered.next_segment,
-            end: recovered.end,
-            last_seq: recovered.last_seq,
-            last_change_seq: recovered.last_change_seq,
-            recorded_durable_seq: recovered.recorded_durable_seq,
-            durable_seq: recovered.durable_seq,
-            unsynced: VecDeque::from([unsynced]),
-            ..Log::default()
-        };
-        let work = Work::new(&root, slots.agree, orphans);
-        let mut store =
-            Self::new(options, (root, log, work), (recovered.memtable, recovered.serial), &*disk);
-        if let Err(StoreError::Failed(error)) = store.reserve(disk) {
-            return Err(OpenError::Disk(error));
-        }
-        if store.options.memtable_bytes / 16 < store.active.bytes() {
-            // A table has a filter, and the next start does not have to replay these changes.
-            store.freeze();
-        }
-        Ok((store, recovered.recovery))
+        Opening::read(options, &*disk)?.finish(disk)
     }
 
     /// Appends the batch to the log as one record, then applies it. Returns the position up to which the log must be

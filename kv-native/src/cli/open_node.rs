@@ -53,7 +53,10 @@ impl Opening {
             FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
             _ => Exit::failed(error.to_string()),
         })?;
-        check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
+        // Both change the folder before the node is opened.
+        if OutdatedFiles::is_announced(&self.data) || self.restore.is_some() {
+            check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
+        }
         outdated_restart::finish(&self.data, &mut disk)?;
         let restorer = match &self.boot.founding {
             Founding::Listed { nodes } if self.restore.is_some() => {

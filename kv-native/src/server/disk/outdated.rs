@@ -44,6 +44,11 @@ impl OutdatedFiles {
         sync_folder(&announced)
     }
 
+    /// Whether [`Self::finish`] has anything to do.
+    pub(crate) fn is_announced(data: &Path) -> bool {
+        [ANNOUNCED, COPIED].iter().any(|name| data.join(name).is_dir())
+    }
+
     /// Copies and renews the folder that `disk` has opened, if that was announced.
     pub(crate) fn finish(data: &Path, disk: &mut FileDisk) -> io::Result<()> {
         let (announced, copied) = (data.join(ANNOUNCED), data.join(COPIED));
