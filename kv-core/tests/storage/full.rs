@@ -249,7 +249,9 @@ fn a_disk_that_fails_stops_the_store() {
 #[test]
 #[ignore = "slow"]
 fn single_deletes_on_a_full_disk_do_not_use_up_level_0() {
-    let mut history = History::new(StoreOptions::SIMULATED);
+    // With the usual reserve, a compaction of so few keys would fit.
+    let reserve_bytes = StoreOptions::SIMULATED.reserve_bytes / 4;
+    let mut history = History::new(StoreOptions { reserve_bytes, ..StoreOptions::SIMULATED });
     let mut rng = Rng::new(1);
     for number in 0..4_000 {
         let value: Vec<u8> = (0..100).map(|_| rng.any() as u8).collect();
