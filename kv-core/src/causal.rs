@@ -54,7 +54,7 @@ use crate::model::ring::sharding::ShardingChange;
 use crate::model::settings::Settings;
 use crate::model::time::{HybridClock, Micros, Mono, Now};
 use crate::peers;
-use crate::requests::{Origin, Whose, Withdrawn, rules};
+use crate::requests::{Forward, Origin, Whose, Withdraw, Write, rules};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
@@ -287,11 +287,6 @@ impl Causal {
         self.changes.cancel(id);
     }
 
-    /// See [`Withdraw`](crate::requests::Withdraw).
-    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
-        self.router.withdraw(now, whose)
-    }
-
     /// Ends all requests, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
         self.router.give_up_all(out);
@@ -332,6 +327,16 @@ impl Causal {
     pub(crate) fn check_invariants(&self) {
         self.replica.check_invariants();
         self.router.check_invariants();
+    }
+}
+
+impl Withdraw for Causal {
+    fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
+        self.router.withdraw(whose)
+    }
+
+    fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        self.router.find_write(id)
     }
 }
 

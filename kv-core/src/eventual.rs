@@ -5,7 +5,7 @@
 //! again, writes to its own log first, sends the merged object to the other owners, and waits until W nodes have it
 //! on disk.
 //!
-//! [`Eventual`] only passes each input to one of its parts:
+//! [`Eventual`] only passes each input, and [`messages`] each message, to one of its parts:
 //!
 //! - The [`replica`] is what this node holds. All other parts borrow it.
 //! - The [`coordinator`] carries out reads and writes, and [`scan`] lists the keys of the whole keyspace.
@@ -19,9 +19,11 @@
 //! After DeCandia et al., "Dynamo" (2007), sections 4.4 to 4.7.
 
 mod coordinator;
+mod delivery;
 mod gathered_stores;
 pub(crate) mod lookups;
 mod merge_copies;
+mod messages;
 mod objects;
 mod partition_handoff;
 mod repair;
@@ -29,40 +31,37 @@ mod replica;
 mod scan;
 mod throttle;
 
-use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use self::coordinator::Coordinator;
-use self::gathered_stores::{Gathered, store_alone};
+use self::delivery::{deliver, deliver_by};
+use self::gathered_stores::Gathered;
 use self::objects::decode;
 use self::partition_handoff::{ArrivingClocks, HandOff};
 use self::repair::Repairs;
 use self::replica::Replica;
-use self::replica::answers::Sender;
 use self::replica::merkle::Tree;
 use self::replica::partition_clock::clock_key;
 use self::scan::Scans;
 use crate::io::outbox::Outbox;
-use crate::model::error::{RequestError, Unavailable};
+use crate::model::error::RequestError;
 use crate::model::id::{
-    BootCount, Epoch, FileId, Incarnation, LogPosition, NodeId, PartitionId, PrefetchId, RequestId,
+    BootCount, Epoch, FileId, Incarnation, NodeId, PartitionId, PrefetchId, RequestId,
 };
+use crate::model::message::CorrelationId;
 use crate::model::message::eventual::EventualMessage;
-use crate::model::message::eventual::scan::Scanning;
-use crate::model::message::{CorrelationId, Message};
+use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
-use crate::model::request::{Reply, ReplyLimit};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
-use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::requests::{Origin, Whose, Withdrawn};
+use crate::requests::{Forward, Origin, Whose, Withdraw, Write};
+use crate::storage::Store;
 use crate::storage::disk::Disk;
-use crate::storage::{Store, Waits};
 
 pub(crate) use self::merge_copies::values_of;
 pub use self::objects::{object_key, parse_object_key};
@@ -156,116 +155,6 @@ impl Eventual {
         self.coordinator.cancel(id);
         self.scans.cancel(id);
         self.replica.feed.cancel(id);
-    }
-
-    /// See [`Withdraw`](crate::requests::Withdraw).
-    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
-        self.coordinator.withdraw(now, whose)
-    }
-
-    /// Handles a message from a member. If `waits`
-    /// then [awaits](Waits::awaited) a read, the message must be handled again after that.
-    pub fn on_message(
-        &mut self,
-        env: &mut Env<'_>,
-        from: NodeId,
-        message: EventualMessage,
-        waits: &mut Waits,
-    ) {
-        let Self { replica, coordinator, repairs, handoff, gathered, .. } = self;
-        let mut steps = coordinator.with(env, replica);
-        match message {
-            EventualMessage::Store { correlation, epoch, key, object } => {
-                let sender = Sender { from, correlation, epoch };
-                gathered.add(env, (replica, coordinator), sender, (key, object));
-            }
-            EventualMessage::StoreBatch { correlation, epoch, objects } => {
-                let sender = Sender { from, correlation, epoch };
-                store_alone(env, (replica, coordinator), sender, &objects);
-            }
-            EventualMessage::Stored { correlation, refused } => {
-                steps.on_stored(from, correlation, refused)
-            }
-            EventualMessage::StoredAll { correlations } => {
-                correlations.into_iter().for_each(|it| steps.on_stored(from, it, None));
-            }
-            EventualMessage::Fetch { correlation, epoch, key, reply_limit, digest } => {
-                let sender = Sender { from, correlation, epoch };
-                steps.fetch_or_restore(sender, &key, (reply_limit, digest))
-            }
-            EventualMessage::Fetched { correlation, object, seen } => {
-                steps.on_fetched(from, correlation, object, seen);
-            }
-            EventualMessage::FetchedEqual { correlation, seen } => {
-                steps.on_fetched_equal(from, correlation, seen);
-            }
-            EventualMessage::Forward { correlation, request, timeout, .. } => {
-                steps.start(
-                    Origin::Peer(from, correlation),
-                    *request,
-                    Some(timeout),
-                    ReplyLimit::ANY,
-                );
-            }
-            EventualMessage::Forwarded { correlation, result } => {
-                steps.on_forwarded(from, correlation, result.map(|reply| *reply));
-            }
-            EventualMessage::HandOff { correlation, epoch, objects } => {
-                // A node that does not know of the move would take the objects for hints, and remove them again.
-                // Without an answer, the sender tries again.
-                if partition_handoff::is_copying_since(env.layout, epoch)
-                    && let Ok(at) = coordinator.with(env, replica).store_or_restore(&objects)
-                {
-                    let confirmation = EventualMessage::HandedOff { correlation };
-                    env.out.send(from, None, partition_handoff::confirmed_after(at), confirmation);
-                }
-            }
-            EventualMessage::HandOffClock { epoch, versions } => {
-                self.arriving_clocks.on_clock(env, replica, (from, epoch), versions, waits)
-            }
-            EventualMessage::HandedOff { correlation } => {
-                if let Some(handoff) = handoff {
-                    handoff.on_handed_off(env, from, correlation);
-                }
-            }
-            EventualMessage::AntiEntropy(message) => {
-                repairs.on_message(env, replica, coordinator, (from, message), waits)
-            }
-            EventualMessage::Scanning(message) => self.on_scanning(env, from, message, waits),
-        }
-    }
-
-    fn on_scanning(
-        &mut self,
-        env: &mut Env<'_>,
-        from: NodeId,
-        message: Scanning,
-        waits: &mut Waits,
-    ) {
-        let Self { replica, scans, repairs, .. } = self;
-        match message {
-            Scanning::Scan { correlation, epoch, range } => {
-                replica.on_scan(env, Sender { from, correlation, epoch }, &range, waits);
-            }
-            Scanning::Scanned { correlation, part: Ok(part) }
-                if repairs.recoveries.has_asked(correlation) =>
-            {
-                repairs.recoveries.on_scanned(env, replica, from, part);
-            }
-            Scanning::Scanned { correlation, part } => {
-                scans.on_scanned(env, replica, from, correlation, part)
-            }
-        }
-    }
-
-    /// Begins a frame. The objects that its messages bring wait for [`Self::store_gathered`].
-    pub fn gather_stores(&mut self) {
-        self.gathered.open();
-    }
-
-    /// Ends a frame.
-    pub fn store_gathered(&mut self, env: &mut Env<'_>) {
-        self.gathered.store(env, (&mut self.replica, &mut self.coordinator));
     }
 
     /// Continues the scans and the recovery that have waited for a read.
@@ -419,41 +308,12 @@ impl Eventual {
     }
 }
 
-/// Like [`deliver`], for a request that has been under way and times out at `deadline`.
-fn deliver_by(
-    env: &mut Env<'_>,
-    origin: Origin,
-    partition: Option<PartitionId>,
-    (after, deadline): (LogPosition, Mono),
-    result: Outcome,
-) {
-    if let Origin::Client(id) = origin {
-        env.out.limit_wait(id, after, deadline, env.settings);
+impl Withdraw for Eventual {
+    fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
+        self.coordinator.withdraw(whose)
     }
-    deliver(env, origin, partition, after, result);
-}
 
-/// Sends an answer to a client or another node.
-fn deliver(
-    env: &mut Env<'_>,
-    origin: Origin,
-    partition: Option<PartitionId>,
-    after: LogPosition,
-    result: Outcome,
-) {
-    match origin {
-        Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
-        Origin::Peer(node, correlation) => {
-            let answer =
-                |result| Message::Eventual(EventualMessage::Forwarded { correlation, result });
-            let mut message = answer(result.map(Box::new));
-            if env.layout.version < crate::format::version_of(&message)
-                && !is_injected(Bug::VersionIgnored)
-            {
-                message = answer(Err(Unavailable::TooFewAnswers.into()));
-            }
-            env.out.send(node, partition, after, message);
-        }
-        Origin::Batch { .. } | Origin::Nobody => {}
+    fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        self.coordinator.find_write(id)
     }
 }

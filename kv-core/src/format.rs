@@ -165,13 +165,17 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 /// The first supported cluster version whose nodes understand a message.
 #[must_use]
 pub fn version_of(message: &Message) -> ClusterVersion {
-    if let Message::Eventual(EventualMessage::Forwarded { result: Err(error), .. }) = message
-        && let RequestError::Unavailable(Unavailable::Refilling | Unavailable::DeleteQuorum { .. }) =
-            error
-    {
-        return ClusterVersion::DELETE_ERRORS;
+    match message {
+        Message::Eventual(EventualMessage::Forwarded {
+            result:
+                Err(RequestError::Unavailable(
+                    Unavailable::Refilling | Unavailable::DeleteQuorum { .. },
+                )),
+            ..
+        }) => ClusterVersion::DELETE_ERRORS,
+        Message::Withdraw { .. } => ClusterVersion::WITHDRAWALS,
+        _ => ClusterVersion::OLDEST,
     }
-    ClusterVersion::OLDEST
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

@@ -146,7 +146,7 @@ impl Node {
             return;
         }
         self.requests.users_mut().on_input(now);
-        self.requests.follow_users(now, &mut self.keyspaces);
+        self.requests.follow_users(now, &mut self.keyspaces, &mut self.out);
         let concerns_groups = inputs::concerns_groups(&input);
         match input {
             Input::Message(envelope) => self.on_message(now, *envelope, disk),
@@ -157,7 +157,7 @@ impl Node {
                 self.submit(now, Work::Call(Call { id, caller, request, reply_limit }), disk);
             }
             Input::Cancel { id } => {
-                self.requests.cancel(now.mono, id, &mut self.keyspaces);
+                self.requests.cancel(id, &mut self.keyspaces, &mut self.out);
                 self.keyspaces.forget_client(id);
                 self.with_admin(now, disk, |it, env| it.forget_client(env, id));
             }
@@ -230,6 +230,13 @@ impl Node {
         }
     }
 
+    /// Begins a request or a message, unless [`Requests`] refuses it or makes it wait.
+    fn submit(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
+        if let Some(ready) = self.with_requests(now, disk, |it, env| it.submit(env, work)) {
+            self.begin(now, ready, disk);
+        }
+    }
+
     fn on_synced(&mut self, now: Now, upto: LogPosition, result: Result<(), DiskError>) {
         if let Some(error) = result.err().filter(|_| !is_injected(Bug::SyncErrorIgnored)) {
             self.halt(Halt::Disk, error.to_string(), None);
@@ -280,7 +287,7 @@ impl Node {
         if let Some(adoption) = self.cluster.on_timer(now, entropy, replicas, &mut self.out) {
             layout_switch::adopt(self, now, adoption, disk);
         }
-        self.requests.withdraw_doubted(now.mono, &mut self.keyspaces);
+        self.requests.withdraw_writes(now.mono, &mut self.keyspaces, &mut self.out);
         self.with_keyspaces(now, disk, Keyspaces::on_timer);
         if self.review_at <= now.mono {
             self.metadata.request_review();

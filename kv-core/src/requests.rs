@@ -12,7 +12,7 @@
 //!
 //! A keyspace then keeps the request [`in_flight`], and follows the same [`rules`] as the others. Its algorithm may have to
 //! wait before it can write: for a read quorum, for earlier writes, or for a leader. So far the write has had no effect,
-//! and [`Requests`] withdraws it if its client leaves or the users change.
+//! and [`Requests`] takes it back if its client leaves or the users change, even from another node ([`withdrawals`]).
 
 mod access;
 pub mod admission;
@@ -24,30 +24,32 @@ pub mod rules;
 mod tests;
 mod waiting;
 pub mod watch;
+mod withdrawals;
 mod work;
 
-use alloc::boxed::Box;
-use alloc::vec::Vec;
-
 use self::access::Access;
-pub(crate) use self::in_flight::{InFlight, OpenRequest, Origin, Whose, Withdrawn};
+pub(crate) use self::in_flight::{InFlight, OpenRequest, Origin, Whose};
 use self::known_users::KnownUsers;
 pub(crate) use self::replay_window::ReplayWindow;
 pub(crate) use self::waiting::DISK_WAITS_MAX;
 use self::waiting::{Reason, Waiting};
+use self::withdrawals::Withdrawals;
+pub(crate) use self::withdrawals::{Forward, Withdraw, Write};
 pub(crate) use self::work::{Call, Lookups, Pending, Work};
 use crate::io::Output;
 use crate::io::outbox::Outbox;
 use crate::model::Keyspace;
 use crate::model::auth::AccessRules;
 use crate::model::error::{RequestError, Unavailable};
-use crate::model::id::{Epoch, NodeId, PrefetchId, Replica, RequestId};
+use crate::model::id::{NodeId, PrefetchId, Replica, RequestId};
+use crate::model::message::CorrelationId;
 use crate::model::request::Request;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Mono, Now};
 use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 
@@ -66,20 +68,13 @@ pub(crate) struct Env<'a> {
     pub lookups: &'a dyn Fn(&Work) -> Lookups,
 }
 
-/// The keyspaces, as far as [`Requests`] knows them.
-pub(crate) trait Withdraw {
-    /// Gives back those writes that have had no effect yet, each with the time that it has left.
-    fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn>;
-}
-
 /// The requests of one node that have not begun, and the callers of those that have.
 #[derive(Clone, Debug)]
 pub(crate) struct Requests {
     waiting: Waiting,
     users: KnownUsers,
     access: Access,
-    /// The last epoch in which the users changed while rights were checked.
-    users_changed_in: Epoch,
+    withdrawals: Withdrawals,
     /// For `eventual` and `causal`. `strong` forwards in batches, and checks them as it unpacks them.
     forwarded: [ReplayWindow; 2],
 }
@@ -91,7 +86,7 @@ impl Requests {
             waiting: Waiting::default(),
             users: KnownUsers::new(rules.rights_delay),
             access: Access::new(rules.has_secret),
-            users_changed_in: Epoch(0),
+            withdrawals: Withdrawals::default(),
             forwarded: Default::default(),
         }
     }
@@ -129,9 +124,7 @@ impl Requests {
         env: &mut Env<'_>,
         pending: &mut Pending,
     ) -> Result<Option<Reason>, RequestError> {
-        let has_old_rights = pending.work.was_forwarded_before(self.users_changed_in)
-            && pending.work.may_wait_unchecked();
-        if has_old_rights || pending.deadline.is_some_and(|deadline| deadline <= env.now) {
+        if pending.deadline.is_some_and(|deadline| deadline <= env.now) {
             return Err(RequestError::Busy);
         }
         if let Work::Call(call) = &pending.work {
@@ -202,19 +195,44 @@ impl Requests {
 
     /// Returns the next output of the node. The rights for a read are checked again as its answer leaves.
     pub(crate) fn poll(&mut self, out: &mut Outbox) -> Option<Output> {
-        self.access.poll(out, |now, answer| {
-            self.waiting.insert(Reason::Users, now, 0, Pending::new(answer, 0));
-        })
+        loop {
+            let output = self.access.poll(out, |now, answer| {
+                self.waiting.insert(Reason::Users, now, 0, Pending::new(answer, 0));
+            })?;
+            if let Output::Reply { id, result } = &output
+                && let Some(write) = self.withdrawals.on_reply(*id, result)
+            {
+                self.waiting.insert(Reason::Users, Mono(0), 0, write);
+            } else {
+                return Some(output);
+            }
+        }
     }
 }
 
 // What ends a wait.
 impl Requests {
     /// Forgets a client that has left. Its write goes on only if it may have had an effect already.
-    pub(crate) fn cancel(&mut self, now: Mono, id: RequestId, keyspaces: &mut dyn Withdraw) {
+    pub(crate) fn cancel(&mut self, id: RequestId, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
         self.waiting.cancel(id);
         self.access.forget(id);
-        keyspaces.withdraw(now, Whose::Client(id));
+        self.withdrawals.cancel(id, keyspaces, out);
+    }
+
+    /// Gives a write back to the member that has forwarded it, unless it may have had an effect.
+    pub(crate) fn on_withdraw(
+        &mut self,
+        (keyspace, from, correlation): (Keyspace, Replica, CorrelationId),
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) {
+        let is_it = |work: &Work| work.as_forwarded() == Some((keyspace, from, correlation));
+        for pending in self.waiting.take(is_it) {
+            pending.work.refuse(out, RequestError::Busy);
+        }
+        for write in keyspaces.withdraw(Whose::Forward(keyspace, from.node, correlation)) {
+            work::give_back(out, &write);
+        }
     }
 
     /// Takes in the users of a new layout. If they differ, no earlier check of rights holds any more.
@@ -226,56 +244,51 @@ impl Requests {
         keyspaces: &mut dyn Withdraw,
         out: &mut Outbox,
     ) {
-        let users = &layout.auth;
         self.users.follow_layout(now, layout, me, is_first);
-        self.follow_users(now, keyspaces);
-        if !self.access.set_users(users) {
-            return;
-        }
-        self.waiting.wake(Reason::Users, |_| true);
-        self.check_writes_again(now.mono, keyspaces);
-        if users.enabled && !is_injected(Bug::WaitingWriteNotRecalled) {
-            self.users_changed_in = layout.epoch;
-            let whose = Whose::Peers { waiting_beyond: now.mono + rules::UNCHECKED_WAIT_MAX };
-            for write in keyspaces.withdraw(now.mono, whose) {
-                work::refuse_withdrawn(out, &write, RequestError::Busy);
-            }
-            for pending in self.waiting.take(Work::may_wait_unchecked) {
-                pending.work.refuse(out, RequestError::Busy);
-            }
+        self.withdrawals.set_version(layout.version);
+        self.follow_users(now, keyspaces, out);
+        if self.access.set_users(&layout.auth) {
+            self.waiting.wake(Reason::Users, |_| true);
+            self.check_writes_again(now.mono, keyspaces, out);
         }
     }
 
     /// Acts on what [`Self::users_mut`] was told. Call it before a keyspace can go on with a waiting write.
-    pub(crate) fn follow_users(&mut self, now: Now, keyspaces: &mut dyn Withdraw) {
+    pub(crate) fn follow_users(
+        &mut self,
+        now: Now,
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) {
         let users_status = self.users.status();
         let before = self.access.update(now, users_status);
         if before != users_status {
             self.waiting.wake(Reason::Users, |_| true);
         }
         if before.serves_keys() && !users_status.serves_keys() {
-            self.check_writes_again(now.mono, keyspaces);
+            self.check_writes_again(now.mono, keyspaces, out);
         }
     }
 
-    fn check_writes_again(&mut self, now: Mono, keyspaces: &mut dyn Withdraw) {
+    fn check_writes_again(&mut self, now: Mono, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
         if !is_injected(Bug::WaitingWriteNotRecalled) {
-            self.access.doubt_open_writes();
-            self.withdraw_doubted(now, keyspaces);
+            self.access.open_writes().for_each(|(id, caller)| self.withdrawals.want(id, caller));
+            self.withdraw_writes(now, keyspaces, out);
         }
     }
 
     /// Takes back the writes whose rights must be checked again. Call it with each timer too, because one that was under
     /// way may have come back without an effect.
-    pub(crate) fn withdraw_doubted(&mut self, now: Mono, keyspaces: &mut dyn Withdraw) {
-        for (id, caller) in self.access.doubted_writes() {
-            if let Some(Withdrawn { request, reply_limit, .. }) =
-                keyspaces.withdraw(now, Whose::Client(id)).pop()
-            {
-                self.access.forget(id);
-                let call = Call { id, caller, request: Box::new(request), reply_limit };
-                self.waiting.insert(Reason::Users, now, 0, Pending::new(Work::Call(call), 0));
-            }
+    pub(crate) fn withdraw_writes(
+        &mut self,
+        now: Mono,
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) {
+        let is_allowed = |work: &Work| self.access.allows(work, 0) == Ok(true);
+        for (id, write) in self.withdrawals.collect(now, is_allowed, keyspaces, out) {
+            self.access.forget(id);
+            self.waiting.insert(Reason::Users, now, 0, write);
         }
     }
 
@@ -283,10 +296,19 @@ impl Requests {
         self.waiting.wake(Reason::Disk(read), |_| true);
     }
 
-    /// Drops the messages of a peer, like those that were still on the link.
-    pub(crate) fn on_link_down(&mut self, peer: NodeId) {
+    /// Drops the messages of a peer, like those that were still on the link. So go the writes that it has forwarded and
+    /// that still wait, because it can no longer withdraw them.
+    pub(crate) fn on_link_down(
+        &mut self,
+        peer: NodeId,
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) {
         self.waiting
             .take(|work| matches!(work, Work::Message { sender, .. } if sender.node == peer));
+        for write in keyspaces.withdraw(Whose::Peer(peer)) {
+            work::give_back(out, &write);
+        }
     }
 
     /// Ends all waits, because the node halts or is no longer a member.
@@ -330,5 +352,6 @@ impl Requests {
 
     pub(crate) fn check_invariants(&self) {
         self.waiting.check_invariants();
+        invariant!(self.withdrawals.len() <= self.access.len(), "only open writes are wanted back");
     }
 }

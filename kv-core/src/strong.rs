@@ -14,7 +14,7 @@
 //! - [`shard`] owns the replicas on this node.
 //! - [`placement`] creates and removes these replicas, and changes who votes in their groups. It also lets a shard
 //!   go on after it has lost its majority.
-//! - [`turn`] passes writes and reads to the groups, and applies what they have committed.
+//! - [`turn`] passes writes and reads to the groups, and [`apply`] takes what they have committed.
 //! - [`prefetch`] names the blocks that reads and entries need, so that no other work waits for the disk.
 //! - [`rebuild_replica`] replaces damaged state with a snapshot, and state that differs from that of the other replicas.
 //! - [`full_disk`] refuses writes and entries while there is no space for them.
@@ -28,6 +28,7 @@
 //!
 //! Left out: moving keys between shards, and writes across shards.
 
+mod apply;
 mod command;
 mod full_disk;
 mod placement;
@@ -74,7 +75,7 @@ use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError, Opened, RaftEvent};
-use crate::requests::{Origin, Whose, Withdrawn};
+use crate::requests::{Forward, Origin, Whose, Withdraw, Write};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Batch, Store, Unreadable};
@@ -181,11 +182,6 @@ impl Strong {
     /// Handles a client that no longer waits. A write that has begun continues.
     pub fn cancel(&mut self, id: RequestId) {
         self.operations.cancel(&mut self.shards, id);
-    }
-
-    /// See [`Withdraw`](crate::requests::Withdraw).
-    pub(crate) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
-        self.operations.withdraw(now, whose)
     }
 
     /// Ends all operations, because this node is no longer a member.
@@ -334,5 +330,15 @@ impl Strong {
     pub(crate) fn check_invariants(&self, groups: &Groups) {
         self.shards.check_invariants(groups);
         self.operations.check_invariants();
+    }
+}
+
+impl Withdraw for Strong {
+    fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
+        self.operations.withdraw(whose)
+    }
+
+    fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        self.operations.find_write(id)
     }
 }

@@ -24,10 +24,10 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::requests::{InFlight, OpenRequest, Origin, Whose, Withdrawn, rules};
+use crate::requests::{Forward, InFlight, OpenRequest, Origin, Whose, Write, rules};
 use crate::storage::Waits;
 
-/// How long a forwarded request waits at most. The replica does not learn when its client gives up.
+/// How long a forwarded request waits at most. The replica does not learn when the client of a read gives up.
 const FORWARDED_MAX: Micros = Micros::from_millis(20_000);
 
 /// A request that has not been answered yet.
@@ -92,15 +92,18 @@ impl Router {
         self.operations.cancel(id);
     }
 
-    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+    pub(super) fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
         let unwritten = self.operations.unwritten(whose);
-        let withdraw = |id| {
-            let Operation { origin, request, deadline, reply_limit, .. } =
-                self.operations.remove(id)?;
-            let request = Request::Causal { request, timeout: Some(deadline - now) };
-            Some(Withdrawn { origin, request, reply_limit })
+        unwritten.iter().filter_map(|id| Some(self.operations.remove(id)?.as_write())).collect()
+    }
+
+    pub(super) fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        let (correlation, operation) = self.operations.of_client(id)?;
+        let forward = match operation.awaits {
+            Awaited::Answer(to) => Some(Forward { to, correlation, about: None }),
+            Awaited::Shards | Awaited::Writes => None,
         };
-        unwritten.iter().filter_map(withdraw).collect()
+        operation.is_write().then(|| (operation.as_write(), forward))
     }
 
     pub(super) fn check_invariants(&self) {
@@ -347,6 +350,12 @@ impl Operation {
             CausalMessage::Forward { correlation, request, timeout, reply_limit: self.reply_limit };
         send(env.out, replica, LogPosition::START, message);
         Awaited::Answer(replica)
+    }
+
+    fn as_write(&self) -> Write {
+        let &Self { origin, deadline, reply_limit, .. } = self;
+        let request = Request::Causal { request: self.request.clone(), timeout: None };
+        Write { origin, request, deadline, reply_limit }
     }
 
     fn give_up(self, out: &mut Outbox) {

@@ -1,16 +1,18 @@
-//! Carries out the reads and writes of clients. This file starts and ends them; [`read`] and [`mod@write`] have the
-//! steps between.
+//! Carries out the reads and writes of clients. This file starts them. A write then takes these steps, one file each:
+//! [`route`], [`read`] if it has no context, [`mod@write`] and [`answer`].
 //!
 //! Each [`operation`] has a fixed [`plan`]. Its [`read_quorum`] and [`write_quorum`] count the answers, including
 //! those of [`stand_ins`]. A busy coordinator asks only R owners at first ([`hedging`]). The copies of a write that stay
 //! [`unconfirmed`] become hints. A [`batch`] writes several keys together.
 
+mod answer;
 mod batch;
 mod hedging;
 mod operation;
 pub(super) mod plan;
 mod read;
 mod read_quorum;
+mod route;
 mod stand_ins;
 mod unconfirmed;
 mod write;
@@ -24,17 +26,16 @@ use self::operation::{Call, Operation, Phase, Purpose, State, find};
 use self::unconfirmed::Unconfirmed;
 use super::repair::hinted_handoff::Hints;
 use super::replica::Replica;
-use super::{Env, OPERATIONS_MAX, Outcome, deliver, deliver_by};
+use super::{Env, OPERATIONS_MAX};
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unknown};
-use crate::model::id::{LogPosition, NodeId, RequestId};
-use crate::model::message::CorrelationId;
+use crate::model::id::{NodeId, RequestId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::requests::{InFlight, Origin, Whose, Withdrawn};
+use crate::requests::{Forward, InFlight, Origin, Whose, Write};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Coordinator {
@@ -65,16 +66,23 @@ impl Coordinator {
         Steps { env, replica, open, hedging, unconfirmed, hints }
     }
 
-    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+    pub(super) fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
         let unwritten = self.open.unwritten(whose);
         let withdraw = |id| {
             let operation = self.open.remove(id)?;
-            let (writes, options) =
-                (operation.unwritten()?.to_vec(), operation.call.plan.options(now));
-            let request = EventualRequest::Batch { writes, options }.into();
-            Some(Withdrawn { origin: operation.call.origin, request, reply_limit: ReplyLimit::ANY })
+            Some(operation.call.as_write(operation.unwritten()?))
         };
         unwritten.iter().filter_map(withdraw).collect()
+    }
+
+    pub(super) fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        let (correlation, operation) = self.open.of_client(id)?;
+        let Operation { call, state } = &**operation;
+        let State::Forwarded { writes, to, .. } = state else {
+            return Some((call.as_write(operation.unwritten()?), None));
+        };
+        let about = Some(call.plan.partition);
+        Some((call.as_write(writes), Some(Forward { to: *to, correlation, about })))
     }
 
     pub(super) fn check_invariants(&self) {
@@ -160,14 +168,6 @@ impl Steps<'_, '_> {
         Receipt { coordinator: self.replica.id(), epoch, settings, ..Receipt::default() }
     }
 
-    /// Answers a request that was not started.
-    fn refuse(&mut self, origin: Origin, error: RequestError) {
-        match origin {
-            Origin::Batch { correlation, .. } => self.finish(correlation, Err(error)),
-            _ => deliver(self.env, origin, None, LogPosition::START, Err(error)),
-        }
-    }
-
     /// Stops waiting for a peer. The outcome of the requests that were forwarded to it is unknown.
     pub(super) fn on_link_down(&mut self, peer: NodeId) {
         self.hints.interrupt();
@@ -241,43 +241,6 @@ impl Steps<'_, '_> {
         }
         self.hedge_late_reads();
         self.unconfirmed.expire(self.env, self.hints);
-    }
-
-    /// Answers an operation and forgets it, unless late answers may still reveal stale replicas.
-    fn finish(&mut self, correlation: CorrelationId, result: Outcome) {
-        let Some(operation) = self.open.get_mut(&correlation) else { return };
-        debug_assert!(!operation.is_answered(), "an operation is answered only once");
-        let Operation { call, state } = &mut **operation;
-        let for_batch = match call.origin {
-            Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
-            _ => None,
-        };
-        let when = (call.after, call.plan.deadline);
-        deliver_by(self.env, call.origin, Some(call.plan.partition), when, result);
-        match state {
-            State::Read(read) if call.awaits_readers(self.env.peers.reachable()) => {
-                read.phase = Phase::Answered;
-                if let Origin::Client(id) = call.origin {
-                    self.open.detach(id);
-                }
-            }
-            State::Write(write) => {
-                self.unconfirmed.track(self.env, correlation, &call.plan, write, self.hints);
-                self.forget(correlation);
-            }
-            _ => self.forget(correlation),
-        }
-        if let Some((batch, write, result)) = for_batch {
-            self.on_context(batch, write, result);
-        }
-    }
-
-    fn forget(&mut self, correlation: CorrelationId) {
-        if let Some(operation) = self.open.remove(&correlation)
-            && operation.is_restore()
-        {
-            self.replica.restores.end(&operation.call.plan.key, correlation);
-        }
     }
 }
 

@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::model::Keyspace;
 use crate::model::id::{BootCount, ClusterId, Incarnation, MessageId, NodeId, Replica};
 use crate::model::release::{ClusterVersion, Release};
 use crate::model::ring::Placement;
@@ -121,6 +122,13 @@ pub enum Message {
     Check(Box<CheckMessage>),
     /// Between members that have no link, through others.
     Detour(Box<DetourMessage>),
+    /// Asks for a forwarded write back. If it still waits, the receiver drops it and answers it as busy.
+    Withdraw {
+        /// The keyspace of the write.
+        keyspace: Keyspace,
+        /// The id under which it was forwarded.
+        correlation: CorrelationId,
+    },
 }
 
 impl Message {
@@ -131,6 +139,8 @@ impl Message {
             Self::Eventual(_) | Self::Causal(_) | Self::Strong(_) | Self::Export(_) => Lane::Bulk,
             // A check names an entry, so later ones must not overtake it.
             Self::Check(_) => Lane::Bulk,
+            // It must not overtake its write.
+            Self::Withdraw { .. } => Lane::Bulk,
             Self::Raft(messages) if messages.iter().any(RaftMessage::is_large) => Lane::Bulk,
             Self::Raft(_) | Self::Cluster(_) | Self::Gossip(_) => Lane::Urgent,
             Self::Folder(check) => check.lane,
@@ -194,6 +204,7 @@ impl Message {
             Self::Cluster(message) => message.name(),
             Self::Gossip(message) => message.name(),
             Self::Folder(_) => "folder_check",
+            Self::Withdraw { .. } => "withdraw",
             Self::Detour(message) => message.name(),
             Self::Check(message) => message.body.name(),
             Self::Export(ExportMessage::Read { .. }) => "export_read",

@@ -15,6 +15,8 @@ pub struct ClusterVersion(pub u16);
 impl ClusterVersion {
     /// Passes on why a delete of `eventual` cannot find out what it removes.
     pub const DELETE_ERRORS: Self = Self(4);
+    /// Lets a node withdraw a write that it has forwarded.
+    pub const WITHDRAWALS: Self = Self(4);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(3);
     /// The newest version that this release supports. New clusters begin with it.

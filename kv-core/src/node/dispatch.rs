@@ -1,4 +1,4 @@
-//! Leads a request through the checks of [`Requests`], and then to the part that it is for.
+//! Gives a request that has passed the checks of [`Requests`] to the part that it is for.
 //! The messages that may have to wait for the disk take the same way.
 
 use super::metadata::METADATA;
@@ -12,15 +12,9 @@ use crate::storage::Waits;
 use crate::storage::disk::Disk;
 
 impl Node {
-    pub(super) fn submit(&mut self, now: Now, work: Work, disk: &mut dyn Disk) {
-        if let Some(ready) = self.with_requests(now, disk, |it, env| it.submit(env, work)) {
-            self.begin(now, ready, disk);
-        }
-    }
-
     /// Begins the work whose wait is over, and the next confirmation of the users. Returns whether any work began.
     pub(super) fn resume_waiting(&mut self, now: Now, disk: &mut dyn Disk) -> bool {
-        self.requests.follow_users(now, &mut self.keyspaces);
+        self.requests.follow_users(now, &mut self.keyspaces, &mut self.out);
         let mut has_begun = false;
         while !self.requests.is_idle()
             && let Some(ready) = self.with_requests(now, disk, Requests::next_ready)
@@ -42,7 +36,7 @@ impl Node {
     }
 
     /// Work that reads a range of keys finds out only now whether it must wait for the disk. If so, it goes back.
-    fn begin(&mut self, now: Now, mut ready: Pending, disk: &mut dyn Disk) {
+    pub(super) fn begin(&mut self, now: Now, mut ready: Pending, disk: &mut dyn Disk) {
         let Self { cluster, store, keyspaces, .. } = self;
         let awaits_keys = cluster.layout().is_some_and(|mine| ready.work.may_leave(mine.cluster))
             && inputs::look_for_keys(cluster, store, &keyspaces.strong, &mut ready.waits, disk)

@@ -6,6 +6,7 @@ use crate::causal::{self, Causal};
 use crate::cluster::Cluster;
 use crate::eventual::{self, Eventual};
 use crate::io::outbox::Outbox;
+use crate::model::Keyspace;
 use crate::model::id::{FileId, NodeId, PrefetchId, RequestId};
 use crate::model::message::Message;
 use crate::model::request::Request;
@@ -19,7 +20,7 @@ use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
-use crate::requests::{Call, Lookups, Whose, Withdraw, Withdrawn, Work};
+use crate::requests::{Call, Forward, Lookups, Whose, Withdraw, Work, Write};
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
 use crate::storage::{Store, Waits};
@@ -153,11 +154,23 @@ impl Keyspaces {
 }
 
 impl Withdraw for Keyspaces {
-    fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
-        let mut writes = self.eventual.withdraw(now, whose);
-        writes.extend(self.causal.withdraw(now, whose));
-        writes.extend(self.strong.withdraw(now, whose));
-        writes
+    fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
+        let Self { eventual, causal, strong } = self;
+        match whose {
+            Whose::Forward(Keyspace::Eventual, ..) => eventual.withdraw(whose),
+            Whose::Forward(Keyspace::Causal, ..) => causal.withdraw(whose),
+            Whose::Forward(Keyspace::Strong, ..) => strong.withdraw(whose),
+            Whose::Client(_) | Whose::Peer(_) => {
+                let all =
+                    [eventual.withdraw(whose), causal.withdraw(whose), strong.withdraw(whose)];
+                all.into_iter().flatten().collect()
+            }
+        }
+    }
+
+    fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        let Self { eventual, causal, strong } = self;
+        eventual.find_write(id).or_else(|| causal.find_write(id)).or_else(|| strong.find_write(id))
     }
 }
 

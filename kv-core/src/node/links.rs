@@ -64,7 +64,7 @@ impl Node {
             self.cluster.link(peer, false);
             self.peers.link(node, false);
             self.groups.doubt_leader(now.mono, node);
-            self.requests.on_link_down(node);
+            self.requests.on_link_down(node, &mut self.keyspaces, &mut self.out);
             self.admin.exports.on_link_down(node, &mut self.out);
             self.with_keyspaces(now, disk, |it, env| it.on_link_down(env, node));
         }

@@ -76,6 +76,10 @@ impl Node {
             Message::Eventual(_) | Message::Causal(_) | Message::Export(_) => {
                 self.submit(now, Work::Message { cluster, sender, message }, disk);
             }
+            Message::Withdraw { keyspace, correlation } => {
+                let forward = (keyspace, sender, correlation);
+                self.requests.on_withdraw(forward, &mut self.keyspaces, &mut self.out);
+            }
             Message::Strong(messages) => {
                 self.with_strong(now, disk, |it, env| it.on_messages(env, from, messages));
             }

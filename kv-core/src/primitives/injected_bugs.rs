@@ -289,6 +289,8 @@ pub enum Bug {
     PartsAtLatestRevision,
     /// A failed read counts as damage even if the device can read nothing at all.
     OutageTakenForDamage,
+    /// A forwarded write goes on waiting at another node after its client has left, or the users have changed.
+    ForwardNotWithdrawn,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -451,7 +453,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 67] = [
+    pub const PROMISES: [Self; 68] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -473,6 +475,7 @@ impl Bug {
         Self::ConfirmationNeverEnds,
         Self::AnswerNotChecked,
         Self::WaitingWriteNotRecalled,
+        Self::ForwardNotWithdrawn,
         Self::IncompleteScan,
         Self::OwnClockTrusted,
         Self::LogClockLags,

@@ -6,9 +6,8 @@
 //! Left out: which rights a request needs.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 
 use super::known_users::{DOUBT_MAX, UsersStatus};
 use super::work::{Call, Work};
@@ -31,8 +30,6 @@ pub(super) struct Access {
     users: Option<Arc<Auth>>,
     users_status: UsersStatus,
     open: BTreeMap<RequestId, Open>,
-    /// The open writes whose rights must be checked again, if they can still be withdrawn.
-    doubted: BTreeSet<RequestId>,
     /// The answers that have waited, and may leave.
     answers: VecDeque<Output>,
 }
@@ -104,18 +101,12 @@ impl Access {
         Some(work)
     }
 
-    /// Notes that the checks of the writes that have begun no longer hold.
-    pub(super) fn doubt_open_writes(&mut self) {
-        let writes = self.open.iter().filter(|(_, open)| matches!(open, Open::Other(_)));
-        self.doubted = writes.map(|(id, _)| *id).collect();
-    }
-
-    pub(super) fn doubted_writes(&self) -> Vec<(RequestId, Caller)> {
-        let write = |id: &RequestId| match self.open.get(id)? {
-            Open::Other(caller) => Some((*id, caller.clone())),
+    /// The requests that have begun and read no keys, with their callers.
+    pub(super) fn open_writes(&self) -> impl Iterator<Item = (RequestId, &Caller)> {
+        self.open.iter().filter_map(|(id, open)| match open {
+            Open::Other(caller) => Some((*id, caller)),
             Open::Read(_) => None,
-        };
-        self.doubted.iter().filter_map(write).collect()
+        })
     }
 
     /// Returns the next output that may leave. Answers that must wait for the users go to `hold`.
@@ -130,7 +121,6 @@ impl Access {
                 None => return self.answers.pop_front(),
                 other => return other,
             };
-            self.doubted.remove(&id);
             match (self.open.remove(&id).filter(|_| !is_injected(Bug::AnswerNotChecked)), result) {
                 (Some(Open::Read(read)), Ok(reply)) if self.users_status.serves_keys() => {
                     return Some(self.answer(id, &read, reply));
@@ -145,7 +135,6 @@ impl Access {
 
     pub(super) fn forget(&mut self, id: RequestId) {
         self.open.remove(&id);
-        self.doubted.remove(&id);
     }
 
     pub(super) fn len(&self) -> usize {

@@ -8,10 +8,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::mem;
 
+use crate::model::Keyspace;
 use crate::model::id::{BootCount, Incarnation, NodeId, RequestId};
 use crate::model::memory;
 use crate::model::message::{CorrelationId, correlation_base};
-use crate::model::request::{ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
 use crate::primitives::invariant;
@@ -24,6 +24,8 @@ const SMALL_BYTES: u64 = 4 << 10;
 pub(crate) struct InFlight<T> {
     open: BTreeMap<CorrelationId, T>,
     clients: BTreeMap<RequestId, CorrelationId>,
+    /// The writes of other members that had to wait here, by the id under which they were forwarded.
+    forwarded: BTreeMap<(NodeId, CorrelationId), CorrelationId>,
     deadlines: BTreeSet<(Mono, CorrelationId)>,
     bytes: u64,
     last_correlation: CorrelationId,
@@ -46,17 +48,10 @@ pub(crate) enum Origin {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Whose {
     Client(RequestId),
-    /// Those that other members have forwarded, if their deadline is later than this.
-    Peers {
-        waiting_beyond: Mono,
-    },
-}
-
-/// A write that its keyspace has given back without any effect.
-pub(crate) struct Withdrawn {
-    pub origin: Origin,
-    pub request: Request,
-    pub reply_limit: ReplyLimit,
+    /// The one that a member has forwarded under this id. Each keyspace has ids of its own.
+    Forward(Keyspace, NodeId, CorrelationId),
+    /// All that a member has forwarded.
+    Peer(NodeId),
 }
 
 /// What [`InFlight`] must know of a request. Its deadline and its size never change.
@@ -99,9 +94,13 @@ impl<T: OpenRequest> InFlight<T> {
 
     /// Adds a request under an id that no open request has.
     pub(crate) fn insert(&mut self, correlation: CorrelationId, request: T) {
-        if let Origin::Client(id) = request.origin() {
-            self.clients.insert(id, correlation);
-        }
+        match request.origin() {
+            Origin::Client(id) => self.clients.insert(id, correlation),
+            Origin::Peer(from, id) if request.is_unwritten() => {
+                self.forwarded.insert((from, id), correlation)
+            }
+            _ => None,
+        };
         self.deadlines.insert((request.deadline(), correlation));
         self.bytes += request.bytes();
         let replaced = self.open.insert(correlation, request);
@@ -130,17 +129,19 @@ impl<T: OpenRequest> InFlight<T> {
 
     /// The writes that have had no effect yet.
     pub(crate) fn unwritten(&self, whose: Whose) -> Vec<CorrelationId> {
-        match whose {
-            Whose::Client(id) => {
-                let own = self.clients.get(&id).filter(|it| self.open[it].is_unwritten());
-                own.copied().into_iter().collect()
+        let mut ids = match whose {
+            Whose::Client(id) => Vec::from_iter(self.clients.get(&id).copied()),
+            Whose::Forward(_, from, id) => Vec::from_iter(self.forwarded.get(&(from, id)).copied()),
+            Whose::Peer(from) => {
+                self.forwarded.range((from, 0)..=(from, u64::MAX)).map(|(_, id)| *id).collect()
             }
-            Whose::Peers { waiting_beyond } => self.select(|it| {
-                matches!(it.origin(), Origin::Peer(..))
-                    && waiting_beyond < it.deadline()
-                    && it.is_unwritten()
-            }),
-        }
+        };
+        ids.retain(|id| self.open[id].is_unwritten());
+        ids
+    }
+
+    pub(crate) fn of_client(&self, id: RequestId) -> Option<(CorrelationId, &T)> {
+        self.clients.get(&id).map(|correlation| (*correlation, &self.open[correlation]))
     }
 
     pub(crate) fn check_invariants(&self) {
@@ -150,6 +151,10 @@ impl<T: OpenRequest> InFlight<T> {
         let is_due_then =
             |(at, it): &(Mono, _)| self.get(it).is_some_and(|it| it.deadline() == *at);
         invariant!(self.clients.iter().all(is_for), "each client waits for its own open request");
+        invariant!(
+            self.forwarded.values().all(|it| self.open.contains_key(it)),
+            "only open writes can be withdrawn"
+        );
         invariant!(self.deadlines.iter().all(is_due_then), "a request keeps its deadline");
         invariant!(
             self.bytes == self.open.values().map(T::bytes).sum::<u64>(),
@@ -193,6 +198,7 @@ impl<T: OpenRequest> InFlight<T> {
     /// Removes all requests, and returns them. Their ids are not used again.
     pub(crate) fn take_all(&mut self) -> impl Iterator<Item = T> + use<T> {
         self.clients.clear();
+        self.forwarded.clear();
         self.deadlines.clear();
         self.bytes = 0;
         mem::take(&mut self.open).into_values()
@@ -209,9 +215,11 @@ impl<T: OpenRequest> InFlight<T> {
 
     /// Updates the indexes and the totals for a request that has left `open`.
     fn release(&mut self, correlation: CorrelationId, request: T) -> T {
-        if let Origin::Client(id) = request.origin() {
-            self.clients.remove(&id);
-        }
+        match request.origin() {
+            Origin::Client(id) => self.clients.remove(&id),
+            Origin::Peer(from, id) => self.forwarded.remove(&(from, id)),
+            Origin::Batch { .. } | Origin::Nobody => None,
+        };
         self.deadlines.remove(&(request.deadline(), correlation));
         self.bytes -= request.bytes();
         request
@@ -224,6 +232,7 @@ impl<T> Default for InFlight<T> {
         Self {
             open: BTreeMap::new(),
             clients: BTreeMap::new(),
+            forwarded: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             bytes: 0,
             last_correlation: 0,

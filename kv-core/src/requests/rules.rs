@@ -9,10 +9,6 @@ use crate::storage::Store;
 /// The longest timeout, whatever a client asks for.
 pub const TIMEOUT_MAX: Micros = Micros::from_millis(10 * 60_000);
 
-/// A forwarded request does not name its caller, so its rights cannot be checked again. After a change of users, it may
-/// go on waiting only if it ends within this time. Ordinary requests do, and are not disturbed.
-pub(super) const UNCHECKED_WAIT_MAX: Micros = Micros::from_millis(5_000);
-
 /// How long a request may take.
 pub(crate) fn timeout(asked: Option<Micros>, settings: &Settings) -> Micros {
     asked.unwrap_or_else(|| settings.span(Setting::RequestTimeoutMs)).min(TIMEOUT_MAX)

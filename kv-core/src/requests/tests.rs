@@ -1,5 +1,8 @@
 //! When users are current, recent and confirmed, and what waits for that: one situation at a time.
 
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
 use super::*;
 use crate::model::auth::Caller;
 use crate::model::id::{Epoch, Incarnation, LogPosition};
@@ -27,8 +30,12 @@ struct Checks(Requests, Outbox);
 struct NoWrites;
 
 impl Withdraw for NoWrites {
-    fn withdraw(&mut self, _: Mono, _: Whose) -> Vec<Withdrawn> {
+    fn withdraw(&mut self, _: Whose) -> Vec<Write> {
         Vec::new()
+    }
+
+    fn find_write(&self, _: RequestId) -> Option<(Write, Option<Forward>)> {
+        None
     }
 }
 
@@ -55,7 +62,7 @@ impl Checks {
             refusal: &|_| None,
             lookups: &|_| Lookups::default(),
         };
-        self.0.follow_users(now, &mut NoWrites);
+        self.0.follow_users(now, &mut NoWrites, env.out);
         let id = next(&mut self.0, env).and_then(|it| it.work.client());
         id.inspect(|id| env.out.reply(*id, LogPosition::START, Ok(Reply::Done))).is_some()
     }

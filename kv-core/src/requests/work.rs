@@ -5,13 +5,13 @@ use alloc::boxed::Box;
 use smallvec::SmallVec;
 
 use super::access::Read;
-use super::{Origin, Withdrawn, rules};
+use super::{Origin, Write, rules};
 use crate::io::outbox::Outbox;
 use crate::model::Keyspace;
 use crate::model::auth::Caller;
 use crate::model::error::RequestError;
 use crate::model::event::DropReason;
-use crate::model::id::{ClusterId, Epoch, LogPosition, NodeId, Replica, RequestId};
+use crate::model::id::{ClusterId, LogPosition, NodeId, Replica, RequestId};
 use crate::model::message::causal::CausalMessage;
 use crate::model::message::cluster::ClusterMessage;
 use crate::model::message::eventual::EventualMessage;
@@ -21,7 +21,6 @@ use crate::model::message::export::ExportMessage;
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Message};
 use crate::model::request::admin::{AdminRequest, Certainty};
-use crate::model::request::eventual::EventualRequest;
 use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
@@ -54,7 +53,7 @@ pub(crate) enum Work {
 pub(crate) struct Pending {
     pub work: Work,
     pub waits: Waits,
-    /// When it times out. `None` until it first waits for the disk.
+    /// When it times out. `None` until it first waits for the disk, or begins.
     pub(super) deadline: Option<Mono>,
     pub(super) awaits_users_since: Option<Mono>,
     /// The last read of the metadata group that began before it arrived.
@@ -166,29 +165,6 @@ impl Work {
         }
     }
 
-    /// Whether it is a forwarded request that may wait for longer than [`rules::UNCHECKED_WAIT_MAX`].
-    pub(super) fn may_wait_unchecked(&self) -> bool {
-        let Self::Message { message, .. } = self else { return false };
-        match message {
-            Message::Eventual(EventualMessage::Forward { request, .. })
-                if matches!(**request, EventualRequest::Watch(_)) =>
-            {
-                false
-            }
-            Message::Eventual(EventualMessage::Forward { timeout, .. })
-            | Message::Causal(CausalMessage::Forward { timeout, .. }) => {
-                rules::UNCHECKED_WAIT_MAX < *timeout
-            }
-            _ => false,
-        }
-    }
-
-    /// Only the messages of `eventual` say in which epoch they were sent.
-    pub(super) fn was_forwarded_before(&self, since: Epoch) -> bool {
-        let Self::Message { message: Message::Eventual(message), .. } = self else { return false };
-        matches!(message, EventualMessage::Forward { epoch, .. } if *epoch < since)
-    }
-
     /// How long the keyspace may take. A request that has no limit of its own gets the `usual` one.
     fn timeout(&mut self, usual: Micros) -> Option<&mut Micros> {
         match self {
@@ -215,16 +191,10 @@ impl Work {
     }
 }
 
-/// Answers a write that another member has forwarded.
-pub(super) fn refuse_withdrawn(out: &mut Outbox, write: &Withdrawn, error: RequestError) {
-    let keyspace = match write.request {
-        Request::Eventual(_) => Keyspace::Eventual,
-        Request::Causal { .. } => Keyspace::Causal,
-        _ => Keyspace::Strong,
-    };
-    if let Origin::Peer(from, id) = write.origin {
-        refuse_forwarded(out, keyspace, (from, id), error);
-    }
+/// Tells the member that has forwarded a write that it was dropped without any effect.
+pub(super) fn give_back(out: &mut Outbox, write: &Write) {
+    let Origin::Peer(from, id) = write.origin else { unreachable!("a member has forwarded it") };
+    refuse_forwarded(out, write.keyspace(), (from, id), RequestError::Busy);
 }
 
 fn refuse_forwarded(

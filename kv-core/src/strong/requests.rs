@@ -1,15 +1,18 @@
 //! The open requests of this node, from their arrival to their answer.
 //!
 //! A request passes [`validation`], and becomes an [`operation`]. [`Operations`] owns it until it is answered or
-//! times out. It borrows the [`Shards`] to carry it out here ([`local`], [`reader`]), or asks another node
-//! ([`forward`], [`outgoing`]). Watches wait at replicas that are known to be up to date ([`watch_sources`]).
+//! times out. It borrows the [`Shards`] to carry it out here ([`local`], then [`propose`] or [`reader`]), or asks another
+//! node ([`forward`], [`outgoing`]). All end in [`answer`]. Watches wait at replicas that are known to be up to date
+//! ([`watch_sources`]).
 //! The answer to a large delete waits for its count ([`deleting`]).
 
+mod answer;
 mod deleting;
 mod forward;
 mod local;
 mod operation;
 mod outgoing;
+mod propose;
 mod reader;
 mod validation;
 mod watch_sources;
@@ -18,24 +21,23 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use self::deleting::{Deleting, Next};
-use self::operation::{Operation, Phase, unknown_outcome};
-use self::outgoing::{Outgoing, lane_of_answer};
+use self::operation::{Operation, Phase};
+use self::outgoing::Outgoing;
 use self::watch_sources::{Probe, Sources};
 use super::Env;
 use super::shard::Shards;
 use crate::io::outbox::Outbox;
 use crate::model::error::{ReadFault, RequestError, Unavailable};
-use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, RequestId, ShardId};
+use crate::model::id::{BootCount, Incarnation, NodeId, RequestId, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Lane};
+use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{StrongReply, StrongRequest};
-use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::primitives::invariant;
-use crate::requests::{InFlight, Origin, ReplayWindow, Whose, Withdrawn};
+use crate::requests::{Forward, InFlight, Origin, ReplayWindow, Whose, Write};
 
 /// The maximum number of open operations on a node, not counting watches.
 pub const OPERATIONS_MAX: usize = 20_000;
@@ -260,14 +262,19 @@ impl Operations {
         self.outgoing.clear();
     }
 
-    pub(super) fn withdraw(&mut self, now: Mono, whose: Whose) -> Vec<Withdrawn> {
+    pub(super) fn withdraw(&mut self, whose: Whose) -> Vec<Write> {
         let unwritten = self.open.unwritten(whose);
-        let withdraw = |id| {
-            let Operation { origin, request, deadline, reply_limit, .. } = *self.forget(id)?;
-            let request = Request::Strong { request, timeout: Some(deadline - now) };
-            Some(Withdrawn { origin, request, reply_limit })
+        unwritten.into_iter().filter_map(|id| Some(self.forget(id)?.as_write())).collect()
+    }
+
+    pub(super) fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)> {
+        let (_, operation) = self.open.of_client(id)?;
+        let forward = match operation.phase {
+            Phase::Forwarded(to, correlation, _) => Some(Forward { to, correlation, about: None }),
+            Phase::Waiting(_) | Phase::Here => None,
+            Phase::InLog => return None,
         };
-        unwritten.into_iter().filter_map(withdraw).collect()
+        (operation.has_effect() && !operation.in_doubt).then(|| (operation.as_write(), forward))
     }
 
     pub(super) fn check_invariants(&self) {
@@ -319,93 +326,5 @@ impl Operations {
             (error, _) => error,
         };
         self.fail(env, id, error);
-    }
-
-    /// Answers an operation and removes it.
-    fn finish(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
-        let Some(result) = self.await_counts(env, id, result) else { return };
-        let Some(operation) = self.open.get(&id) else { return };
-        let in_doubt = operation.in_doubt && operation.has_effect();
-        // An error of the last attempt says nothing about earlier ones that may have taken effect.
-        let result = result.map_err(|refusal| match refusal {
-            StrongRefusal::Error(error) if in_doubt && !operation.is_final(&error) => {
-                StrongRefusal::Error(unknown_outcome())
-            }
-            refusal => refusal,
-        });
-        let origin = operation.origin;
-        let lane = match origin {
-            Origin::Peer(to, _) => lane_of_answer(env, operation, to, &result),
-            _ => Lane::Bulk,
-        };
-        self.forget(id);
-        self.answer(env, origin, lane, result);
-    }
-
-    /// Returns the result that an operation ends with. `None` if another one waits for a large delete in its place.
-    fn await_counts(&mut self, env: &Env<'_>, id: CorrelationId, result: Answer) -> Option<Answer> {
-        let operation = self.open.get_mut(&id)?;
-        let Operation { origin: origin @ Origin::Client(_), shard, timeout, .. } = **operation
-        else {
-            return Some(result);
-        };
-        let next = match operation.deleting.take() {
-            Some(deleting) => deleting.on_answer(result, env.now.mono),
-            None => Deleting::begin(result, env.now.mono, timeout),
-        };
-        let deleting = match next {
-            Next::Break(result) => return Some(result),
-            Next::Continue(deleting) => deleting,
-        };
-        let (revision, deadline) = deleting.awaited();
-        let request = StrongRequest::Deletion { shard, revision };
-        let Ok(poll) = Operation::new(env, origin, request, None, ReplyLimit::ANY) else {
-            return Some(Err(StrongRefusal::Error(unknown_outcome())));
-        };
-        self.forget(id);
-        let id = self.open.new_correlation();
-        self.open.insert(id, Box::new(Operation { deadline, deleting: Some(deleting), ..poll }));
-        self.retry_later(env, id);
-        None
-    }
-
-    fn fail(&mut self, env: &mut Env<'_>, id: CorrelationId, error: RequestError) {
-        self.finish(env, id, Err(StrongRefusal::Error(error)));
-    }
-
-    fn forget(&mut self, id: CorrelationId) -> Option<Box<Operation>> {
-        let operation = self.open.remove(&id)?;
-        self.watches -= usize::from(operation.is_watch());
-        for attempt in &operation.overdue {
-            self.attempts.remove(attempt);
-        }
-        if let Phase::Forwarded(_, attempt, _) = operation.phase {
-            self.attempts.remove(&attempt);
-        }
-        if let Phase::Waiting(at) | Phase::Forwarded(.., Some(at)) = operation.phase {
-            self.retries.remove(&(at, id));
-        }
-        Some(operation)
-    }
-
-    fn answer(&mut self, env: &mut Env<'_>, origin: Origin, lane: Lane, result: Answer) {
-        match origin {
-            Origin::Batch { .. } | Origin::Nobody => {}
-            Origin::Client(id) => {
-                let result = result.map(Reply::Strong).map_err(|refusal| match refusal {
-                    StrongRefusal::Error(error) => error,
-                    StrongRefusal::NotHere(_) => RequestError::Busy,
-                });
-                // Applied entries are already durable, so the answer need not wait for a sync.
-                env.out.reply(id, LogPosition::START, result);
-            }
-            Origin::Peer(node, correlation) => {
-                self.outgoing.push(
-                    node,
-                    lane,
-                    StrongMessage::Answer { correlation, result: result.map(Box::new) },
-                );
-            }
-        }
     }
 }

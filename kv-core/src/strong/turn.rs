@@ -1,26 +1,14 @@
-//! How operations pass through the Raft groups of their shards.
+//! How operations enter the Raft groups of their shards.
 //!
 //! Writes and reads gather during a turn of the shell. When the turn ends, [`Strong::submit`] appends the
-//! writes to the shard's log and starts one round for all reads. [`Strong::process_results`] applies what
-//! is committed, and answers the operations. The Raft groups of all shards share one write and one sync
+//! writes to the shard's log and starts one round for all reads. Later, [`apply`](super::apply) takes what
+//! is committed. The Raft groups of all shards share one write and one sync
 //! ([`Groups`](crate::raft::groups::Groups)).
 
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
-use super::shard::Proposal;
-use super::shard::proposals::NotProposed;
-use super::shard::replica::{ShardReplica, Woken};
-use super::state::NotApplied;
 use super::{Env, Strong};
-use crate::model::id::{Epoch, Index, PrefetchId, ShardId};
-use crate::model::limit::Limit;
-use crate::model::message::raft::EntryId;
-use crate::raft::{ProposeError, ReadError, ReadId};
-
-/// The most entries of a shard that are applied in one go, which takes a few milliseconds.
-const APPLIED_MAX: Limit = Limit { usual: 1_000, lowest: 16 };
+use crate::model::id::{Epoch, ShardId};
 
 impl Strong {
     /// Passes the writes and reads that have gathered to the Raft groups of their shards. They are written
@@ -29,172 +17,12 @@ impl Strong {
     pub fn submit(&mut self, env: &mut Env<'_>) -> Vec<(ShardId, Epoch)> {
         self.shards.set_now(env.now.mono);
         if self.turn_ended {
-            let proposals = self.shards.next_proposals(env, |write| self.operations.change(write));
-            let mut bytes = 0;
-            for Proposal { shard, correlation, command } in proposals {
-                let result = self.propose(env, shard, command, &mut bytes);
-                self.operations.on_proposed(env, &mut self.shards, correlation, result);
-            }
+            self.operations.propose_gathered(env, &mut self.shards, &mut self.space);
         }
         self.shards.propose_ticks(env);
         if self.turn_ended {
             self.shards.start_rounds(env);
         }
         self.placement.review_voters(env, &self.shards)
-    }
-
-    /// Handles what the Raft groups have decided: who leads, what is committed, and what may be read.
-    pub fn process_results(&mut self, env: &mut Env<'_>) {
-        self.shards.set_now(env.now.mono);
-        self.follow_checks(env);
-        let mut active = env.groups.take_active();
-        for shard in self.shards.transferring() {
-            active.insert(shard.group());
-        }
-        for shard in active.iter().copied().filter_map(ShardId::of_group) {
-            if self.shards.follow_leader(env, shard) {
-                self.operations.retry_waiting(env, &mut self.shards, shard);
-            }
-            self.install_snapshot(env, shard);
-            self.shards.compact_log(env, shard);
-            self.shards.send_snapshot(env, shard);
-        }
-        self.apply_committed(env);
-        self.shards.digest_idle_shards(env);
-        while let Some((group, ReadId(round), result)) = env.groups.next_read() {
-            if let Some(shard) = ShardId::of_group(group) {
-                self.on_round(env, shard, round, result);
-            }
-        }
-        self.recover_damaged(env);
-        if core::mem::take(&mut self.turn_ended) {
-            self.operations.outgoing.send(env.out);
-        }
-        self.shards.schedule_ticks(env.me.node, env.now);
-    }
-
-    /// Continues the reads, entries and snapshots that have waited for the disk.
-    pub fn on_prefetched(&mut self, env: &mut Env<'_>, id: PrefetchId) {
-        self.shards.set_now(env.now.mono);
-        for shard in self.shards.ids().collect::<Vec<_>>() {
-            let Some(replica) = self.shards.get_mut(shard) else { continue };
-            replica.prefetch.on_prefetched(id);
-            if replica.transfer.awaits(id) {
-                env.groups.touch(shard.group());
-            }
-            let applied = replica.state().applied();
-            for read in replica.reads.on_prefetched(id, applied) {
-                self.operations.read(env, &mut self.shards, read);
-            }
-        }
-    }
-
-    /// Appends a command to the log of a shard that this node leads. `pending` is the size of the commands
-    /// of this turn so far.
-    fn propose(
-        &mut self,
-        env: &mut Env<'_>,
-        shard: ShardId,
-        command: Bytes,
-        pending: &mut u64,
-    ) -> Result<EntryId, NotProposed> {
-        let space = self.space.check(env, shard, &command, pending);
-        let group = env.groups.touch(shard.group()).ok_or(NotProposed::Busy)?;
-        space?;
-        // A leader that has lost its vote steps down next, and would never learn the outcome.
-        if !group.membership().is_voter(group.me()) {
-            return Err(NotProposed::Busy);
-        }
-        group.propose(env.now.mono, command).map_err(|error| match error {
-            ProposeError::NotLeader(leader) => {
-                NotProposed::NotLeader(leader.map(|leader| leader.node))
-            }
-            ProposeError::TooLarge => NotProposed::TooLarge,
-            ProposeError::Busy | ProposeError::Stuck => NotProposed::Busy,
-        })
-    }
-
-    /// Handles the result of a round: the entry that must be applied first, or why this replica cannot answer.
-    fn on_round(
-        &mut self,
-        env: &mut Env<'_>,
-        shard: ShardId,
-        round: u64,
-        result: Result<Index, ReadError>,
-    ) {
-        let leader = self.shards.get(shard).and_then(ShardReplica::leader);
-        for read in self.shards.end_round(shard, round, result.ok()).unwrap_or_default() {
-            match result {
-                Ok(_) => self.operations.read(env, &mut self.shards, read),
-                Err(error) => {
-                    if error == ReadError::Lagging {
-                        self.operations.end_local_tries(read);
-                    }
-                    self.operations.on_failed_attempt(env, &mut self.shards, read, false, leader);
-                }
-            }
-        }
-    }
-
-    /// Applies the committed entries of all shards, and answers the operations that have waited for them.
-    fn apply_committed(&mut self, env: &mut Env<'_>) {
-        let waiting = env.groups.with_committed().filter_map(ShardId::of_group);
-        for shard in waiting.collect::<Vec<_>>() {
-            if !self.shards.get(shard).is_some_and(|replica| replica.prefetch.is_waiting()) {
-                self.apply_some(env, shard);
-            }
-            if let Some(replica) = self.shards.get_mut(shard).filter(|it| it.prefetch.is_waiting())
-            {
-                replica.prefetch.look_ahead(env, shard);
-            }
-        }
-    }
-
-    /// Applies entries of a shard until one cannot be applied, or [`APPLIED_MAX`] leaves the rest to the next turn.
-    fn apply_some(&mut self, env: &mut Env<'_>, shard: ShardId) {
-        let mut left = env.settings.limit(APPLIED_MAX);
-        while left > 0 {
-            let mut woken = Vec::new();
-            let goes_on = self.apply_batch(env, shard, &mut left, &mut woken);
-            self.shards.end_batch(env, shard);
-            woken.into_iter().for_each(|it| self.operations.on_applied(env, &mut self.shards, it));
-            match goes_on {
-                Ok(true) => {}
-                Err(NotApplied::Unreadable(fault)) => {
-                    return self.shards.damage.report(shard, &fault, env.out);
-                }
-                Err(NotApplied::Paused) => break,
-                Ok(false) | Err(_) => return,
-            }
-        }
-        self.shards.await_turn_end();
-    }
-
-    /// Applies entries as one batch of the store. It ends early if the memtable is full, or if a check waits for the
-    /// state in between. Returns whether more entries may be committed.
-    fn apply_batch(
-        &mut self,
-        env: &mut Env<'_>,
-        shard: ShardId,
-        left: &mut usize,
-        woken: &mut Vec<Woken>,
-    ) -> Result<bool, NotApplied> {
-        while let Some(entry) = env.groups.next_committed(shard.group()) {
-            let index = entry.id.index;
-            self.shards.digest_if_wanted(env, shard, index.previous());
-            match self.shards.apply(env, shard, &entry) {
-                Ok(applied) => woken.extend(applied),
-                Err(error) => {
-                    env.groups.put_back(env.now.mono, shard.group(), entry);
-                    return Err(error);
-                }
-            }
-            *left -= 1;
-            let is_checked = env.checks.wanted_at(shard.group()).is_some_and(|at| at <= index);
-            if *left == 0 || is_checked || env.store.is_memtable_full() {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 }

@@ -32,11 +32,13 @@ table! {
     a_write_whose_answer_is_lost_has_an_unknown_outcome,
     // Cancelling.
     a_waiting_write_that_is_cancelled_changes_nothing,
+    a_forwarded_write_that_is_cancelled_changes_nothing,
     // Rights.
     a_waiting_write_ends_with_its_user,
     a_forwarded_write_ends_with_its_user,
     a_waiting_write_outlasts_a_change_of_other_users,
-    a_forwarded_write_with_a_short_timeout_outlasts_a_change_of_users,
+    a_forwarded_write_outlasts_a_change_of_other_users,
+    a_write_that_is_under_way_while_its_user_is_removed_does_not_begin_to_wait,
     // Back pressure.
     writes_are_refused_while_the_other_replicas_are_behind,
     // Cold reads. `slow_reads.rs` has more.
@@ -85,6 +87,16 @@ fn a_waiting_write_that_is_cancelled_changes_nothing(case: &mut Case) {
     assert_eq!(case.net.answer(case.server, write), None);
 }
 
+fn a_forwarded_write_that_is_cancelled_changes_nothing(case: &mut Case) {
+    let delete = case.blocked_delete();
+    let write = case.net.request(case.outsider, delete);
+    case.net.run(5);
+    case.net.handle(case.outsider, Input::Cancel { id: write });
+    case.net.run(5);
+    assert!(case.keeps_value());
+    assert_eq!(case.net.answer(case.outsider, write), None);
+}
+
 fn a_waiting_write_ends_with_its_user(case: &mut Case) {
     let write = case.blocked_delete_of_user(case.server);
     case.change_users(AuthChange::RemoveUser("writer".into()));
@@ -94,14 +106,13 @@ fn a_waiting_write_ends_with_its_user(case: &mut Case) {
 }
 
 fn a_forwarded_write_ends_with_its_user(case: &mut Case) {
-    let write = case.blocked_delete_of_user(case.outsider);
+    case.add_users();
+    let delete = within(4_000, case.blocked_delete());
+    let write = case.request_as_writer(case.outsider, delete);
     case.change_users(AuthChange::RemoveUser("writer".into()));
     assert!(case.keeps_value());
     let answer = case.net.answer(case.outsider, write);
-    assert!(
-        matches!(answer, Some(Err(RequestError::Denied(_) | RequestError::Busy))),
-        "{answer:?}"
-    );
+    assert!(matches!(answer, Some(Err(RequestError::Denied(_)))), "{answer:?}");
 }
 
 fn a_waiting_write_outlasts_a_change_of_other_users(case: &mut Case) {
@@ -111,13 +122,22 @@ fn a_waiting_write_outlasts_a_change_of_other_users(case: &mut Case) {
     assert!(case.net.await_answer(case.server, write).is_ok());
 }
 
-fn a_forwarded_write_with_a_short_timeout_outlasts_a_change_of_users(case: &mut Case) {
-    case.add_users();
-    let delete = within(4_000, case.blocked_delete());
-    let write = case.net.request(case.outsider, delete);
+fn a_forwarded_write_outlasts_a_change_of_other_users(case: &mut Case) {
+    let write = case.blocked_delete_of_user(case.outsider);
     case.change_users(AuthChange::RemoveUser("other".into()));
     assert!(!case.keeps_value());
     assert!(case.net.await_answer(case.outsider, write).is_ok());
+}
+
+fn a_write_that_is_under_way_while_its_user_is_removed_does_not_begin_to_wait(case: &mut Case) {
+    case.add_users();
+    let delete = case.blocked_delete();
+    case.delay_outsider(|case| {
+        case.request_as_writer(case.outsider, delete);
+        case.change_users(AuthChange::RemoveUser("writer".into()));
+    });
+    case.net.run(500);
+    assert!(case.keeps_value());
 }
 
 fn writes_are_refused_while_the_other_replicas_are_behind(case: &mut Case) {
@@ -150,27 +170,41 @@ fn a_forwarded_write_whose_disk_hangs_is_known_to_have_changed_nothing() {
 }
 
 #[test]
-fn a_forwarded_write_that_waits_for_the_disk_ends_with_a_change_of_users() {
+fn a_forwarded_write_that_waits_for_the_disk_ends_with_its_user() {
     for mut case in [Keyspace::Eventual, Keyspace::Causal].map(Case::new) {
         case.add_users();
         case.slow_down_disks();
-        let write = case.net.request(case.outsider, within(600_000, case.put("new")));
+        let write = case.request_as_writer(case.outsider, within(600_000, case.put("new")));
         case.change_users(AuthChange::RemoveUser("writer".into()));
-        assert_eq!(case.net.answer(case.outsider, write), Some(&Err(RequestError::Busy)));
+        let answer = case.net.answer(case.outsider, write);
+        assert!(matches!(answer, Some(Err(RequestError::Denied(_)))), "{answer:?}");
     }
 }
 
-/// In `causal`, a forwarded write waits for at most 20 seconds anyway.
+/// Its sender can no longer withdraw it. In `strong`, a write waits for a leader only at the node of its client.
 #[test]
-fn a_write_that_is_under_way_while_its_user_is_removed_does_not_begin_to_wait() {
-    for mut case in [Keyspace::Eventual, Keyspace::Strong].map(Case::new) {
-        case.add_users();
+fn a_forwarded_write_ends_with_its_link() {
+    for mut case in [Keyspace::Eventual, Keyspace::Causal].map(Case::new) {
         let delete = case.blocked_delete();
-        case.delay_outsider(|case| {
-            case.request_as_writer(case.outsider, delete);
-            case.change_users(AuthChange::RemoveUser("writer".into()));
-        });
-        case.net.run(500);
+        case.net.request(case.outsider, delete);
+        case.net.run(5);
+        case.net.crash(case.outsider);
         assert!(case.keeps_value());
+    }
+}
+
+#[test]
+fn a_write_that_is_withdrawn_too_late_takes_effect_once() {
+    for mut case in [Keyspace::Eventual, Keyspace::Causal, Keyspace::Strong].map(Case::new) {
+        case.add_users();
+        let write = case.delay_outsider(|case| {
+            let write = case.request_as_writer(case.outsider, within(60_000, case.put("new")));
+            case.change_users(AuthChange::RemoveUser("other".into()));
+            write
+        });
+        case.net.release();
+        case.net.await_answer(case.outsider, write).unwrap();
+        let read = format!("{:?}", case.net.ask(case.server, case.get()).unwrap());
+        assert_eq!(read.matches("b\"new\"").count(), 1, "{read}");
     }
 }

@@ -25,7 +25,7 @@ use crate::model::request::{ReplyLimit, check_sizes};
 use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::primitives::hash;
-use crate::requests::{InFlight, OpenRequest, Origin};
+use crate::requests::{self, InFlight, OpenRequest, Origin};
 
 /// A read or write that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]
@@ -154,6 +154,13 @@ impl Call {
         let plan = Plan::new(env, key, &options, needs_values.then_some(reply_limit))?;
         let (readers, after) = (Readers::default(), LogPosition::START);
         Ok((Self { origin, plan, readers, after, bytes }, writes))
+    }
+
+    pub(super) fn as_write(&self, writes: &[KeyWrite]) -> requests::Write {
+        let (origin, deadline) = (self.origin, self.plan.deadline);
+        let (writes, options) = (writes.to_vec(), self.plan.options(deadline));
+        let request = EventualRequest::Batch { writes, options }.into();
+        requests::Write { origin, request, deadline, reply_limit: ReplyLimit::ANY }
     }
 
     /// Whether readers that have not answered may still do so, and turn out to be stale.

@@ -1,30 +1,25 @@
-//! Carrying out a request on this node: whether its replica can, and what happens when the wait there ends.
+//! Carrying out a request on this node: whether its replica can, and how it answers a read.
 
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use super::operation::{Need, Operation, Phase, change_of};
+use super::operation::{Need, Operation, Phase};
 use super::reader::Reader;
 use super::{Answer, Operations};
-use crate::model::error::{Conflict, Invalid, ReadFault, RequestError, Unavailable};
-use crate::model::event::EventKind;
+use crate::model::error::{Conflict, ReadFault, RequestError, Unavailable};
 use crate::model::id::{Index, LogPosition, NodeId, Revision, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::message::raft::EntryId;
 use crate::model::message::strong::StrongRefusal;
 use crate::model::request::strong::{StrongReply, StrongRequest};
 use crate::model::status::Agreement;
 use crate::peers::Size;
 use crate::raft::Group;
 use crate::requests::{OpenRequest, Origin, rules};
-use crate::strong::command::Change;
 use crate::strong::placement::lost_majority::is_outdated;
 use crate::strong::prefetch::has_backlog;
 use crate::strong::shard::Shards;
 use crate::strong::shard::leader_balancing::transfer_leadership;
-use crate::strong::shard::proposals::NotProposed;
-use crate::strong::shard::replica::{ShardReplica, Woken};
-use crate::strong::state::WorkLimit;
+use crate::strong::shard::replica::ShardReplica;
 use crate::strong::state::fitting;
 use crate::strong::{Env, store_key};
 
@@ -109,89 +104,6 @@ impl Operations {
         }
     }
 
-    /// Lets a write wait for the end of the turn, on the leader of its shard.
-    fn queue_proposal(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
-        let Some(operation) = self.open.get_mut(&id) else { return };
-        let Some(replica) = shards.get_mut(operation.shard) else { return };
-        operation.phase = Phase::Here;
-        if let StrongRequest::Transact { transaction, .. } = &operation.request {
-            let state = replica.state();
-            let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
-                let mut view = state.view(state.clock(), store, disk);
-                view.work_limit = WorkLimit::of(env.settings);
-                Ok::<_, ReadFault>((view.check_work_limit(transaction, true), view.work_limit))
-            });
-            if matches!(checked, Poll::Ready(Ok((_, work_limit))) if work_limit.is_near_limit()) {
-                env.out.event(EventKind::LargeTransaction);
-            }
-            match checked {
-                Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
-                Poll::Ready(Ok((Err(error), _))) => return self.fail(env, id, error.into()),
-                Poll::Ready(_) => {}
-            }
-        }
-        shards.queue_write(operation.shard, id);
-    }
-
-    /// The change that an open write makes to its shard, and its size.
-    pub(crate) fn change(&self, id: CorrelationId) -> Option<(Change, u64)> {
-        let operation = self.open.get(&id)?;
-        Some((change_of(operation)?, operation.bytes))
-    }
-
-    /// Handles the result of appending a command to the log of its shard.
-    pub(crate) fn on_proposed(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        id: CorrelationId,
-        result: Result<EntryId, NotProposed>,
-    ) {
-        let Some(operation) = self.open.get_mut(&id) else { return };
-        let shard = operation.shard;
-        match result {
-            Ok(entry) => {
-                operation.phase = Phase::InLog;
-                if let Some(replica) = shards.get_mut(shard) {
-                    replica.proposals.on_appended(entry, id);
-                }
-            }
-            Err(NotProposed::TooLarge) => self.fail(env, id, Invalid::EntrySize.into()),
-            Err(NotProposed::Full) => {
-                self.fail(env, id, RequestError::Full);
-            }
-            Err(NotProposed::NotLeader(leader)) => {
-                self.on_failed_attempt(env, shards, id, false, leader)
-            }
-            // Until the successor stands, the sender would only send the value here again.
-            Err(NotProposed::Busy)
-                if env.groups.get(shard.group()).is_some_and(Group::is_handing_over) =>
-            {
-                self.retry_later(env, id);
-            }
-            Err(NotProposed::Busy) => self.on_failed_attempt(env, shards, id, false, None),
-        }
-    }
-
-    /// Answers the operations that have waited for an entry.
-    pub(crate) fn on_applied(&mut self, env: &mut Env<'_>, shards: &mut Shards, woken: Woken) {
-        match woken.write {
-            Some((write, Some(answer))) => {
-                self.finish(env, write, answer.map_err(StrongRefusal::Error))
-            }
-            // Another entry is committed at this index, so this one never can be.
-            Some((write, None)) => self.on_failed_attempt(env, shards, write, false, None),
-            None => {}
-        }
-        for read in woken.reads {
-            self.read(env, shards, read);
-        }
-        for watch in woken.watches {
-            self.set_watch_position(watch, woken.before);
-            self.read(env, shards, watch);
-        }
-    }
-
     /// Answers an operation from the applied entries. A watch without changes continues to wait. A write, which has only
     /// waited for the disk to check its work limit, begins again.
     pub(crate) fn read(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
@@ -263,7 +175,7 @@ impl Operations {
     }
 
     /// Records that a watch has seen everything up to `upto`.
-    fn set_watch_position(&mut self, id: CorrelationId, upto: Revision) {
+    pub(super) fn set_watch_position(&mut self, id: CorrelationId, upto: Revision) {
         let operation = self.open.get_mut(&id);
         if let Some(StrongRequest::Watch { after: Some(after), .. }) =
             operation.map(|operation| &mut operation.request)

@@ -8,13 +8,13 @@ use super::validation;
 use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
-use crate::model::request::ReplyLimit;
 use crate::model::request::strong::{
     Action, Freshness, LeaseAction, SessionSeq, StrongRequest, WriteOperation,
 };
+use crate::model::request::{ReplyLimit, Request};
 use crate::model::time::{Micros, Mono};
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::requests::{OpenRequest, Origin, rules};
+use crate::requests::{OpenRequest, Origin, Write, rules};
 use crate::storage::Waits;
 use crate::strong::Env;
 use crate::strong::command::{Change, WriteId};
@@ -125,6 +125,12 @@ impl Operation {
             deleting: None,
             waits: Waits::default(),
         })
+    }
+
+    pub(super) fn as_write(&self) -> Write {
+        let &Self { origin, deadline, reply_limit, .. } = self;
+        let request = Request::Strong { request: self.request.clone(), timeout: None };
+        Write { origin, request, deadline, reply_limit }
     }
 
     pub(super) fn need(&self) -> Need {

@@ -119,7 +119,13 @@ impl Case {
     pub(super) fn delay_outsider<R>(&mut self, steps: impl FnOnce(&mut Self) -> R) -> R {
         let (outsider, blocks) = (id(self.outsider), self.blocker());
         let is_for_keys = |it: &Envelope| {
-            matches!(it.message, Message::Eventual(_) | Message::Causal(_) | Message::Strong(_))
+            matches!(
+                it.message,
+                Message::Eventual(_)
+                    | Message::Causal(_)
+                    | Message::Strong(_)
+                    | Message::Withdraw { .. }
+            )
         };
         self.net.hold(move |it| it.from == outsider && is_for_keys(it) || blocks(it));
         let result = steps(self);

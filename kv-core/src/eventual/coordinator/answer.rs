@@ -1,0 +1,95 @@
+//! The last step of an operation: a write counts its confirmations, and the outcome goes to whoever waits for it.
+
+use super::Steps;
+use super::operation::{Operation, Phase, Read, State, find};
+use crate::eventual::{Outcome, deliver, deliver_by};
+use crate::model::error::RequestError;
+use crate::model::id::{LogPosition, NodeId};
+use crate::model::message::CorrelationId;
+use crate::model::message::eventual::Refusal;
+use crate::requests::Origin;
+
+impl Steps<'_, '_> {
+    /// Handles the answer of a replica that was asked to store an object.
+    pub(crate) fn on_stored(
+        &mut self,
+        from: NodeId,
+        correlation: CorrelationId,
+        refused: Option<Refusal>,
+    ) {
+        if refused.is_none() {
+            self.unconfirmed.confirm(correlation, from);
+        }
+        let Some((_, state)) = find(self.open, correlation) else { return };
+        match (state, refused) {
+            (State::Write(write), None) => {
+                write.acknowledge(from);
+                self.check_write(correlation);
+            }
+            (State::Write(write), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
+                write.refuse(from);
+                self.check_write(correlation);
+            }
+            (State::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
+                repair.confirm(from);
+                self.check_repair(correlation);
+            }
+            // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
+            _ => {}
+        }
+    }
+
+    /// Answers a write that has its quorums, or can no longer get them.
+    pub(super) fn check_write(&mut self, correlation: CorrelationId) {
+        if let Some((_, State::Write(write))) = find(self.open, correlation)
+            && let Some(result) = write.outcome()
+        {
+            self.finish(correlation, result);
+        }
+    }
+
+    /// Answers a request that was not started.
+    pub(super) fn refuse(&mut self, origin: Origin, error: RequestError) {
+        match origin {
+            Origin::Batch { correlation, .. } => self.finish(correlation, Err(error)),
+            _ => deliver(self.env, origin, None, LogPosition::START, Err(error)),
+        }
+    }
+
+    /// Answers an operation and forgets it, unless late answers may still reveal stale replicas.
+    pub(super) fn finish(&mut self, correlation: CorrelationId, result: Outcome) {
+        let Some(operation) = self.open.get_mut(&correlation) else { return };
+        debug_assert!(!operation.is_answered(), "an operation is answered only once");
+        let Operation { call, state } = &mut **operation;
+        let for_batch = match call.origin {
+            Origin::Batch { correlation, write } => Some((correlation, write, result.clone())),
+            _ => None,
+        };
+        let when = (call.after, call.plan.deadline);
+        deliver_by(self.env, call.origin, Some(call.plan.partition), when, result);
+        match state {
+            State::Read(read) if call.awaits_readers(self.env.peers.reachable()) => {
+                read.phase = Phase::Answered;
+                if let Origin::Client(id) = call.origin {
+                    self.open.detach(id);
+                }
+            }
+            State::Write(write) => {
+                self.unconfirmed.track(self.env, correlation, &call.plan, write, self.hints);
+                self.forget(correlation);
+            }
+            _ => self.forget(correlation),
+        }
+        if let Some((batch, write, result)) = for_batch {
+            self.on_context(batch, write, result);
+        }
+    }
+
+    pub(super) fn forget(&mut self, correlation: CorrelationId) {
+        if let Some(operation) = self.open.remove(&correlation)
+            && operation.is_restore()
+        {
+            self.replica.restores.end(&operation.call.plan.key, correlation);
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Takes back the writes that have had no effect yet, wherever they wait.
+//!
+//! A write that waits in a keyspace of this node comes back at once. One that was forwarded is asked back:
+//!
+//! ```text
+//! node of the client ── Forward ──▶ other member: the write waits, for a quorum or for the disk
+//!                    ── Withdraw ─▶ drops it, unless it has begun meanwhile
+//!                    ◀─ Busy ──────
+//! ```
+//!
+//! Only the answer to the write says what became of it, so a withdrawal that is lost or late changes no outcome.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::work::{Call, Pending, Work};
+use super::{Origin, Whose};
+use crate::io::outbox::Outbox;
+use crate::model::Keyspace;
+use crate::model::auth::Caller;
+use crate::model::error::RequestError;
+use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
+use crate::model::message::{CorrelationId, Message};
+use crate::model::release::ClusterVersion;
+use crate::model::request::{Reply, ReplyLimit, Request};
+use crate::model::time::{Micros, Mono};
+use crate::primitives::injected_bugs::{Bug, is_injected};
+
+/// After how long a member is asked again for a write that it has not answered.
+const REPEAT: Micros = Micros::from_millis(250);
+
+/// The keyspaces, as far as [`Requests`](super::Requests) knows them.
+pub(crate) trait Withdraw {
+    /// Removes and returns those writes that wait on this node, and have had no effect yet.
+    fn withdraw(&mut self, whose: Whose) -> Vec<Write>;
+
+    /// The write of a client, if it has had no effect on this node. It waits here, unless it was forwarded.
+    fn find_write(&self, id: RequestId) -> Option<(Write, Option<Forward>)>;
+}
+
+/// A write as its keyspace gives it back, so that it can begin again.
+pub(crate) struct Write {
+    pub origin: Origin,
+    pub request: Request,
+    pub deadline: Mono,
+    pub reply_limit: ReplyLimit,
+}
+
+/// How a write was forwarded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Forward {
+    pub to: NodeId,
+    pub correlation: CorrelationId,
+    /// The flow of the [`Outbox`] in which it left, so that a withdrawal does not overtake it.
+    pub about: Option<PartitionId>,
+}
+
+/// The writes of this node's clients whose rights must be checked again, until they come back or are answered.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Withdrawals {
+    version: ClusterVersion,
+    wanted: BTreeMap<RequestId, Wanted>,
+}
+
+#[derive(Clone, Debug)]
+struct Wanted {
+    caller: Caller,
+    /// When it was last asked back from another member, and what begins again if it comes.
+    asked: Option<(Mono, Forward, Pending)>,
+}
+
+impl Withdrawals {
+    pub(super) fn set_version(&mut self, version: ClusterVersion) {
+        self.version = version;
+    }
+
+    pub(super) fn want(&mut self, id: RequestId, caller: &Caller) {
+        self.wanted.entry(id).or_insert_with(|| Wanted { caller: caller.clone(), asked: None });
+    }
+
+    /// Returns the wanted writes that wait on this node, and asks for those that wait on others. A write that
+    /// `is_allowed` all the same is not disturbed.
+    pub(super) fn collect(
+        &mut self,
+        now: Mono,
+        is_allowed: impl Fn(&Work) -> bool,
+        keyspaces: &mut dyn Withdraw,
+        out: &mut Outbox,
+    ) -> Vec<(RequestId, Pending)> {
+        let mut returned = Vec::new();
+        self.wanted.retain(|&id, Wanted { caller, asked }| {
+            let Some((write, forward)) = keyspaces.find_write(id) else { return true };
+            let (keyspace, write) = (write.keyspace(), write.again(id, caller));
+            if is_allowed(&write.work) {
+                return asked.is_some();
+            }
+            let Some(forward) = forward else {
+                keyspaces.withdraw(Whose::Client(id));
+                returned.push((id, write));
+                return false;
+            };
+            if asked.as_ref().is_none_or(|(at, it, _)| *it != forward || *at + REPEAT <= now) {
+                ask_back(self.version, keyspace, forward, out);
+                *asked = Some((now, forward, write));
+            }
+            true
+        });
+        returned
+    }
+
+    /// Takes in the answer to any request. Returns its write instead, if that has come back from another member.
+    pub(super) fn on_reply(
+        &mut self,
+        id: RequestId,
+        result: &Result<Reply, RequestError>,
+    ) -> Option<Pending> {
+        let (.., write) = self.wanted.remove(&id)?.asked?;
+        matches!(result, Err(RequestError::Busy)).then_some(write)
+    }
+
+    /// Drops the write of a client that has left.
+    pub(super) fn cancel(&mut self, id: RequestId, keyspaces: &mut dyn Withdraw, out: &mut Outbox) {
+        self.wanted.remove(&id);
+        keyspaces.withdraw(Whose::Client(id));
+        if let Some((write, Some(forward))) = keyspaces.find_write(id) {
+            ask_back(self.version, write.keyspace(), forward, out);
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.wanted.len()
+    }
+}
+
+impl Write {
+    pub(super) fn keyspace(&self) -> Keyspace {
+        match self.request {
+            Request::Eventual(_) => Keyspace::Eventual,
+            Request::Causal { .. } => Keyspace::Causal,
+            Request::Strong { .. } => Keyspace::Strong,
+            Request::Admin(_) | Request::Export(_) => unreachable!("these are for no keyspace"),
+        }
+    }
+
+    fn again(self, id: RequestId, caller: &Caller) -> Pending {
+        let Self { request, deadline, reply_limit, .. } = self;
+        let call = Call { id, caller: caller.clone(), request: Box::new(request), reply_limit };
+        Pending { deadline: Some(deadline), ..Pending::new(Work::Call(call), 0) }
+    }
+}
+
+fn ask_back(version: ClusterVersion, keyspace: Keyspace, forward: Forward, out: &mut Outbox) {
+    let Forward { to, correlation, about } = forward;
+    if ClusterVersion::WITHDRAWALS <= version && !is_injected(Bug::ForwardNotWithdrawn) {
+        out.send(to, about, LogPosition::START, Message::Withdraw { keyspace, correlation });
+    }
+}
