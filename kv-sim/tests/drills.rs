@@ -217,6 +217,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::OldUsersTrusted => "missed users",
         Bug::ConfirmationNeverEnds => "long cut",
         Bug::AnswerNotChecked | Bug::WaitingWriteNotRecalled => "waiting requests",
+        Bug::ForwardNotWithdrawn => "forwarded writes",
         Bug::IncompleteScan => "backup",
         Bug::OwnClockTrusted => "wrong clock",
         Bug::LogClockLags => "lifetime across leaders",

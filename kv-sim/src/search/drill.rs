@@ -134,6 +134,7 @@ pub const DRILLS: &[Drill] = &[
     drill("status", "missed users", rights::missed_users),
     drill("access", "long cut", access::long_cut),
     drill("access", "waiting requests", access::waiting_requests),
+    drill("access", "forwarded writes", access::forwarded_writes),
     drill("access", "switching off and on", access::off_and_on),
     drill("access", "scan while users change", access::scan_while_users_change),
     drill("time", "wrong clock", time::wrong_clock),

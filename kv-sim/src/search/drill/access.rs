@@ -7,7 +7,7 @@ use kv_core::model::auth::{AccessRules, AuthChange, ROOT};
 use kv_core::model::error::Unknown;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::{Access, CausalReply, CausalRequest};
-use kv_core::model::request::eventual::{EventualRequest, ScanRequest};
+use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions, ScanRequest};
 use kv_core::model::request::{Coverage, Reply, Request};
 use kv_core::model::time::Micros;
 use kv_core::node::Node;
@@ -16,6 +16,7 @@ use kv_core::node::metadata::METADATA;
 use super::cluster::Cluster;
 use super::keyspace::{get, put, replicas};
 use super::{Verdict, require};
+use crate::clients::mixed::one_of;
 use crate::clients::requests::Call;
 use crate::clients::users::{self, Attempt, KEY, NAME, Right, Token};
 use crate::testbed::action::Action;
@@ -76,6 +77,65 @@ pub(super) fn waiting_requests(cluster: &mut Cluster) -> Verdict {
     cluster.settle()?;
     cluster.require_value(Keyspace::Strong, &KEY, None)?;
     cluster.require_value(Keyspace::Causal, &KEY, Some(&"kept".into()))
+}
+
+/// Deletes wait at another node for a replica that is paused, while the users change. They go on only with their user.
+pub(super) fn forwarded_writes(cluster: &mut Cluster) -> Verdict {
+    cluster.start_spare(0)?;
+    cluster.settle()?;
+    prepare(cluster)?;
+    let keyspace = one_of(&[Keyspace::Eventual, Keyspace::Causal], &mut cluster.rng);
+    let holders = replicas(&cluster.layout()?, keyspace, &KEY);
+    let is_outsider = |node: &u16| !holders.contains(&cluster.world.node_id(*node));
+    let Some(outsider) = cluster.running().into_iter().find(is_outsider) else { return Ok(()) };
+    let paused = cluster.index_of(holders[holders.len() - 1]);
+    let mut delete = blocked_delete(cluster, keyspace, paused, holders.len() as u32)?;
+    delete.timeout_mut().into_iter().for_each(|it| *it = Some(Micros::from_millis(600_000)));
+    let attempt =
+        Attempt { kind: "a forwarded write", token: TOKEN, needs: Right::Write(keyspace) };
+    cluster.world.ask(Call::of_user(&cluster.world, outsider, None, attempt, delete));
+    cluster.run_for(cluster.span(10, 3));
+    let is_waiting = |it: &Cluster| it.world.clients().open_requests().next().is_some();
+    let is_removed = cluster.rng.below(2) == 0;
+    let step =
+        if is_removed { AuthChange::RemoveUser(NAME.into()) } else { users::user(ROOT, ROOT, 2) };
+    change(cluster, outsider, step)?;
+    cluster.run_for(cluster.span(10, 6));
+    let goes_on = is_waiting(cluster);
+    require!(!(is_removed && goes_on), "the write of a removed user still waits");
+    // A read quorum begins again under each layout, and fails if the paused replica is suspected by then.
+    let may_end = is_removed || keyspace == Keyspace::Eventual;
+    require!(goes_on || may_end, "a change of another user has ended a write");
+    cluster.act(Action::Heal)?;
+    cluster.act(Action::Resume { node: paused })?;
+    await_answers(cluster)?;
+    cluster.settle()?;
+    // A read of `causal` without a context may miss the latest write.
+    cluster.run_for(cluster.span(5_000, 10));
+    cluster.require_value(keyspace, &KEY, (!goes_on).then_some(&"kept".into()))
+}
+
+/// Writes a value at a replica and pauses that. Returns a delete that must wait for it.
+fn blocked_delete(
+    cluster: &mut Cluster,
+    keyspace: Keyspace,
+    node: u16,
+    replicas: u32,
+) -> Verdict<Request> {
+    let write = put(keyspace, KEY, "kept".into());
+    if keyspace == Keyspace::Eventual {
+        cluster.demand(node, write)?;
+        cluster.act(Action::Pause { node })?;
+        let options = QuorumOptions { read_quorum: Some(replicas), ..QuorumOptions::default() };
+        return Ok(EventualRequest::Delete { key: KEY, basis: Basis::ReadFirst, options }.into());
+    }
+    cut_off(cluster, node)?;
+    let Reply::Causal(CausalReply::Key(written)) = cluster.demand(node, write)? else {
+        return Err("no context".into());
+    };
+    cluster.act(Action::Pause { node })?;
+    let request = CausalRequest::Key { key: KEY, access: Access::Delete, context: written.context };
+    Ok(Request::Causal { request, timeout: None })
 }
 
 /// While authentication is off, a node serves alone. So it is on only once that node has confirmed it.
