@@ -63,7 +63,7 @@ use crate::requests::{Forward, Origin, Whose, Withdraw, Write};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
 
-pub(crate) use self::merge_copies::values_of;
+pub(crate) use self::merge_copies::record_of;
 pub use self::objects::{object_key, parse_object_key};
 pub use self::repair::view::{ComparisonView, RepairView, TreeView};
 pub use self::replica::dot_counters::{Counters, parse_reservation, parse_reservation_key};

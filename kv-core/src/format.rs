@@ -45,9 +45,11 @@ use serde::{Deserialize, Serialize, Serializer};
 use crate::model::causality::Version;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
+use crate::model::message::causal::CausalMessage;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::raft::Manifest;
 use crate::model::release::ClusterVersion;
+use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
@@ -173,6 +175,11 @@ pub fn version_of(message: &Message) -> ClusterVersion {
                 )),
             ..
         }) => ClusterVersion::DELETE_ERRORS,
+        Message::Causal(CausalMessage::Forward { request, .. })
+            if matches!(**request, CausalRequest::ScanAfter(..)) =>
+        {
+            ClusterVersion::SCAN_CONTEXTS
+        }
         Message::Withdraw { .. } => ClusterVersion::WITHDRAWALS,
         _ => ClusterVersion::OLDEST,
     }

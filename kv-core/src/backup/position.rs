@@ -158,7 +158,9 @@ fn after(ShardId(shard): ShardId, shards: u32) -> Part {
 
 pub(super) fn saved(records: Vec<Record>) -> Vec<SavedKey> {
     let value = |ReadValue { stamp, ttl, value, .. }| SavedValue { stamp, ttl, value };
-    let key =
-        |Record { key, values }| SavedKey { key, values: values.into_iter().map(value).collect() };
+    let key = |Record { key, values, .. }| SavedKey {
+        key,
+        values: values.into_iter().map(value).collect(),
+    };
     records.into_iter().map(key).collect()
 }

@@ -15,7 +15,7 @@ use thiserror::Error;
 
 use super::position::{Progress, saved};
 use crate::causal::stored::key_at;
-use crate::eventual::{object_key, parse_object_key, values_of};
+use crate::eventual::{object_key, parse_object_key, record_of};
 use crate::format::backup::{Description, Page, Part};
 use crate::format::keys::{self, IDENTITY, LAYOUT, SETTINGS};
 use crate::format::node::Identity;
@@ -320,7 +320,7 @@ fn live_records<'a>(
         let ((_, key), object) = parse_object_key(key)
             .zip(format::decode(value).ok())
             .ok_or(ReadFault::Undecodable("a key of the eventual keyspace"))?;
-        records.push(Record { key: Bytes::copy_from_slice(key), values: values_of(&object, now) });
+        records.push(record_of(Bytes::copy_from_slice(key), &object, now));
     }
     records.retain(|record| !record.values.is_empty());
     Ok(records)

@@ -12,11 +12,12 @@ use super::state::Claims;
 use super::timers::BUSY_TICK;
 use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::io::outbox::Outbox;
-use crate::model::causality::{PARTITIONS, Seen, partition_of};
-use crate::model::error::{RequestError, Unavailable, Unknown};
+use crate::model::causality::{PARTITIONS, Seen, Vector, partition_of};
+use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PrefetchId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
+use crate::model::release::ClusterVersion;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::request::{ReplyLimit, Request};
@@ -132,7 +133,12 @@ impl Router {
                 }
                 partition_of(key)
             }
-            CausalRequest::Scan(scan) => scan.start.partition,
+            CausalRequest::ScanAfter(..) if env.layout.version < ClusterVersion::SCAN_CONTEXTS => {
+                let version = ClusterVersion::SCAN_CONTEXTS;
+                fail(env.out, origin, Conflict::NotFinalized { version }.into());
+                return false;
+            }
+            CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _) => scan.start.partition,
             CausalRequest::Pin { partition, .. } => *partition,
             // No member forwards these.
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return false,
@@ -180,7 +186,8 @@ impl Router {
         let correlation = local.new_correlation();
         let sharding = &env.layout.causal;
         let is_replica = sharding.replicas(partition).any(|node| node == local.claims().me());
-        if sharding.shards.is_empty() && is_scan(&operation.request) {
+        if sharding.shards.is_empty() && is_scan(&operation.request) && !operation.has_seen_writes()
+        {
             // The keyspace may have begun without this node knowing.
             match operation.is_allowed(env, local) {
                 Ok(true) => return operation.skip_to(env.out, PARTITIONS),
@@ -390,19 +397,28 @@ impl Operation {
 
     /// Answers a scan or a pin with nothing, up to a partition.
     fn skip_to(&self, out: &mut Outbox, end: u16) {
-        let reply = match self.request {
+        let page = CausalPage { records: Vec::new(), next: Cursor::at(end) };
+        let reply = match &self.request {
             CausalRequest::Pin { .. } => CausalReply::Pinned { cursor: None, end },
-            _ => CausalReply::Page(CausalPage { records: Vec::new(), next: Cursor::at(end) }),
+            CausalRequest::ScanAfter(_, context) => CausalReply::PageAfter(page, context.clone()),
+            _ => CausalReply::Page(page),
         };
         answer(out, self.origin, LogPosition::START, Ok(Reply::Causal(reply)));
     }
 
     fn coverage(&self) -> Coverage {
         match &self.request {
-            CausalRequest::Scan(scan) => scan_coverage(scan.coverage),
+            CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _) => {
+                scan_coverage(scan.coverage)
+            }
             CausalRequest::Pin { coverage, .. } => *coverage,
             _ => Coverage::Usual,
         }
+    }
+
+    /// Whether it is a scan whose context proves that the keyspace has begun.
+    fn has_seen_writes(&self) -> bool {
+        matches!(&self.request, CausalRequest::ScanAfter(_, it) if it.writes != Vector::default())
     }
 
     fn waits_here(&self) -> bool {
@@ -473,7 +489,7 @@ fn scan_coverage(requested: Coverage) -> Coverage {
 }
 
 fn is_scan(request: &CausalRequest) -> bool {
-    matches!(request, CausalRequest::Scan(_) | CausalRequest::Pin { .. })
+    request.scan().is_some() || matches!(request, CausalRequest::Pin { .. })
 }
 
 fn value_bytes(request: &CausalRequest) -> u64 {

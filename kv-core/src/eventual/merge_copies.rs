@@ -3,7 +3,9 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
-use crate::model::request::eventual::ReadValue;
+use bytes::Bytes;
+
+use crate::model::request::eventual::{ReadValue, Record};
 use crate::model::time::{Micros, Wall};
 use crate::model::version::{Clock, Dot, Object, Sibling};
 use crate::primitives::collections;
@@ -29,7 +31,7 @@ impl Copy {
 
 /// The values in an object that have not expired, newest first. If a write was repeated through several
 /// coordinators, its value appears once.
-pub(crate) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
+pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
     let value = |(dot, sibling): (Dot, &Sibling)| {
         let value = sibling.value_at(now)?.clone();
         let ttl = sibling.expires.map(|end| Micros(end.0.saturating_sub(now.0)));
@@ -48,6 +50,14 @@ pub(crate) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
         }
     }
     different
+}
+
+/// The values of a key, and whether a delete stands beside them.
+pub(crate) fn record_of(key: Bytes, object: &Object, now: Wall) -> Record {
+    let values = values_of(object, now);
+    let has_concurrent_delete =
+        !values.is_empty() && object.siblings().any(|(_, sibling)| sibling.value.is_none());
+    Record { key, values, has_concurrent_delete }
 }
 
 /// What all of these replicas hold together.

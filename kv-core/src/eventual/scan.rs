@@ -20,7 +20,7 @@ use core::task::Poll;
 use bytes::Bytes;
 
 use super::coordinator::plan::check_nodes;
-use super::merge_copies::{Copy, merge_all, values_of};
+use super::merge_copies::{Copy, merge_all, record_of};
 use super::replica::Replica;
 use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver, deliver_by};
@@ -201,11 +201,11 @@ impl Scan {
                 seen: seen.get(&(position.partition, *node)).cloned().unwrap_or_default(),
             });
             let copies: Vec<Copy> = copies.collect();
-            let values = values_of(&merge_all(copies.iter()), now);
-            self.examined = Some(position.key.clone());
-            if !values.is_empty() {
-                self.bytes += values.iter().map(|value| value.value.len()).sum::<usize>();
-                self.records.push(Record { key: position.key, values });
+            let record = record_of(position.key, &merge_all(copies.iter()), now);
+            self.examined = Some(record.key.clone());
+            if !record.values.is_empty() {
+                self.bytes += record.values.iter().map(|value| value.value.len()).sum::<usize>();
+                self.records.push(record);
             }
         }
         // A round that has only passed removed keys has made progress, too.

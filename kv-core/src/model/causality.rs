@@ -242,6 +242,14 @@ impl Seen {
         starts.all(|start| self.at(start).includes(other.at(start), start))
     }
 
+    /// Whether the node has all of these writes that may concern a span.
+    #[must_use]
+    pub fn includes_writes(&self, writes: &Vector, span: Span) -> bool {
+        let of_actors = writes.latest().map(|dot| dot.actor.span.start);
+        let mut starts = self.starts(span).chain(of_actors.filter(|start| span.contains(*start)));
+        starts.all(|start| self.at(start).includes(writes, start))
+    }
+
     /// Adds a write and all earlier ones of its actor.
     pub fn add(&mut self, dot: CausalDot) {
         self.change(dot.actor.span, &|_, vector| vector.add(dot));

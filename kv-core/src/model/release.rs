@@ -17,6 +17,8 @@ impl ClusterVersion {
     pub const DELETE_ERRORS: Self = Self(4);
     /// Lets a node withdraw a write that it has forwarded.
     pub const WITHDRAWALS: Self = Self(4);
+    /// Lets a scan of `causal` take and return a context.
+    pub const SCAN_CONTEXTS: Self = Self(4);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(3);
     /// The newest version that this release supports. New clusters begin with it.

@@ -123,7 +123,7 @@ pub(super) fn operation_of(request: &Request) -> Operation {
             CausalRequest::Key { access: Access::Get, .. } => Operation::Get,
             CausalRequest::Key { access: Access::Put(_), .. } => Operation::Put,
             CausalRequest::Key { access: Access::Delete, .. } => Operation::Delete,
-            CausalRequest::Scan(_) => Operation::Scan,
+            CausalRequest::Scan(_) | CausalRequest::ScanAfter(..) => Operation::Scan,
             CausalRequest::Pin { .. } => Operation::Backup,
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => Operation::Reshard,
         },

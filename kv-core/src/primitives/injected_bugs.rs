@@ -291,6 +291,8 @@ pub enum Bug {
     OutageTakenForDamage,
     /// A forwarded write goes on waiting at another node after its client has left, or the users have changed.
     ForwardNotWithdrawn,
+    /// Causal: a scan does not wait for the writes in its context.
+    ScanIgnoresContext,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -444,12 +446,13 @@ impl Bug {
     ];
 
     /// The bugs in the `causal` keyspace.
-    pub const CAUSAL: [Self; 5] = [
+    pub const CAUSAL: [Self; 6] = [
         Self::ContextResetOnViewChange,
         Self::ClocksComparedForEquality,
         Self::OtherShardAwaited,
         Self::ArbitrationByArrival,
         Self::StableWithoutAllReplicas,
+        Self::ScanIgnoresContext,
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.

@@ -4,17 +4,20 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::causality::partition_of;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{Epoch, Incarnation};
-use kv_core::model::request::Reply;
 use kv_core::model::request::causal::{CausalReply, KeyReply};
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::{Reply, Request};
 use kv_core::model::version::{Context, Dot};
 use kv_core::primitives::hash;
 
 use crate::check::consistency::{Answer, End, Kind, Operation, Outcome, Property, Versions};
-use crate::clients::history::History;
+use crate::clients::history::{History, NEVER};
+use crate::clients::mixed::scans::CausalReader;
 use crate::clients::operations::OperationRecord;
 use crate::testbed::action::Verb;
 use crate::testbed::clock::Clocks;
@@ -35,7 +38,53 @@ impl History {
             end: None,
             ..it
         }));
+        if property == Property::Causal {
+            operations.extend(self.reads_of_scans(&operations));
+        }
         limit_contexts(operations)
+    }
+
+    /// Each page of a scan with a context, as one read of each key that it has passed over.
+    fn reads_of_scans(&self, covered: &[Operation]) -> Vec<Operation> {
+        let (keys, mut reads) = (self.keys(Keyspace::Causal), Vec::new());
+        let written: BTreeSet<_> = covered.iter().map(|it| (&it.key, it.written())).collect();
+        // A page has no dots, so nothing shows which of its values went with a disk.
+        for exchange in
+            self.of_kind(CausalReader::KIND).filter(|it| !self.has_lost_disk_by(it.ended))
+        {
+            let (
+                Request::Causal { request, .. },
+                Ok(Reply::Causal(CausalReply::PageAfter(page, _))),
+            ) = (&exchange.request, &exchange.outcome)
+            else {
+                continue;
+            };
+            let Some(scan) = request.scan() else { continue };
+            let [start, end] = [&scan.start, &page.next].map(|it| (it.partition, &it.key));
+            let is_passed = |key: &&Bytes| {
+                key.starts_with(&scan.prefix) && (start..end).contains(&(partition_of(key), *key))
+            };
+            for key in keys.iter().filter(is_passed) {
+                let value = page.records.iter().find(|it| it.0 == key).map(|it| &it.1);
+                if value.is_some()
+                    && !written.contains(&(key, Some(value)))
+                    && self.has_lost_disk_by(NEVER)
+                {
+                    continue;
+                }
+                let answer =
+                    Answer { values: value.into_iter().cloned().collect(), versions: None };
+                reads.push(Operation {
+                    number: SCANS + reads.len() as u64,
+                    client: SCANS,
+                    key: key.clone(),
+                    kind: Kind::Read,
+                    called: exchange.called,
+                    end: Some(End { at: exchange.ended, outcome: Outcome::Done(answer) }),
+                });
+            }
+        }
+        reads
     }
 }
 
@@ -70,6 +119,9 @@ const OWN_CLIENTS: u64 = 1 << 32;
 
 /// An expiry is not recorded as an operation. It gets this number plus that of its write.
 const EXPIRIES: u64 = 1 << 40;
+
+/// The client that scans with a context, and the number of its first read.
+const SCANS: u64 = 1 << 48;
 
 /// An operation in the form that checkers take. A write with a time to live becomes two operations: the
 /// write, and a conditional delete that may take effect at any time after the earliest expiry, or never.
@@ -145,7 +197,7 @@ fn answer(reply: &Reply, is_latest: bool) -> Answer {
         Some(Versions { dots, context: context.clone(), epoch, is_latest })
     };
     match reply {
-        Reply::Eventual(EventualReply::Read { values, context, receipt }) => {
+        Reply::Eventual(EventualReply::Read { values, context, receipt, .. }) => {
             let (values, dots) = values.iter().map(|it| (it.value.clone(), it.dot)).unzip();
             Answer { values, versions: versions(dots, context, receipt.epoch) }
         }

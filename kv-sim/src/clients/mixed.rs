@@ -1,4 +1,4 @@
-//! The mixed clients: those that send more than single reads and writes. They have their own keys.
+//! The mixed clients: those that send more than single reads and writes. Those that write have their own keys.
 
 pub(crate) mod batches;
 mod eventual_watch;
@@ -36,6 +36,7 @@ pub(super) const CLIENTS: &[(u64, Create)] = &[
     (100, || Box::new(users::User::default())),
     (100, || Box::new(users::User::default())),
     (400, || Box::new(users::Administrator)),
+    (100, || Box::new(scans::CausalReader::default())),
 ];
 
 /// How many requests of each kind have succeeded. Empty if there were none.

@@ -13,9 +13,10 @@ use bytes::Bytes;
 
 use super::Replica;
 use crate::causal::state::value_bytes;
+use crate::causal::stored::Source;
 use crate::causal::{Env, MESSAGE_BYTES, stored};
-use crate::model::causality::{Actor, CausalContext, CausalDot, Version};
-use crate::model::error::RequestError;
+use crate::model::causality::{Actor, CausalContext, CausalDot, Span, Version};
+use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::causal::Update;
 use crate::model::request::causal::{
@@ -44,12 +45,13 @@ impl Replica {
             CausalRequest::Key { key, access, context } => {
                 self.access(env, partition, key, access, context)
             }
-            CausalRequest::Scan(scan)
+            CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _)
                 if scan.coverage == Coverage::Usual && self.may_lack_keys(env, partition) =>
             {
                 Ok(None)
             }
-            CausalRequest::Scan(scan) => self.scan(env, scan, waits),
+            CausalRequest::Scan(scan) => self.scan(env, scan, None, waits),
+            CausalRequest::ScanAfter(scan, context) => self.scan(env, scan, Some(context), waits),
             CausalRequest::Pin { coverage, .. } => Ok(self.pin(env, partition, *coverage)),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => Ok(None),
         };
@@ -175,28 +177,62 @@ impl Replica {
         &mut self,
         env: &mut Env<'_>,
         scan: &CausalScan,
+        context: Option<&CausalContext>,
         waits: &mut Waits,
     ) -> Result<Option<(Reply, LogPosition)>, RequestError> {
-        let end = self.claims.state().serving.end;
-        let page = self.claims.attempt(env, waits, |source| {
-            let (mut records, mut bytes) = (Vec::new(), 0);
-            let next =
-                stored::walk(source, &scan.start, end, false, &mut |Update { key, version }| {
-                    let Some(value) = version.value.filter(|_| key.starts_with(&scan.prefix))
-                    else {
-                        return true;
-                    };
-                    let value = if scan.values { value } else { Bytes::new() };
-                    bytes += (key.len() + value.len()) as u64;
-                    records.push((key, value));
-                    records.len() < scan.limit as usize
-                        && bytes < source.limit(MESSAGE_BYTES) as u64
-                })?;
-            Ok(CausalPage { records, next })
-        });
-        let Poll::Ready(page) = page? else { return Ok(None) };
-        Ok(Some((Reply::Causal(CausalReply::Page(page)), self.claims.state_at())))
+        let state = self.claims.state();
+        let span = Span { start: scan.start.partition, end: state.serving.end };
+        let mut context = context.cloned();
+        if let Some(context) = &mut context {
+            self.stability.shorten(context, &env.layout.causal);
+            if !state.seen.includes_writes(&context.writes, span)
+                && !is_injected(Bug::ScanIgnoresContext)
+            {
+                return Ok(None);
+            }
+            // Any absent key may have had a tombstone.
+            context.stamp = context.stamp.max(state.seen.forgotten);
+        }
+        let read = |source: &Source<'_>| {
+            let mut context = context.clone();
+            Ok((read_page(source, scan, span.end, context.as_mut())?, context))
+        };
+        let Poll::Ready((page, context)) = self.claims.attempt(env, waits, read)? else {
+            return Ok(None);
+        };
+        let reply = match context {
+            None => CausalReply::Page(page),
+            Some(mut context) => {
+                self.stability.shorten(&mut context, &env.layout.causal);
+                CausalReply::PageAfter(page, context)
+            }
+        };
+        Ok(Some((Reply::Causal(reply), self.claims.state_at())))
     }
+}
+
+/// Reads a page that ends before the partition `end`. Adds the writes and deletes that it shows to `context`.
+fn read_page(
+    source: &Source<'_>,
+    scan: &CausalScan,
+    end: u16,
+    mut context: Option<&mut CausalContext>,
+) -> Result<CausalPage, ReadFault> {
+    let (mut records, mut bytes) = (Vec::new(), 0);
+    let next = stored::walk(source, &scan.start, end, false, &mut |Update { key, version }| {
+        if !key.starts_with(&scan.prefix) {
+            return true;
+        }
+        if let Some(context) = &mut context {
+            context.merge(&version.context);
+        }
+        let Some(value) = version.value else { return true };
+        let value = if scan.values { value } else { Bytes::new() };
+        bytes += (key.len() + value.len()) as u64;
+        records.push((key, value));
+        records.len() < scan.limit as usize && bytes < source.limit(MESSAGE_BYTES) as u64
+    })?;
+    Ok(CausalPage { records, next })
 }
 
 /// A client's context stays valid in the generation of this actor, however old it is.

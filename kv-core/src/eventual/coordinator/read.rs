@@ -19,7 +19,7 @@ use super::operation::{Call, Operation, Phase, Purpose, Read, State, find};
 use super::plan::{Plan, ReadRepair};
 use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
-use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, values_of};
+use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, record_of, values_of};
 use crate::eventual::objects::load;
 use crate::eventual::replica::answers::{Sender, fit};
 use crate::eventual::replica::changes::Failure;
@@ -29,7 +29,7 @@ use crate::model::id::{LogPosition, NodeId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::ReplyLimit;
-use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions};
+use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
 use crate::model::version::{Clock, Context, Object};
 use crate::primitives::hash;
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -253,13 +253,17 @@ impl Steps<'_, '_> {
     /// Answers with the merged object. `seen` is what the client knows of the key from now on.
     fn answer_read(&mut self, correlation: CorrelationId, merged: &Object, seen: Clock) {
         let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
-        let values = values_of(merged, self.env.time.earliest);
+        let Record { values, has_concurrent_delete, .. } =
+            record_of(Bytes::new(), merged, self.env.time.earliest);
         let receipt = Box::new(read.receipt.clone());
         let context = Context::of(&call.plan.key, seen);
         if !call.awaits_readers(self.env.peers.reachable()) {
             self.repair_late_answers(correlation);
         }
-        self.finish(correlation, Ok(EventualReply::Read { values, context, receipt }));
+        self.finish(
+            correlation,
+            Ok(EventualReply::Read { values, has_concurrent_delete, context, receipt }),
+        );
     }
 
     /// Sends a replica the merged object. Its confirmation comes back under `reply_correlation`.

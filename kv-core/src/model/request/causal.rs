@@ -36,6 +36,18 @@ pub enum CausalRequest {
         /// Which replicas must have a say.
         coverage: super::Coverage,
     },
+    /// Lists some keys, on a replica that has everything in the context. A page counts as a read of each key that it
+    /// passes over. Answered with [`CausalReply::PageAfter`].
+    ScanAfter(CausalScan, CausalContext),
+}
+
+impl CausalRequest {
+    /// What it lists, if it is a scan.
+    #[must_use]
+    pub fn scan(&self) -> Option<&CausalScan> {
+        let (Self::Scan(scan) | Self::ScanAfter(scan, _)) = self else { return None };
+        Some(scan)
+    }
 }
 
 /// What a request does with a key.
@@ -95,6 +107,8 @@ pub enum CausalReply {
         /// The partition after its last one.
         end: u16,
     },
+    /// Answers a scan with a context. The new context adds the writes and deletes that the page shows.
+    PageAfter(CausalPage, CausalContext),
 }
 
 /// The answer to a read or write of a key.

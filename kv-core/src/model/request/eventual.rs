@@ -127,6 +127,9 @@ pub enum EventualReply {
     Read {
         /// The values that no other write has replaced, newest first. Empty if the key is absent.
         values: Vec<ReadValue>,
+        /// As in a [`Record`].
+        #[serde(skip)]
+        has_concurrent_delete: bool,
         /// The context for the client's next write of this key.
         context: Context,
         receipt: Box<Receipt>,
@@ -153,12 +156,16 @@ pub enum EventualReply {
 }
 
 /// A key with its values.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     /// The whole key, including the prefix of the scan.
     pub key: Bytes,
     /// The values that no other write has replaced, newest first. There is at least one.
     pub values: Vec<ReadValue>,
+    /// Whether a client has deleted the key without having seen these values. No format contains it, because the node
+    /// that merges the copies also answers the client.
+    #[serde(skip)]
+    pub has_concurrent_delete: bool,
 }
 
 /// One value of a key.

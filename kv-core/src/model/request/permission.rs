@@ -100,7 +100,9 @@ fn is_causal_allowed(request: &CausalRequest, rights: &Rights<'_>) -> bool {
             rights.reads(causal, &KeyRange::of_key(key))
         }
         CausalRequest::Key { key, .. } => rights.writes(causal, &KeyRange::of_key(key)),
-        CausalRequest::Scan(scan) => rights.reads(causal, &KeyRange::of_prefix(&scan.prefix)),
+        CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _) => {
+            rights.reads(causal, &KeyRange::of_prefix(&scan.prefix))
+        }
         CausalRequest::Reshard(_) | CausalRequest::Change(_) | CausalRequest::Pin { .. } => {
             rights.administers()
         }

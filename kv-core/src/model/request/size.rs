@@ -78,7 +78,7 @@ impl Reply {
             }
             Self::Strong(reply) => reply.bytes(),
             Self::Causal(CausalReply::Key(reply)) => reply.value().map_or(0, len),
-            Self::Causal(CausalReply::Page(page)) => {
+            Self::Causal(CausalReply::Page(page) | CausalReply::PageAfter(page, _)) => {
                 page.records.iter().map(|(key, value)| of_key(key) + len(value)).sum()
             }
             Self::Exported(exported) => len(&exported.page),

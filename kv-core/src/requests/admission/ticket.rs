@@ -69,7 +69,7 @@ pub(super) fn classify(request: &Request) -> (Option<Gate>, Option<Micros>) {
         Request::Causal { request, timeout } => match request {
             CausalRequest::Key { access: Access::Get, .. } => (causal, Kind::Read, *timeout),
             CausalRequest::Key { .. } => (causal, Kind::Write, *timeout),
-            CausalRequest::Scan(_) => (causal, Kind::Scan, *timeout),
+            CausalRequest::Scan(_) | CausalRequest::ScanAfter(..) => (causal, Kind::Scan, *timeout),
             CausalRequest::Pin { .. } => (causal, Kind::Read, *timeout),
             CausalRequest::Reshard(_) | CausalRequest::Change(_) => return (None, *timeout),
         },

@@ -162,7 +162,7 @@ impl EventualWatch {
                 let (slot, options) = (Slot::Read(records.len() as u64), QuorumOptions::default());
                 let get = EventualRequest::Get { key: key.clone(), options };
                 self.steps.push_back(Step::Ask(slot, Box::new(get.into()), pause));
-                records.push(Record { key: key.clone(), values: Vec::new() });
+                records.push(Record { key: key.clone(), ..Record::default() });
             }
         }
         self.has_backlog = records.len() == most;
@@ -170,9 +170,13 @@ impl EventualWatch {
     }
 
     fn on_read(&mut self, number: usize, reply: Reply) -> Option<()> {
-        let Reply::Eventual(EventualReply::Read { values, .. }) = reply else { return None };
+        let Reply::Eventual(EventualReply::Read { values, has_concurrent_delete, .. }) = reply
+        else {
+            return None;
+        };
         let reads = self.reads.as_mut()?;
-        reads.records.get_mut(number)?.values = values;
+        let record = reads.records.get_mut(number)?;
+        (record.values, record.has_concurrent_delete) = (values, has_concurrent_delete);
         reads.awaited -= 1;
         if let Some(reads) = self.reads.take_if(|it| it.awaited == 0) {
             self.report(reads);
@@ -192,7 +196,8 @@ impl EventualWatch {
             self.sent.clear();
         }
         for record in records {
-            let dots = hash::of_value(&record.values.iter().map(|it| it.dot).collect::<Vec<_>>());
+            let dots: Vec<_> = record.values.iter().map(|it| it.dot).collect();
+            let dots = hash::of_value(&(dots, record.has_concurrent_delete));
             if self.sent.insert(hash::of(&record.key), dots) != Some(dots) {
                 self.steps.push_back(Step::Report(Event::Changed(record)));
                 self.feeds.on_change_reported();

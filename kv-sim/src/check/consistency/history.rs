@@ -113,7 +113,7 @@ impl Operation {
     }
 
     /// The value that the operation writes, where the inner `None` stands for a delete. `None` for a read.
-    pub(super) fn written(&self) -> Option<Option<&Bytes>> {
+    pub(crate) fn written(&self) -> Option<Option<&Bytes>> {
         match &self.kind {
             Kind::Read => None,
             Kind::Write(value) => Some(Some(value)),

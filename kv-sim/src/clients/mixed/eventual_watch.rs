@@ -98,5 +98,10 @@ impl Client for Watcher {
 
 fn no_value() -> Reply {
     let (context, receipt) = (Context::default(), Box::default());
-    Reply::Eventual(EventualReply::Read { values: [].into(), context, receipt })
+    Reply::Eventual(EventualReply::Read {
+        values: [].into(),
+        has_concurrent_delete: false,
+        context,
+        receipt,
+    })
 }

@@ -1,10 +1,10 @@
-//! Scans of `eventual` and `causal`, page by page, and the mixed client that makes one after the other.
+//! Scans of `eventual` and `causal`, page by page, and the mixed clients that make one after the other.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
-use kv_core::model::causality::PARTITIONS;
+use kv_core::model::causality::{CausalContext, PARTITIONS};
 use kv_core::model::request::causal::{CausalReply, CausalRequest, CausalScan, Cursor};
 use kv_core::model::request::eventual::{EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::{Coverage, Reply, Request};
@@ -71,6 +71,39 @@ impl Client for Scanner {
     fn take_answer(&mut self, outcome: &Outcome) {
         if let Some((_, next)) = page(outcome) {
             self.scan = self.scan.take().map(|(coverage, _)| coverage).zip(next);
+        }
+    }
+}
+
+/// Scans the causal keys of the generated clients again and again, and always sends its latest context. It is the only
+/// one, so the causal checker takes all such pages for the reads of one client.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CausalReader {
+    start: Cursor,
+    context: CausalContext,
+}
+
+impl CausalReader {
+    pub(crate) const KIND: &str = "causal: scan with a context";
+}
+
+impl Client for CausalReader {
+    fn kinds(&self) -> &'static [&'static str] {
+        &[Self::KIND]
+    }
+
+    fn next_request(&mut self, _: &Situation<'_>, rng: &mut Rng) -> Question {
+        let (prefix, start, limit) = ("k".into(), self.start.clone(), rng.between(1, 8) as u32);
+        let scan = CausalScan { prefix, start, limit, values: true, coverage: Coverage::Usual };
+        let request = CausalRequest::ScanAfter(scan, self.context.clone());
+        Question::Other(Self::KIND, Request::Causal { request, timeout: None })
+    }
+
+    fn take_answer(&mut self, outcome: &Outcome) {
+        if let Ok(Reply::Causal(CausalReply::PageAfter(page, context))) = outcome {
+            self.context = context.clone();
+            self.start =
+                Some(page.next.clone()).filter(|it| it.partition < PARTITIONS).unwrap_or_default();
         }
     }
 }
