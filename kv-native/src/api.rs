@@ -30,7 +30,7 @@ use http::app::App;
 use http::error::Failure;
 use http::grpc::is_grpc;
 use http::origin_guard::Guarded;
-use http::{headers, origin_guard};
+use http::{cross_origin, headers, origin_guard};
 
 /// Answers the requests to a node.
 pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
@@ -82,7 +82,15 @@ async fn check_all(
     let dialect = &Dialect::of(&request);
     let serve = |request| headers::serve(request, authorize).map(|it| dialect.translate(it));
     let busy = |message: &str| dialect.translate(Failure::new(Code::Busy, message).into());
+    let origin = program.allowed_origin(&request);
     let mut response = match origin_guard::check(program, peer, &request) {
+        // A browser sends it without a token.
+        Ok(())
+            if origin.is_some()
+                && let Some(answer) = cross_origin::preflight(&request) =>
+        {
+            answer
+        }
         Ok(()) => {
             let claim = program.identify(peer, &mut request);
             connections::admit(peer, claim, request, busy, serve).await
@@ -92,6 +100,9 @@ async fn check_all(
         }
     };
     origin_guard::protect(response.headers_mut());
+    if let Some(origin) = origin {
+        cross_origin::share(response.headers_mut(), origin);
+    }
     // The router does this for its own answers, but not for refusals.
     if is_head { response.map(|_| Body::empty()) } else { response }
 }

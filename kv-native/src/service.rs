@@ -24,6 +24,7 @@ pub(crate) mod decimal;
 mod error;
 pub(crate) mod eventual;
 mod exposure;
+pub(crate) mod import;
 pub(crate) mod metrics;
 pub(crate) mod monitor;
 mod readiness;

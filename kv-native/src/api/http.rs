@@ -5,6 +5,7 @@ pub(crate) mod authentication;
 pub(crate) mod body;
 pub(crate) mod call;
 pub(crate) mod console;
+pub(crate) mod cross_origin;
 pub(crate) mod error;
 pub(crate) mod grpc;
 pub(crate) mod headers;

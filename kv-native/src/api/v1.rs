@@ -9,6 +9,7 @@ mod cluster;
 mod compact;
 mod docs;
 mod eventual;
+mod import;
 mod members;
 mod metrics;
 mod params;
@@ -33,6 +34,7 @@ use crate::api::http::call::HandlerState;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::names::{PASSWORD_RESET, RECEIPT};
 use crate::api::http::openapi::{Endpoint, Parameters, Routes, complete, endpoints};
+use crate::server::truncate;
 use crate::service::Progress;
 
 /// All operations of the native API.
@@ -41,6 +43,7 @@ pub(crate) fn routes(app: &Arc<App>) -> Routes {
         eventual::all(),
         strong::all(),
         endpoints![causal::get, causal::put, causal::delete, causal::scan],
+        endpoints![import::eventual, import::causal, import::strong],
         endpoints![status::status, status::ring, status::health, status::ready, status::shards],
         endpoints![cluster::report, cluster::recording, metrics::metrics, docs::page],
         endpoints![members::list, members::add, members::remove, members::reshard, plan::plan],
@@ -84,8 +87,10 @@ async fn empty_key() -> Failure {
     Failure::new(Code::InvalidKey, message)
 }
 
-fn no_value() -> Response {
-    Failure::new(Code::KeyNotFound, "there is no value under this key").into()
+fn no_value(keyspace: &str, key: &[u8]) -> Response {
+    let key = truncate::input(&String::from_utf8_lossy(key));
+    let message = format!("the {keyspace} keyspace has no value under the key {key:?}");
+    Failure::new(Code::KeyNotFound, message).into()
 }
 
 /// The failure for a body that is malformed, or that contradicts itself.

@@ -30,6 +30,7 @@ use super::open_node::Opening;
 use super::{Exit, outdated_restart};
 use crate::api;
 use crate::api::http::app::App;
+use crate::api::http::cross_origin::Origins;
 use crate::api::http::page_files::PageFiles;
 use crate::server::auth::{ExpiringTokens, Password};
 use crate::server::clock::SystemClock;
@@ -169,7 +170,9 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     };
     let service = start_service(&handle, shared, password);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
-    let app = App { service, transport, connections, security, audit_log, hosts, shard_format };
+    let origins = Arc::new(Origins::new(config.access.origins));
+    let app =
+        App { service, transport, connections, security, audit_log, hosts, origins, shard_format };
     let handler = api::handler(app.clone(), page);
     let servers = Servers::start(listeners, &app.connections, &app.security, &handler, &close);
 

@@ -22,6 +22,8 @@ pub(crate) struct Eventual<'a>(pub(super) &'a Service);
 pub(crate) struct Read {
     /// The values that no other write has replaced, newest first. Empty if the key is absent.
     pub(crate) values: Vec<ReadValue>,
+    /// Whether a client has deleted the key without having seen them.
+    pub(crate) has_concurrent_delete: bool,
     /// A write with this context replaces these values.
     pub(crate) context: Context,
     /// Which replicas took part.
@@ -136,9 +138,12 @@ impl Eventual<'_> {
 impl Read {
     fn of(reply: Reply) -> Result<Self, Error> {
         match reply {
-            Reply::Eventual(EventualReply::Read { values, context, receipt }) => {
-                Ok(Self { values, context, receipt })
-            }
+            Reply::Eventual(EventualReply::Read {
+                values,
+                has_concurrent_delete,
+                context,
+                receipt,
+            }) => Ok(Self { values, has_concurrent_delete, context, receipt }),
             other => Err(Error::unexpected(&other)),
         }
     }

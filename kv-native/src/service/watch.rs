@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::{AbortHandle, Abortable, BoxFuture, abortable};
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::stream::{self, BoxStream, FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use kv_core::model::error::Unavailable;
 use kv_core::model::request::Request;
 use kv_core::model::time::{Micros, Mono};
@@ -16,6 +16,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::{Error, Service};
 use crate::server::driver::WATCH_BYTES;
 use crate::server::limits::WatchMemory;
+
+/// How many current values a watch reads at once.
+pub(super) const PAGE_KEYS: u32 = 1_000;
 
 /// A follower with its open requests. Dropping it cancels them.
 pub(crate) struct Running<F> {
@@ -157,10 +160,41 @@ impl<C, F: Watcher<Event = Event<C>>> Watch<F> {
         self.running.next().await.map_err(Error::interrupts_watch)
     }
 
+    pub(super) fn watcher(&self) -> &F {
+        &self.running.follower
+    }
+
     /// The position after the last event. A watch that starts from it, on any node, misses nothing.
     pub(crate) fn position(&self) -> String {
         (self.position)(&self.running.follower)
     }
+}
+
+/// The values from before the first event of a watch, as changes. An error is the last item.
+pub(crate) type Current<C> = BoxStream<'static, Result<C, Error>>;
+
+/// Reads pages one after the other, each when the last one is used up. `read` gets the position of a page, and returns
+/// its changes and the next position. The memory of a page is reserved for as long as it is in use.
+pub(super) fn pages<P: Send + 'static, C: Send + 'static, F>(
+    service: &Service,
+    first: P,
+    read: impl Fn(Service, P) -> F + Send + 'static,
+) -> Current<C>
+where
+    F: Future<Output = Result<(Vec<C>, Option<P>), Error>> + Send + 'static,
+{
+    let service = service.clone();
+    let next = move |position: Option<P>| {
+        let memory = service.for_step(0);
+        let page = position.map(|position| read(memory.clone(), position));
+        async move {
+            let Some(page) = page else { return Ok(None) };
+            let (changes, next) = page.await.map_err(Error::interrupts_watch)?;
+            let changes = stream::iter(changes).map(move |change| (&memory, Ok(change)).1);
+            Ok::<_, Error>(Some((changes, next)))
+        }
+    };
+    stream::try_unfold(Some(first), next).try_flatten().boxed()
 }
 
 /// Reserves the memory of a watch that waits for this many shards or members, and `more` bytes.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::cross_origin::Origins;
 use crate::server::config::ShardFormat;
 use crate::server::connections::Connections;
 use crate::server::log::AuditLog;
@@ -24,6 +25,8 @@ pub(crate) struct App {
     pub(crate) audit_log: Arc<AuditLog>,
     /// Other host names by which browsers reach the node.
     pub(crate) hosts: Arc<Vec<String>>,
+    /// The web applications that may use keys.
+    pub(crate) origins: Arc<Origins>,
     /// How the causal API writes lists.
     pub(crate) shard_format: ShardFormat,
 }

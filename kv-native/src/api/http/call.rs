@@ -1,4 +1,4 @@
-//! A request to `/v1`. It may have only the options that the description of its operation lists: a change must not go
+//! A request to `/v1`. It may have only the options and `KV-` headers that the description of its operation lists: a change must not go
 //! ahead if its sender has asked for, say, a dry run.
 
 use std::sync::Arc;
@@ -7,8 +7,10 @@ use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, Uri};
+use kv_core::model::error::Code;
 
 use super::authentication::service_for;
+use super::names::{CONTEXT, PROXY};
 use super::openapi::Parameters;
 use super::{App, Failure, Query};
 use crate::service::Service;
@@ -41,11 +43,14 @@ impl FromRequestParts<Arc<HandlerState>> for Call {
         parts: &mut Parts,
         of: &Arc<HandlerState>,
     ) -> Result<Self, Failure> {
+        let query = Query::parse(&parts.uri, &of.parameters.options)?;
+        query.refuse_repeated()?;
+        check_own_headers(&parts.headers, &of.parameters.headers)?;
         Ok(Self {
             service: service_for(&of.app, parts),
             method: parts.method.clone(),
             uri: parts.uri.clone(),
-            query: Query::parse(&parts.uri, &of.parameters.options)?,
+            query,
             headers: std::mem::take(&mut parts.headers),
             handler: Arc::clone(of),
         })
@@ -61,4 +66,28 @@ impl FromRequestParts<Arc<HandlerState>> for App {
     ) -> Result<Self, Failure> {
         Ok(Self { service: service_for(&of.app, parts), ..Self::clone(&of.app) })
     }
+}
+
+/// Refuses a `KV-` header that is not `listed`, or occurs twice.
+fn check_own_headers(all: &HeaderMap, listed: &[String]) -> Result<(), Failure> {
+    for name in all.keys().filter(|name| name.as_str().starts_with("kv-") && **name != PROXY) {
+        if !listed.iter().any(|it| it == name.as_str()) {
+            let advice = match listed {
+                _ if name == CONTEXT && listed.iter().any(|it| it == "if-match") => {
+                    "The strong keyspace has no contexts; use If-Match".into()
+                }
+                [] => "Send the request without it".into(),
+                _ => format!("Supported headers: {}", listed.join(", ")),
+            };
+            let message = format!(
+                "the header {name} is not supported by this request; nothing was changed. {advice}"
+            );
+            return Err(Failure::new(Code::InvalidHeader, message));
+        }
+        if all.get_all(name).iter().count() > 1 {
+            let message = format!("the header {name} must occur only once; nothing was changed");
+            return Err(Failure::new(Code::InvalidHeader, message));
+        }
+    }
+    Ok(())
 }

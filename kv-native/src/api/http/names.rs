@@ -16,6 +16,8 @@ pub(crate) const VERSION: HeaderName = HeaderName::from_static("kv-version");
 pub(crate) const LEASE: HeaderName = HeaderName::from_static("kv-lease");
 /// The number of siblings under the key, if there is more than one.
 pub(crate) const SIBLINGS: HeaderName = HeaderName::from_static("kv-siblings");
+/// Present if a client has deleted the key without having seen its values.
+pub(crate) const CONCURRENT_DELETE: HeaderName = HeaderName::from_static("kv-concurrent-delete");
 /// The leader of the metadata group, if the node knows one.
 pub(crate) const METADATA_LEADER: HeaderName = HeaderName::from_static("kv-metadata-leader");
 /// The cluster and the epoch of the node's layout, as `ID:EPOCH`.

@@ -35,8 +35,13 @@ pub(crate) use endpoints;
 pub(crate) const BEARER: &str = "bearer";
 
 /// The headers that responses refer to by name.
-const HEADERS: [(&str, Type, &str); 10] = [
+pub(super) const HEADERS: [(&str, Type, &str); 11] = [
     ("ETag", Type::String, "The revision of the value, in quotes."),
+    (
+        "KV-Concurrent-Delete",
+        Type::Boolean,
+        "`true` if a client has deleted the key without having seen its values; otherwise absent.",
+    ),
     ("KV-Context", Type::String, "What the client has now seen. Send it back unchanged."),
     ("KV-Created", Type::Integer, "The revision that created the key."),
     ("KV-Error", Type::String, "Why the first of the failed keys failed."),

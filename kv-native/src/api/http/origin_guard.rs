@@ -8,6 +8,7 @@
 //! | a program | none of these headers | served |
 //! | this node's page, the user | `Sec-Fetch-Site: same-origin` or `none`, or `Origin` is `Host` | served |
 //! | a link that the user follows | a navigation to a document, with GET | served |
+//! | an application of [`--allow-origin`](super::cross_origin) | `Origin` | served, for keys |
 //! | another page | anything else | 403 |
 //! | a page whose host name was redirected to this node | no TLS, and `Host` is not a name of this node | 403 |
 //!
@@ -50,6 +51,11 @@ pub(crate) trait Guarded: Send + Sync + 'static {
     /// Whether a host name means this program, or another one to which the client may be sent.
     fn is_known_host(&self, host: &str) -> bool;
 
+    /// The origin of a request, if the operator lets its pages send it.
+    fn allowed_origin(&self, _request: &Request) -> Option<HeaderValue> {
+        None
+    }
+
     /// Finds out who has sent a request, and so which limits apply to it.
     fn identify(&self, peer: &Peer, request: &mut Request) -> Claim;
 
@@ -68,7 +74,10 @@ pub(crate) fn check(guarded: &impl Guarded, peer: &Peer, request: &Request) -> R
     let (path, has_tls) =
         (request.uri().path(), matches!(peer.connection.channel(), Channel::Client(_)));
     check_distance(guarded, peer, path)
-        .and_then(|()| check_origin(request.method(), path, request.headers()))
+        .and_then(|()| match guarded.allowed_origin(request) {
+            Some(_) => Ok(()),
+            None => check_origin(request.method(), path, request.headers()),
+        })
         .and_then(|()| check_host(request, |host| has_tls || guarded.is_known_host(host)))
         .inspect_err(|failure| guarded.audit_log().refused(peer.address.ip(), failure.message()))
 }
@@ -93,6 +102,10 @@ impl Guarded for App {
     /// their rights.
     fn needs_secret(&self) -> bool {
         self.service.status().requires_tokens() || self.security.key_ring().is_some()
+    }
+
+    fn allowed_origin(&self, request: &Request) -> Option<HeaderValue> {
+        self.origins.allowing(request)
     }
 
     fn identify(&self, peer: &Peer, request: &mut Request) -> Claim {
@@ -171,7 +184,11 @@ fn check_origin(method: &Method, path: &str, headers: &HeaderMap) -> Result<(), 
     if path != LINK && (own || followed) {
         return Ok(());
     }
-    let message = "this node refuses requests from web pages of other origins; nothing was changed. Send the request from the server of that page instead";
+    let origin = headers.get(ORIGIN).and_then(|it| it.to_str().ok()).map(truncate::input);
+    let message = format!(
+        "this node refuses this request from web pages of {}; nothing was changed. With --allow-origin, a node lets them use keys",
+        origin.as_deref().unwrap_or("other origins")
+    );
     Err(Failure::new(Code::ForeignOrigin, message))
 }
 

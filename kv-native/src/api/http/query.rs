@@ -22,7 +22,8 @@ const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_'
 /// The number of records in a page, unless the client sets a limit.
 const PAGE_DEFAULT: u32 = 1_000;
 
-/// The options of a request. If one is repeated, all its values must be valid, and the last one counts.
+/// The options of a request. If one is repeated, all its values must be valid, and the last one counts. `/v1`
+/// [refuses](Self::refuse_repeated) that.
 #[derive(Debug)]
 pub(crate) struct Query(Vec<(Bytes, Bytes)>);
 
@@ -38,6 +39,19 @@ impl Query {
         };
         let parts = uri.query().unwrap_or_default().split('&').filter(|part| !part.is_empty());
         parts.map(option).collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Refuses an option that has two different values, because one of them would be ignored.
+    pub(crate) fn refuse_repeated(&self) -> Result<(), Failure> {
+        let differs = |(name, value): &&(Bytes, Bytes)| {
+            self.0.iter().find(|(other, _)| other == name).is_some_and(|(_, first)| first != value)
+        };
+        self.0.iter().find(differs).map_or(Ok(()), |(name, _)| {
+            let name = String::from_utf8_lossy(name);
+            Err(refused(format!(
+                "the option {name} has two values; nothing was changed. Send only one"
+            )))
+        })
     }
 
     /// An option that may have any value.

@@ -25,8 +25,8 @@ use crate::service::Error;
     get, path = "/v1/auth", operation_id = "list_users_and_roles", tag = "auth",
     responses((status = 200, body = UsersAndRoles, description = "All of them, without passwords")),
 )]
-pub(super) async fn list(app: App) -> Answer<UsersAndRoles> {
-    let auth = app.service.users().list()?;
+pub(super) async fn list(call: Call) -> Answer<UsersAndRoles> {
+    let auth = call.service.users().list()?;
     let users = auth.users.iter().map(|(name, user)| {
         let roles = user.roles.iter().cloned().collect();
         (name.clone(), UserSummary { roles, has_password: user.password.is_some() })

@@ -6,6 +6,7 @@ pub(crate) mod auth;
 pub(crate) mod causal;
 pub(crate) mod cluster;
 pub(crate) mod eventual;
+pub(crate) mod import;
 pub(crate) mod leases;
 pub(crate) mod settings;
 pub(crate) mod strong;

@@ -1,6 +1,6 @@
 //! The native API of the `causal` keyspace: `/v1/causal/keys`.
 //!
-//! Every read and write returns a `KV-Context` that covers all keys. A client that always sends its latest one
+//! Every read, write and page returns a `KV-Context` that covers all keys. A client that always sends its latest one
 //! never sees an effect without its cause, whichever node it asks.
 
 use axum::Json;
@@ -8,15 +8,16 @@ use axum::body::Body;
 use axum::http::{HeaderValue, Method};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use kv_core::model::causality::PARTITIONS;
+use kv_core::model::causality::{CausalContext, PARTITIONS};
 use kv_core::model::error::Code;
+use kv_core::model::request::Coverage;
 use kv_core::model::request::causal::{Access, CausalScan, Cursor};
 
-use super::bodies::causal::{CausalPage, CausalReceipt, CausalWritten};
-use super::eventual::refuse_headers;
+use super::bodies::causal::{CausalPage, CausalReceipt, CausalRecord, CausalWritten};
+use super::bodies::{Base64, EncodedKey};
 use super::{attach_receipt, no_value, params};
 use crate::api::http::names::CONTEXT;
-use crate::api::http::{Answer, Binary, Call, Failure, ReadErrors, WriteErrors, body, query};
+use crate::api::http::{Binary, Call, Failure, ReadErrors, WriteErrors, body, query};
 use crate::service::causal::dot_text;
 
 /// Reads a value that is at least as new as the context.
@@ -68,27 +69,22 @@ pub(super) async fn delete(call: Call, body: Body) -> Result<Response, Failure> 
 }
 
 async fn serve(call: Call, body: Body) -> Result<Response, Failure> {
-    let key = query::rest_of_path(&call.uri, "/v1/causal/keys/").into();
+    let key = Bytes::from(query::rest_of_path(&call.uri, "/v1/causal/keys/"));
     let (timeout, receipt) = (call.query.timeout()?, call.query.flag("receipt")?.unwrap_or(false));
-    refuse_headers(&call.headers)?;
-    let text = call.headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
-    let causal = call.service.causal();
-    let context = causal.decode_context(text)?;
+    let (causal, context) = (call.service.causal(), context_of(&call)?);
     let access = match call.method {
         Method::PUT => Access::Put(body::value(&call, body).await?),
         Method::DELETE => Access::Delete,
         _ => Access::Get,
     };
-    let reply = causal.access(key, access, context, timeout).await?;
+    let reply = causal.access(key.clone(), access, context, timeout).await?;
     let dot = || reply.version.as_ref().map(|version| dot_text(version.dot));
     let mut response = match reply.value() {
         _ if !call.method.is_safe() => Json(CausalWritten { dot: dot() }).into_response(),
         Some(value) => value.clone().into_response(),
-        None => no_value(),
+        None => no_value("causal", &key),
     };
-    if let Ok(context) = HeaderValue::try_from(causal.encode_context(&reply.context)) {
-        response.headers_mut().insert(CONTEXT, context);
-    }
+    add_context(&mut response, &call, &reply.context);
     if receipt {
         let replica = call.service.status().name_of(reply.replica);
         attach_receipt(&mut response, &CausalReceipt { replica, shard: reply.shard, dot: dot() });
@@ -96,13 +92,17 @@ async fn serve(call: Call, body: Body) -> Result<Response, Failure> {
     Ok(response)
 }
 
-/// Lists keys with their values, page by page.
+/// Lists keys with their values, page by page. A page is at least as new as the context.
 #[utoipa::path(
     get, path = "/v1/causal/keys", operation_id = "causal_scan", tag = "causal",
-    params(params::Scan, params::Coverage, params::Timeout),
-    responses(ReadErrors, (status = 200, body = CausalPage, description = "One page")),
+    params(params::Scan, params::Values, params::CausalContext, params::Coverage, params::Timeout),
+    responses(
+        ReadErrors,
+        (status = 200, body = CausalPage, description = "One page", headers(("KV-Context"))),
+        (status = 503, description = "No replica responded, or it lacks writes in the context"),
+    ),
 )]
-pub(super) async fn scan(call: Call) -> Answer<CausalPage> {
+pub(super) async fn scan(call: Call) -> Result<Response, Failure> {
     let (prefix, after) = (call.query.prefix(), call.query.scan_position()?);
     let (limit, timeout) = (call.query.limit()?, call.query.timeout()?);
     let start = after.map_or_else(|| Some(Cursor::default()), |after| cursor_of(&after));
@@ -110,12 +110,37 @@ pub(super) async fn scan(call: Call) -> Answer<CausalPage> {
         let message = "cursor or after must be the previous page's `next` field";
         Failure::new(Code::InvalidOption, message)
     })?;
-    let scan = CausalScan { prefix, start, limit, values: true, coverage: call.query.coverage()? };
-    let page = call.service.causal().scan(scan, timeout).await?;
+    let (values, coverage) = (call.query.flag("values")?.unwrap_or(true), call.query.coverage()?);
+    let context = context_of(&call)?;
+    if coverage == Coverage::Reachable && context != CausalContext::default() {
+        let message = "read=stale may leave out writes, so it cannot be combined with KV-Context";
+        return Err(Failure::new(Code::InvalidOption, message));
+    }
+    let scan = CausalScan { prefix, start, limit, values, coverage };
+    let (page, context) = call.service.causal().scan_after(scan, context, timeout).await?;
     let Cursor { partition, key } = page.next;
     let next = (partition < PARTITIONS)
         .then(|| query::encoded(&[&partition.to_be_bytes()[..], &key].concat()));
-    Ok(Json(CausalPage { records: page.records.into_iter().map(Into::into).collect(), next }))
+    let record = |(key, value)| CausalRecord {
+        key: EncodedKey(key),
+        value_base64: values.then_some(Base64(value)),
+    };
+    let records = page.records.into_iter().map(record).collect();
+    let mut response = Json(CausalPage { records, next }).into_response();
+    context.iter().for_each(|context| add_context(&mut response, &call, context));
+    Ok(response)
+}
+
+/// What the client has seen, according to its header.
+pub(super) fn context_of(call: &Call) -> Result<CausalContext, Failure> {
+    let text = call.headers.get(CONTEXT).map(HeaderValue::as_bytes).unwrap_or_default();
+    Ok(call.service.causal().decode_context(text)?)
+}
+
+pub(super) fn add_context(response: &mut Response, call: &Call, context: &CausalContext) {
+    if let Ok(text) = HeaderValue::try_from(call.service.causal().encode_context(context)) {
+        response.headers_mut().insert(CONTEXT, text);
+    }
 }
 
 fn cursor_of(bytes: &[u8]) -> Option<Cursor> {

@@ -17,21 +17,18 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use kv_core::model::error::Code;
 use kv_core::model::id::NodeId;
-use kv_core::model::request::eventual::{Basis, ReadValue, Receipt};
+use kv_core::model::request::eventual::{Basis, Receipt, Record};
 use kv_core::model::version::{Context, Dot};
 use options::Options;
 
-use super::bodies::eventual::{EventualReceipt, EventualWritten, Siblings, dot_text};
+use super::bodies::eventual::{EventualReceipt, EventualRecord, EventualWritten, dot_text};
 use super::{attach_receipt, no_value, params};
 use crate::api::http::call::HandlerState;
-use crate::api::http::names::{CONTEXT, SIBLINGS, TTL};
+use crate::api::http::names::{CONCURRENT_DELETE, CONTEXT, SIBLINGS, TTL};
 use crate::api::http::openapi::{Binary, Endpoint, ReadErrors, WriteErrors, endpoints};
 use crate::api::http::{Call, Failure, body, query};
 use crate::server::driver::PublishedState;
 use crate::service::eventual::{Read, Written};
-
-/// Headers that only the `strong` keyspace understands. Conditions are refused earlier.
-const STRONG_HEADERS: [&str; 3] = ["kv-session", "kv-seq", "kv-ack"];
 
 /// The operations of this keyspace.
 pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
@@ -45,21 +42,24 @@ pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
     responses(
         ReadErrors,
         (status = 200, body = Binary, content_type = "application/octet-stream", description = "The value",
-            headers(("KV-Context"), ("KV-TTL"), ("KV-Receipt"))),
-        (status = 300, body = Siblings, description = "Several values; a write with this context replaces them all",
-            headers(("KV-Context"), ("KV-Siblings"), ("KV-Receipt"))),
+            headers(("KV-Context"), ("KV-Concurrent-Delete"), ("KV-TTL"), ("KV-Receipt"))),
+        (status = 300, body = EventualRecord, description = "Several values; a write with this context replaces them all",
+            headers(("KV-Context"), ("KV-Concurrent-Delete"), ("KV-Siblings"), ("KV-Receipt"))),
         (status = 404, description = "The key has no value", headers(("KV-Context"), ("KV-Receipt"))),
     ),
 )]
 async fn get(call: Call) -> Result<Response, Failure> {
     let key = key_of(&call.uri);
-    refuse_headers(&call.headers)?;
     let Options { quorum: options, receipt: receipt_wanted } = Options::of(&call)?;
-    let Read { values, context, receipt } = call.service.eventual().get(key, options).await?;
-    let mut response = read(&values);
-    add_context(&mut response, &context, values.len());
+    let Read { values, has_concurrent_delete, context, receipt } =
+        call.service.eventual().get(key.clone(), options).await?;
+    let (dots, count) = (values.iter().map(|value| value.dot).collect(), values.len());
+    let mut response = read(Record { key, values, has_concurrent_delete });
+    add_context(&mut response, &context, count);
+    if has_concurrent_delete {
+        response.headers_mut().insert(CONCURRENT_DELETE, HeaderValue::from_static("true"));
+    }
     if receipt_wanted {
-        let dots = values.iter().map(|value| value.dot).collect();
         add_receipt(&mut response, &call.service.status(), &receipt, dots, false);
     }
     Ok(response)
@@ -121,9 +121,9 @@ fn written(call: &Call, written: Written, receipt_wanted: bool) -> Response {
     response
 }
 
-fn read(values: &[ReadValue]) -> Response {
-    match values {
-        [] => no_value(),
+fn read(record: Record) -> Response {
+    match &record.values[..] {
+        [] => no_value("eventual", &record.key),
         [one] => {
             let mut response = one.value.clone().into_response();
             if let Some(ttl) = one.ttl {
@@ -131,10 +131,7 @@ fn read(values: &[ReadValue]) -> Response {
             }
             response
         }
-        several => {
-            let body = Json(Siblings { siblings: several.iter().map(Into::into).collect() });
-            (StatusCode::MULTIPLE_CHOICES, body).into_response()
-        }
+        _ => (StatusCode::MULTIPLE_CHOICES, Json(EventualRecord::of_get(record))).into_response(),
     }
 }
 
@@ -180,21 +177,8 @@ fn key_of(uri: &Uri) -> Bytes {
     query::rest_of_path(uri, "/v1/eventual/keys/").into()
 }
 
-pub(crate) fn refuse_headers(headers: &HeaderMap) -> Result<(), Failure> {
-    match STRONG_HEADERS.iter().find(|name| headers.contains_key(**name)) {
-        None => Ok(()),
-        Some(name) => {
-            let message = format!(
-                "the header {name} is not supported in this keyspace, which is not linearizable; nothing was changed. Use KV-Context instead"
-            );
-            Err(Failure::new(Code::InvalidHeader, message))
-        }
-    }
-}
-
 /// What a write replaces, according to its headers.
 fn basis_of(headers: &HeaderMap) -> Result<Basis, Failure> {
-    refuse_headers(headers)?;
     let Some(text) = headers.get(CONTEXT) else { return Ok(Basis::ReadFirst) };
     let context = text.to_str().ok().and_then(Context::from_text);
     context.map(Basis::Context).ok_or_else(|| {

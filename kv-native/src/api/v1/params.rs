@@ -22,7 +22,7 @@ macro_rules! groups {
 }
 
 groups! {
-    Key { Path "key": text(), "1 to 1024 bytes; may contain slashes."; }
+    Key { Path "key": text(), "1 to 1024 bytes, or up to `key_bytes_max` in `strong`; may contain slashes."; }
     Timeout { Query "timeout_ms": at_least(1), "How long to wait for other nodes."; }
     Receipt { Query "receipt": flag(), "Describe in `KV-Receipt` how the request was carried out."; }
     Ttl { Query "ttl_ms": at_least(1), "The lifetime of the value; unlimited if omitted."; }
@@ -32,9 +32,11 @@ groups! {
         Query "after": text(), "Instead of `cursor`: the previous page's `next`, copied into the URL without escaping.";
         Query "limit": at_least(1).maximum(Some(PAGE_MAX)), "The most records in a page; 1000 if omitted. A page may have fewer.";
     }
+    Values { Query "values": flag(), "If false, list only keys."; }
     Watch {
         Query "prefix": text(), "Only keys with this prefix.";
         Query "after": text(), "Continue after the event with this id; only new changes if omitted.";
+        Query "current": flag(), "Begin with the current values, in events without an id, and then send an event named `current`. With `after`, the client has them already.";
         Header "Last-Event-ID": text(), "The same as `after`, but takes precedence over it.";
     }
     ReadQuorum {

@@ -19,6 +19,8 @@ mod shard;
 mod transaction;
 mod watch;
 
+pub(super) use header::refuse_conditions;
+
 use axum::http::{HeaderValue, header as http_header};
 use axum::response::Response;
 use kv_core::model::error::Code;

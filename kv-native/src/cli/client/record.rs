@@ -8,7 +8,7 @@ use ureq::http::header::ETAG;
 
 use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
 use crate::api::v1::bodies::causal::CausalRecord;
-use crate::api::v1::bodies::eventual::{EventualRecord, Siblings};
+use crate::api::v1::bodies::eventual::EventualRecord;
 use crate::api::v1::bodies::strong::StrongRecord;
 use crate::api::v1::bodies::{Base64, DeletedKey};
 use crate::cli::Exit;
@@ -37,11 +37,7 @@ impl Record {
     pub(crate) fn of_read(key: &[u8], response: &Response) -> Result<Self, Exit> {
         let key = Bytes::copy_from_slice(key);
         if response.status == StatusCode::MULTIPLE_CHOICES {
-            let Siblings { siblings } = response.parse()?;
-            let longest =
-                siblings.iter().map(|sibling| sibling.ttl_ms).reduce(|a, b| Some(a?.max(b?)));
-            let values = siblings.into_iter().map(|sibling| sibling.value_base64.0).collect();
-            return Ok(Self { key, values, ttl_ms: longest.flatten(), ..Self::default() });
+            return Ok(response.parse::<EventualRecord>()?.into());
         }
         let number = |name| response.header(name)?.trim_matches('"').parse().ok();
         Ok(Self {
@@ -90,7 +86,12 @@ fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
 
 impl From<EventualRecord> for Record {
     fn from(record: EventualRecord) -> Self {
-        let values = record.values_base64.into_iter().flatten().map(|value| value.0).collect();
+        let values = record
+            .value_base64
+            .into_iter()
+            .chain(record.siblings.into_iter().flatten().map(|it| it.value_base64))
+            .map(|value| value.0)
+            .collect();
         Self { key: record.key.0, values, ttl_ms: record.ttl_ms, ..Self::default() }
     }
 }
@@ -100,7 +101,7 @@ impl From<StrongRecord> for Record {
         let StrongRecord { key, value_base64, revision, created, version, lease, ttl_ms } = record;
         Self {
             key: key.0,
-            values: vec![value_base64.0],
+            values: value_base64.into_iter().map(|it| it.0).collect(),
             revision: Some(revision),
             created: Some(created),
             version: Some(version),
@@ -112,7 +113,11 @@ impl From<StrongRecord> for Record {
 
 impl From<CausalRecord> for Record {
     fn from(record: CausalRecord) -> Self {
-        Self { key: record.key.0, values: vec![record.value_base64.0], ..Self::default() }
+        Self {
+            key: record.key.0,
+            values: record.value_base64.into_iter().map(|it| it.0).collect(),
+            ..Self::default()
+        }
     }
 }
 

@@ -22,6 +22,10 @@ pub struct AccessArgs {
     /// How clients connect.
     #[command(flatten)]
     pub clients: ClientArgs,
+    /// Web applications that may read and write keys from a browser, such as https://shop.example
+    #[arg(long, env = "KV_ALLOW_ORIGIN", value_name = "ORIGIN,…", value_delimiter = ',', value_parser = origin)]
+    #[expect(rustdoc::bare_urls, reason = "this is the text of the help")]
+    pub allow_origin: Vec<String>,
     /// PEM file with the authorities for client certificates, whose common name is that of a user; clients on
     /// other machines then need a certificate or a token
     #[arg(long, env = "KV_TLS_CLIENT_CA", value_name = "FILE", requires = "tls_cert")]
@@ -86,6 +90,8 @@ pub struct Access {
     pub files: SecurityFiles,
     /// The host names by which clients without TLS may reach the node.
     pub hosts: Vec<String>,
+    /// The origins of the web applications that may use keys, as browsers write them.
+    pub origins: Vec<String>,
     /// A warning for the log, if the node is open to others.
     pub warning: Option<&'static str>,
 }
@@ -142,6 +148,7 @@ impl AccessArgs {
                 client_authorities: self.tls_client_ca.clone(),
             },
             hosts: self.clients.hosts(),
+            origins: self.allow_origin.clone(),
             warning,
         })
     }
@@ -155,9 +162,34 @@ fn host_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// Parses an entry of `--allow-origin` into the form in which browsers send it.
+fn origin(text: &str) -> Result<String, &'static str> {
+    let text = text.trim().trim_end_matches('/').to_ascii_lowercase();
+    let (host, usual_port) = match text.split_once("://") {
+        Some(("http", host)) => (host, ":80"),
+        Some(("https", host)) => (host, ":443"),
+        _ => ("", ""),
+    };
+    if host.is_empty() || host.contains(['/', '*', '?', '#', '@', ' ']) {
+        return Err(
+            "write http:// or https:// and a host, with any port, but without a path or wildcard",
+        );
+    }
+    Ok(text.strip_suffix(usual_port).unwrap_or(&text).to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_origin_is_one_scheme_host_and_port() {
+        assert_eq!(origin("HTTPS://Shop.example:443/").as_deref(), Ok("https://shop.example"));
+        assert_eq!(origin("http://localhost:8080").as_deref(), Ok("http://localhost:8080"));
+        for wrong in ["*", "null", "shop.example", "https://*.example", "http://a/b", "file://a"] {
+            assert!(origin(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn options_and_addresses_decide_who_may_connect() {

@@ -53,7 +53,7 @@ impl Bulk {
     }
 
     /// Sends a request. Tries again if it has changed nothing and may succeed soon.
-    async fn request(
+    pub(crate) async fn request(
         &self,
         request: EventualRequest,
         length: usize,

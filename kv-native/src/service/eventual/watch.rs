@@ -2,11 +2,12 @@
 
 use bytes::Bytes;
 use kv_core::model::error::Unavailable;
+use kv_core::model::request::eventual::{Record, ScanRequest};
 use kv_core::requests::watch::{EventualWatch, REMEMBERED_BYTES};
 
 use super::Eventual;
 use crate::service::Error;
-use crate::service::watch::{Running, Watch, reserve};
+use crate::service::watch::{Current, PAGE_KEYS, Running, Watch, pages, reserve};
 
 impl Eventual<'_> {
     /// Watches the keys with a prefix, from now on or `after` a [`Watch::position`].
@@ -20,5 +21,15 @@ impl Eventual<'_> {
         let follower = EventualWatch::open(layout, prefix, after)?;
         let memory = reserve(self.0, layout.members.len(), REMEMBERED_BYTES).await?;
         Watch::begin(Running::new(self.0, follower), EventualWatch::position, memory).await
+    }
+
+    /// The keys with a prefix. A watch that has begun earlier reports whatever changes meanwhile.
+    pub(crate) fn current(self, prefix: Bytes) -> Current<Record> {
+        let first =
+            ScanRequest { prefix, limit: PAGE_KEYS, values: true, ..ScanRequest::default() };
+        pages(self.0, first, |service, scan| async move {
+            let page = service.eventual().scan(scan.clone()).await?;
+            Ok((page.records, page.next.map(|key| ScanRequest { after: Some(key), ..scan })))
+        })
     }
 }

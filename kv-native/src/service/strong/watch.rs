@@ -1,16 +1,17 @@
 //! Opens watches of the `strong` keyspace, or waits for a single change.
 
 use bytes::Bytes;
-use kv_core::model::id::Revision;
+use futures_util::{StreamExt, stream};
+use kv_core::model::id::{Revision, ShardId};
 use kv_core::model::request::Reply;
-use kv_core::model::request::strong::StrongReply;
+use kv_core::model::request::strong::{Freshness, KeyChange, Record, StrongReply};
 use kv_core::model::time::Micros;
-use kv_core::requests::watch::{StrongWatch, Subject};
+use kv_core::requests::watch::{Changes, StrongWatch, Subject};
 
-use super::{Strong, revisions};
+use super::{Scan, Strong, revisions};
 use crate::server::driver::WATCH_BYTES;
 use crate::service::Error;
-use crate::service::watch::{Running, Watch, reserve};
+use crate::service::watch::{Current, PAGE_KEYS, Running, Watch, pages, reserve};
 
 impl Strong<'_> {
     /// Watches the keys with a prefix, from now on or `after` a [`Watch::position`]. `timeout` limits how long
@@ -30,6 +31,29 @@ impl Strong<'_> {
         Watch::begin(running, |it| revisions::text(it.position().map(|at| at.0)), memory).await
     }
 
+    /// The keys with a prefix, each shard as it was at the position of a watch.
+    pub(crate) fn current(
+        self,
+        prefix: &Bytes,
+        watch: &Watch<StrongWatch>,
+        timeout: Option<Micros>,
+    ) -> Current<Changes> {
+        let of_shard = |(shard, revision): (ShardId, Revision)| {
+            pages(self.0, (prefix.clone(), None), move |service, (prefix, after)| async move {
+                let (end, limit, freshness) = (None, PAGE_KEYS, Freshness::Linearizable);
+                let scan = Scan { prefix: prefix.clone(), after, end, limit, freshness, timeout };
+                let page = service.strong().scan_at(scan, shard, revision).await?;
+                let changes = Vec::from_iter(page.records.into_iter().map(as_change));
+                let event = Changes { shard, revision, changes, more: page.next.is_some() };
+                let events = Vec::from_iter(Some(event).filter(|it| !it.changes.is_empty()));
+                Ok((events, page.next.map(|key| (prefix, Some(key)))))
+            })
+        };
+        let shards = (0..).map(ShardId).zip(watch.watcher().position());
+        let used = shards.filter(|(_, revision)| revision.0 > 0);
+        stream::iter(used.map(of_shard).collect::<Vec<_>>()).flatten().boxed()
+    }
+
     /// The revision of the first change after another, or of a large one that may be none. `None` if there is none in
     /// time.
     pub(crate) async fn next_change(
@@ -46,4 +70,8 @@ impl Strong<'_> {
             other => Err(Error::unexpected(&other)),
         }
     }
+}
+
+fn as_change((key, record): (Bytes, Record)) -> KeyChange {
+    KeyChange { revision: record.revision, key, record: Some(record), previous: None }
 }

@@ -1,6 +1,5 @@
 //! The bodies of `/v1/causal`.
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -27,7 +26,10 @@ pub(crate) struct CausalPage {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct CausalRecord {
     pub(crate) key: EncodedKey,
-    pub(crate) value_base64: Base64,
+    /// Absent in a scan without values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) value_base64: Option<Base64>,
 }
 
 /// How a request was carried out.
@@ -39,10 +41,4 @@ pub(crate) struct CausalReceipt {
     /// The name of the node that served the request.
     pub(crate) replica: String,
     pub(crate) shard: u32,
-}
-
-impl From<(Bytes, Bytes)> for CausalRecord {
-    fn from((key, value): (Bytes, Bytes)) -> Self {
-        Self { key: EncodedKey(key), value_base64: Base64(value) }
-    }
 }

@@ -18,13 +18,6 @@ pub(crate) struct EventualWritten {
     pub(crate) siblings: u32,
 }
 
-/// The values that concurrent writes have left under a key.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-pub(crate) struct Siblings {
-    /// The newest comes first.
-    pub(crate) siblings: Vec<Sibling>,
-}
-
 /// One of several values of a key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Sibling {
@@ -47,7 +40,7 @@ pub(crate) struct EventualPage {
     pub(crate) records: Vec<EventualRecord>,
 }
 
-/// A key with its values.
+/// A key with either one value or siblings; with neither in a scan without values.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct EventualRecord {
     pub(crate) key: EncodedKey,
@@ -55,9 +48,19 @@ pub(crate) struct EventualRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(crate) ttl_ms: Option<u64>,
-    /// Several, newest first, if concurrent writes left them; absent in a scan without values.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
+    pub(crate) value_base64: Option<Base64>,
+    /// The values that concurrent writes have left, newest first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) siblings: Option<Vec<Sibling>>,
+    /// Whether a client has deleted the key without having seen these values.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) concurrent_delete: bool,
+    /// In scans and watches: the same values again, for clients of release 0.3.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, deprecated)]
     pub(crate) values_base64: Option<Vec<Base64>>,
 }
 
@@ -124,14 +127,28 @@ pub(crate) struct EventualReceipt {
 }
 
 impl EventualRecord {
-    /// A record with its values, or only its key.
-    pub(crate) fn new(Record { key, values }: Record, has_values: bool) -> Self {
+    /// A record of a scan or a watch: with its values, or only its key.
+    pub(crate) fn new(mut record: Record, has_values: bool) -> Self {
+        if !has_values {
+            record.values.clear();
+        }
+        let values = || record.values.iter().map(|it| Base64(it.value.clone())).collect();
+        Self { values_base64: has_values.then(values), ..Self::of_get(record) }
+    }
+
+    pub(crate) fn of_get(Record { key, values, has_concurrent_delete }: Record) -> Self {
         let longest = values.iter().map(|value| value.ttl).reduce(|a, b| Some(a?.max(b?)));
-        let values = values.into_iter().map(|value| Base64(value.value));
         Self {
             key: EncodedKey(key),
-            ttl_ms: longest.flatten().filter(|_| has_values).map(|ttl| ttl.as_millis()),
-            values_base64: has_values.then(|| values.collect()),
+            ttl_ms: longest.flatten().map(|ttl| ttl.as_millis()),
+            value_base64: if let [one] = &values[..] {
+                Some(Base64(one.value.clone()))
+            } else {
+                None
+            },
+            siblings: (values.len() > 1).then(|| values.iter().map(Into::into).collect()),
+            concurrent_delete: has_concurrent_delete,
+            values_base64: None,
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct StrongDeleted {
     pub(crate) revision: u64,
 }
 
-/// A page of a scan, ordered by shard and then by key.
+/// A page of a scan, ordered by key.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct StrongPage {
     /// The `cursor` of the next page; null on the last page.
@@ -53,7 +53,10 @@ pub(crate) struct StrongRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(crate) ttl_ms: Option<u64>,
-    pub(crate) value_base64: Base64,
+    /// Absent in a scan without values.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) value_base64: Option<Base64>,
 }
 
 /// Operations that take effect together or not at all.
@@ -199,7 +202,7 @@ impl From<(Bytes, Record)> for StrongRecord {
             version: record.version,
             lease: record.lease.map(|id| id.0.to_string()),
             ttl_ms: record.ttl.map(|ttl| ttl.as_millis()),
-            value_base64: Base64(record.value),
+            value_base64: Some(Base64(record.value)),
         }
     }
 }

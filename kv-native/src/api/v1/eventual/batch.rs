@@ -3,14 +3,12 @@
 use axum::Json;
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use kv_core::model::error::Code;
 use kv_core::model::request::eventual::{Basis, KeyWrite};
 use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
 use super::options::Options;
-use super::{add_receipt, dot_text, refuse_headers};
-use crate::api::http::names::CONTEXT;
+use super::{add_receipt, dot_text};
 use crate::api::http::{Call, Failure, WriteErrors, body};
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
@@ -35,12 +33,6 @@ use crate::service::eventual::Written;
     ),
 )]
 pub(super) async fn batch(call: Call, body: Body) -> Result<Response, Failure> {
-    refuse_headers(&call.headers)?;
-    if call.headers.contains_key(CONTEXT) {
-        let message =
-            "a batch takes no KV-Context; nothing was changed. Give each operation its own context";
-        return Err(Failure::new(Code::InvalidHeader, message));
-    }
     let status = call.service.status();
     let options = Options::of(&call)?;
     let writes = parse(

@@ -4,9 +4,11 @@
 //! needs only this key to continue. Pages are read one after the other, so together they are not a snapshot.
 
 use axum::Json;
+use kv_core::model::error::Code;
+use kv_core::model::request::Coverage;
 use kv_core::model::request::eventual::ScanRequest;
 
-use crate::api::http::{Answer, Call, ReadErrors, query};
+use crate::api::http::{Answer, Call, Failure, ReadErrors, query};
 use crate::api::v1::bodies::eventual::{EventualPage, EventualRecord};
 use crate::api::v1::params;
 use crate::service::eventual::Page;
@@ -15,8 +17,7 @@ use crate::service::eventual::Page;
 #[utoipa::path(
     get, path = "/v1/eventual/keys", operation_id = "eventual_scan", tag = "eventual",
     params(
-        params::Scan, params::Coverage, params::Timeout,
-        ("values" = Option<bool>, Query, description = "If false, list only keys."),
+        params::Scan, params::Values, params::Coverage, params::Timeout,
         ("local" = Option<bool>, Query, description = "List only what this node stores itself."),
         ("r" = Option<u32>, Query, minimum = 1, description = "How many replicas of each key must respond."),
     ),
@@ -33,6 +34,10 @@ pub(super) async fn scan(call: Call) -> Answer<EventualPage> {
         read_quorum: call.query.count("r")?,
         timeout: call.query.timeout()?,
     };
+    if request.local && (request.read_quorum.is_some() || request.coverage == Coverage::Complete) {
+        let message = "local asks only this node, so it cannot be combined with r or read=complete";
+        return Err(Failure::new(Code::InvalidOption, message));
+    }
     let has_values = request.values;
     let Page { records, next } = call.service.eventual().scan(request).await?;
     let records =

@@ -21,6 +21,8 @@ use crate::api::v1::params;
 )]
 pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
     let after = server_sent_events::last_id(&call)?;
+    let wants_current = server_sent_events::wants_current(&call)?;
     let watch = call.service.eventual().watch(call.query.prefix(), after.as_deref()).await?;
-    Ok(server_sent_events::respond(watch, EventualEvent::from))
+    let current = wants_current.then(|| call.service.eventual().current(call.query.prefix()));
+    Ok(server_sent_events::respond(watch, current, EventualEvent::from))
 }

@@ -3,8 +3,6 @@
 use super::bad_request;
 use crate::api::http::{Call, Failure};
 
-/// The context of the `eventual` keyspace, which is not supported here.
-const CONTEXT: &str = "kv-context";
 /// The entity tag that the value must have.
 pub(super) const IF_MATCH: &str = "if-match";
 /// The entity tag that the value must not have.
@@ -16,24 +14,16 @@ pub(super) const SEQ: &str = "kv-seq";
 /// The number up to which the client has received all answers.
 pub(super) const ACK: &str = "kv-ack";
 
-/// Refuses headers of this API that the operation does not list. Every read understands conditions, which
+/// Refuses conditions that the operation does not list. Every read understands them, which
 /// [`crate::api::http::headers`] handles.
-pub(super) fn check(call: &Call) -> Result<(), Failure> {
-    let all = [CONTEXT, IF_MATCH, IF_NONE_MATCH, SESSION, SEQ, ACK];
-    let is_known = |name: &&str| {
-        call.method.is_safe() && [IF_MATCH, IF_NONE_MATCH].contains(name)
-            || call.handler.parameters.headers.iter().any(|listed| listed == name)
-    };
-    let Some(name) = all.iter().find(|it| call.headers.contains_key(**it) && !is_known(it)) else {
-        return Ok(());
-    };
-    let known: Vec<&str> = all.into_iter().filter(is_known).collect();
-    let advice = match (*name, known.is_empty()) {
-        (CONTEXT, _) => "The strong keyspace has no contexts; use If-Match".to_owned(),
-        (_, true) => "Send the request without it".to_owned(),
-        (_, false) => format!("Supported headers: {}", known.join(", ")),
-    };
-    Err(bad_request(format!(
-        "the header {name} is not supported by this request; nothing was changed. {advice}"
-    )))
+pub(crate) fn refuse_conditions(call: &Call) -> Result<(), Failure> {
+    let listed = &call.handler.parameters.headers;
+    let is_unsupported =
+        |name: &&str| call.headers.contains_key(*name) && !listed.iter().any(|it| it == name);
+    match [IF_MATCH, IF_NONE_MATCH].into_iter().find(is_unsupported) {
+        Some(name) if !call.method.is_safe() => Err(bad_request(format!(
+            "the header {name} is not supported by this request; nothing was changed. Send the request without it"
+        ))),
+        _ => Ok(()),
+    }
 }

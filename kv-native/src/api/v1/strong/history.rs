@@ -53,7 +53,7 @@ pub(super) async fn advance(call: Call, body: Body) -> Answer<ShardRevision> {
 }
 
 async fn change_of(call: &Call, body: Body) -> Result<(ShardId, Revision), Failure> {
-    header::check(call)?;
+    header::refuse_conditions(call)?;
     let change: HistoryChange =
         parse_body(&body::small(&call.headers, body).await?, r#"{"revision": 17}"#)?;
     Ok((shard::numbered(call, change.shard)?, Revision(change.revision)))

@@ -45,7 +45,7 @@ pub(super) async fn get(call: Call) -> Result<Response, Failure> {
         Some(revision) => strong.get_at(&key, revision, options.freshness, options.timeout).await?,
     };
     let found = record.as_ref().map(|record| record.revision);
-    let mut response = read(record);
+    let mut response = read(&key, record);
     if options.receipt {
         let receipt = receipt::of_read(options.freshness, found, applied);
         receipt::add(&mut response, &call, &key, receipt);
@@ -150,9 +150,9 @@ fn key_of(uri: &Uri) -> Bytes {
     query::rest_of_path(uri, "/v1/strong/keys/").into()
 }
 
-fn read(record: Option<Record>) -> Response {
+fn read(key: &[u8], record: Option<Record>) -> Response {
     let Some(record) = record else {
-        return no_value();
+        return no_value("strong", key);
     };
     let mut response = record.value.into_response();
     add_tag(&mut response, record.revision);

@@ -46,7 +46,7 @@ pub(super) async fn list(call: Call) -> Answer<LeaseList> {
     responses(WriteErrors, (status = 200, body = LeaseState, description = "The new lease")),
 )]
 pub(super) async fn grant(call: Call, body: Body) -> Answer<LeaseState> {
-    header::check(&call)?;
+    header::refuse_conditions(&call)?;
     let new: NewLease =
         parse_body(&body::small(&call.headers, body).await?, r#"{"ttl_ms": 60000}"#)?;
     let shard = match (new.shard, new.key) {
@@ -84,7 +84,7 @@ pub(super) async fn inspect(call: Call) -> Answer<LeaseState> {
     ),
 )]
 pub(super) async fn renew(call: Call) -> Answer<LeaseState> {
-    header::check(&call)?;
+    header::refuse_conditions(&call)?;
     carry_out(&call, id_in(&call.uri)?, LeaseAction::Renew).await
 }
 
@@ -99,7 +99,7 @@ pub(super) async fn renew(call: Call) -> Answer<LeaseState> {
     ),
 )]
 pub(super) async fn revoke(call: Call) -> Answer<LeaseState> {
-    header::check(&call)?;
+    header::refuse_conditions(&call)?;
     carry_out(&call, id_in(&call.uri)?, LeaseAction::Revoke).await
 }
 

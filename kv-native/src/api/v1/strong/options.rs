@@ -29,7 +29,7 @@ pub(super) struct Options {
 impl Options {
     /// Parses the options of a request, and refuses the headers that it does not support.
     pub(super) fn of(call: &Call) -> Result<Self, Failure> {
-        header::check(call)?;
+        header::refuse_conditions(call)?;
         Self::parse(&call.query)
     }
 

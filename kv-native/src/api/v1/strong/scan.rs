@@ -5,14 +5,14 @@ use axum::Json;
 use super::options::Options;
 use super::shard;
 use crate::api::http::{Answer, Call, ReadErrors, query};
-use crate::api::v1::bodies::strong::StrongPage;
+use crate::api::v1::bodies::strong::{StrongPage, StrongRecord};
 use crate::api::v1::params;
 use crate::service::strong::Scan;
 
 /// Lists keys in ascending order with their values, page by page.
 #[utoipa::path(
     get, path = "/v1/strong/keys", operation_id = "strong_scan", tag = "strong",
-    params(params::Scan, params::End, params::AtRevision, params::Freshness, params::Timeout),
+    params(params::Scan, params::Values, params::End, params::AtRevision, params::Freshness, params::Timeout),
     responses(
         ReadErrors,
         (status = 200, body = StrongPage, description = "One page"),
@@ -23,6 +23,7 @@ use crate::service::strong::Scan;
 pub(super) async fn scan(call: Call) -> Answer<StrongPage> {
     let Options { prefix, after, end, limit, revision, freshness, timeout, .. } =
         Options::of(&call)?;
+    let has_values = call.query.flag("values")?.unwrap_or(true);
     let scan = Scan { prefix, after, end, limit, freshness, timeout };
     let page = match revision {
         None => call.service.strong().scan(scan).await?,
@@ -31,6 +32,9 @@ pub(super) async fn scan(call: Call) -> Answer<StrongPage> {
             call.service.strong().scan_at(scan, shard, revision).await?
         }
     };
-    let records = page.records.into_iter().map(Into::into).collect();
+    let mut records: Vec<StrongRecord> = page.records.into_iter().map(Into::into).collect();
+    if !has_values {
+        records.iter_mut().for_each(|record| record.value_base64 = None);
+    }
     Ok(Json(StrongPage { records, next: page.next.map(|key| query::encoded(&key)) }))
 }

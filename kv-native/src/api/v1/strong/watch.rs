@@ -25,8 +25,10 @@ use crate::api::v1::params;
 pub(super) async fn watch(call: Call) -> Result<Response, Failure> {
     let Options { prefix, timeout, .. } = Options::of(&call)?;
     let after = server_sent_events::last_id(&call)?;
-    let watch = call.service.strong().watch(prefix, after.as_deref(), timeout).await?;
-    Ok(server_sent_events::respond(watch, event))
+    let wants_current = server_sent_events::wants_current(&call)?;
+    let watch = call.service.strong().watch(prefix.clone(), after.as_deref(), timeout).await?;
+    let current = wants_current.then(|| call.service.strong().current(&prefix, &watch, timeout));
+    Ok(server_sent_events::respond(watch, current, event))
 }
 
 fn event(Changes { shard, revision, changes, more }: Changes) -> StrongEvent {

@@ -26,8 +26,9 @@ use crate::local::processes_using;
 use crate::server::config::NodeArgs;
 
 /// The environment variables that a node inherits. Everything else is in its command line.
-const VARIABLES: [&str; 7] = [
+const VARIABLES: [&str; 8] = [
     "KV_ALLOW_HOST",
+    "KV_ALLOW_ORIGIN",
     "KV_INSECURE",
     "KV_LOG",
     "KV_PARTITIONS",

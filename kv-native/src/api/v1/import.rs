@@ -1,0 +1,101 @@
+//! `/v1/KEYSPACE/import`: writes of many unrelated keys in one request. Unlike a batch, they are not atomic.
+
+use std::collections::HashSet;
+
+use axum::Json;
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use kv_core::model::Keyspace;
+use kv_core::model::request::strong::OPERATIONS_MAX;
+use kv_core::model::time::Micros;
+
+use super::bodies::import::{Import, ImportOperation, Imported};
+use super::causal::{add_context, context_of};
+use super::{batch, invalid_body, params};
+use crate::api::http::error::ErrorBody;
+use crate::api::http::{Answer, Call, Failure, WriteErrors, body};
+use crate::service::import::{Failures, Write};
+
+/// Puts and deletes many keys, each on its own.
+#[utoipa::path(
+    post, path = "/v1/eventual/import", operation_id = "eventual_import", tag = "eventual",
+    request_body(content = Import, example = json!({"operations": [{"action": "delete", "key": "a"}]})),
+    responses(WriteErrors, (status = 200, body = Imported, description = "The writes that have failed")),
+)]
+pub(super) async fn eventual(call: Call, body: Body) -> Answer<Imported> {
+    let writes = writes(&call, Keyspace::Eventual, body).await?;
+    Ok(answer(call.service.eventual().import(&writes).await))
+}
+
+/// Puts and deletes many keys, each on its own.
+#[utoipa::path(
+    post, path = "/v1/causal/import", operation_id = "causal_import", tag = "causal",
+    params(params::CausalContext),
+    request_body(content = Import, example = json!({"operations": [{"action": "delete", "key": "a"}]})),
+    responses(WriteErrors, (status = 200, body = Imported, description = "The writes that have failed",
+        headers(("KV-Context")))),
+)]
+pub(super) async fn causal(call: Call, body: Body) -> Result<Response, Failure> {
+    let mut context = context_of(&call)?;
+    let writes = writes(&call, Keyspace::Causal, body).await?;
+    let failures = call.service.causal().import(&writes, &mut context).await;
+    let mut response = answer(failures).into_response();
+    add_context(&mut response, &call, &context);
+    Ok(response)
+}
+
+/// Puts and deletes many keys, each on its own.
+#[utoipa::path(
+    post, path = "/v1/strong/import", operation_id = "strong_import", tag = "strong",
+    request_body(content = Import, example = json!({"operations": [{"action": "delete", "key": "a"}]})),
+    responses(WriteErrors, (status = 200, body = Imported, description = "The writes that have failed")),
+)]
+pub(super) async fn strong(call: Call, body: Body) -> Answer<Imported> {
+    super::strong::refuse_conditions(&call)?;
+    let writes = writes(&call, Keyspace::Strong, body).await?;
+    Ok(answer(call.service.strong().import(&writes).await))
+}
+
+/// Reads the body, and refuses all of it if a write does not suit the keyspace.
+async fn writes(call: &Call, keyspace: Keyspace, body: Body) -> Result<Vec<Write>, Failure> {
+    let write = |operation| {
+        Ok(match operation {
+            ImportOperation::Delete { key, sibling } => {
+                Write { key: key.0, value: None, ttl: None, is_sibling: sibling }
+            }
+            ImportOperation::Put { key, value_base64, ttl_ms, sibling } => Write {
+                key: key.0,
+                value: Some(value_base64.0),
+                ttl: ttl_ms.map(|it| Micros::from_millis(it.get())),
+                is_sibling: sibling,
+            },
+        })
+    };
+    let writes = batch::parse(&body::batch(call, body).await?, |it: Import| it.operations, write)?;
+    if OPERATIONS_MAX < writes.len() {
+        return Err(invalid_body(&format!("an import has at most {OPERATIONS_MAX} operations")));
+    }
+    let mut keys = HashSet::new();
+    for (number, write) in writes.iter().enumerate() {
+        let problem = match keyspace {
+            Keyspace::Causal if write.ttl.is_some() => {
+                "values of the causal keyspace have no lifetime"
+            }
+            Keyspace::Causal | Keyspace::Strong if write.is_sibling => {
+                "only the eventual keyspace has siblings"
+            }
+            _ if keys.insert(&write.key) || writes[number - 1].key == write.key => continue,
+            _ => "the operations of one key must follow each other",
+        };
+        return Err(invalid_body(problem).in_operation(number as u64));
+    }
+    Ok(writes)
+}
+
+fn answer(failures: Failures) -> Json<Imported> {
+    let body = |(number, error)| ErrorBody {
+        operation: Some(number as u64),
+        ..Failure::from(error).body().clone()
+    };
+    Json(Imported { failures: failures.into_iter().map(body).collect() })
+}
