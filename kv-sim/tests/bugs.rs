@@ -219,6 +219,8 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         Bug::ConfirmationNeverEnds => {
             vec![Plan { varied: true, per_second: Some(10), ..with_faults("cut") }]
         }
+        // Only varied runs have the client that scans.
+        Bug::ScanIgnoresContext => vec![Plan { varied: true, ..with_faults("loss,cut,pause") }],
         Bug::SettingsReadTwice => vec![with_faults("settings,loss")],
         _ => vec![Plan::default(), with_faults("loss,cut,pause")],
     };
