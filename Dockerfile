@@ -17,6 +17,7 @@ WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY deploy deploy
+COPY kv-client kv-client
 COPY kv-core kv-core
 COPY kv-native kv-native
 COPY kv-sim kv-sim

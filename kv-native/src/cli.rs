@@ -5,6 +5,7 @@
 mod backup;
 mod check;
 mod client;
+mod duration;
 mod help;
 mod init;
 mod mgmt;
@@ -18,23 +19,28 @@ mod replay;
 mod run_node;
 mod sandbox;
 mod simulate;
+mod spellings;
 mod storage;
 mod table;
 
 pub(crate) use crate::exit::{Exit, Kind};
-pub(crate) use output::{ask, confirm, is_json, json_line, output, report, say, tell, warn};
+pub(crate) use output::{
+    ask, confirm, is_json, json_line, output, report, say, styled, tell, warn,
+};
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use serde_json::json;
 
 use crate::cli::client::args::{
-    AtArgs, AuthCommand, KeyArgs, MembersCommand, PutArgs, ScanArgs, WatchArgs,
+    AtArgs, DeleteArgs, ImportArgs, KeyArgs, PrefixArgs, PutArgs, ScanArgs, WatchArgs,
 };
+use crate::cli::client::operator_args::{AuthCommand, MembersCommand};
 use crate::exit;
 use crate::server::config::{NodeArgs, backup_path};
 use crate::server::secure;
@@ -77,6 +83,7 @@ enum Command {
         revision: Option<u64>,
     },
     /// Store a value under a key
+    #[command(visible_alias = "set")]
     Put {
         #[command(flatten)]
         key: KeyArgs,
@@ -86,20 +93,29 @@ enum Command {
         #[command(flatten)]
         options: PutArgs,
     },
-    /// Delete a key
+    /// Delete a key, or all keys with a prefix
+    #[command(visible_aliases = ["del", "rm"])]
     Delete {
         #[command(flatten)]
         key: KeyArgs,
-        /// Delete the key only if its value has this revision (strong only)
-        #[arg(long, value_name = "REVISION")]
-        if_match: Option<u64>,
+        #[command(flatten)]
+        options: DeleteArgs,
     },
     /// Print the keys of the cluster with their values, separated by tabs
     ///
     /// A key or value that is not one line of text is printed as "base64:" and its encoding.
+    #[command(visible_aliases = ["list", "ls"])]
     Scan(ScanArgs),
-    /// Print changes to keys as they happen, one JSON object per line
+    /// Print changes to keys as they happen: put or delete, the key and any value, separated by tabs
     Watch(WatchArgs),
+    /// Print the keys with a prefix as JSON lines, for kv import
+    ///
+    /// The lines keep binary keys, lifetimes and siblings. They are not a snapshot; kv backup makes one.
+    Export(PrefixArgs),
+    /// Write the keys in JSON lines, such as {"key": "a", "value": "b"} or those of kv export
+    ///
+    /// Each line replaces the values of its key. The command stops at the first bad line, and can safely be repeated.
+    Import(ImportArgs),
     /// Carry out a transaction in the strong keyspace, and print its results as JSON
     ///
     /// Example: {"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}],
@@ -184,9 +200,9 @@ enum Command {
     Ready {
         #[command(flatten)]
         at: AtArgs,
-        /// Wait up to this many seconds
-        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-        wait: u32,
+        /// Wait up to this long, such as 30s
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::wait)]
+        wait: Duration,
     },
     /// Print a new cluster secret, or write it to a file
     Secret {
@@ -226,6 +242,7 @@ enum Command {
     #[command(disable_help_flag = true)]
     Mgmt(MgmtArgs),
     /// List the members of the cluster, add one, or remove one
+    #[command(alias = "member")]
     Members {
         #[command(flatten)]
         at: AtArgs,
@@ -315,7 +332,8 @@ pub(crate) enum StorageCommand {
 /// Runs the command line of this process. `page` holds the files that `kv play` and `kv node` serve, and may be empty.
 #[must_use]
 pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
-    let result = parse(&arguments(std::env::args_os())).and_then(|command| run(command, page));
+    let result =
+        parse(&spellings::usual(std::env::args_os())).and_then(|command| run(command, page));
     let can_print = crate::server::log::flush();
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -379,9 +397,14 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Put { key, value, options } => {
             client::put(&key, value.as_deref(), &options).map_err(key.refused("write"))
         }
-        Command::Delete { key, if_match } => {
-            client::delete(&key, if_match).map_err(key.refused("write"))
+        Command::Delete { key, options: DeleteArgs { prefix: true, all, .. } } => {
+            client::delete_prefix(&key, all)
         }
+        Command::Delete { key, options } => {
+            client::delete(&key, options.if_match).map_err(key.refused("write"))
+        }
+        Command::Export(args) => client::export(&args),
+        Command::Import(args) => client::import(&args),
         Command::Scan(args) => client::scan(&args),
         Command::Watch(args) => client::watch(&args),
         Command::Txn { at, file } => client::txn(&at, &file),
@@ -440,18 +463,6 @@ fn secret(file: Option<&Path>) -> Result<(), Exit> {
     confirm(&json!({ "file": file, "created": created }), &message)
 }
 
-/// The arguments to parse. If the program is called `dkv`, for example through a link, it acts as `kv node`.
-fn arguments(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    let mut arguments: Vec<OsString> = given.into_iter().collect();
-    if arguments
-        .first()
-        .is_some_and(|program| Path::new(program).file_stem() == Some("dkv".as_ref()))
-    {
-        arguments.insert(1, "node".into());
-    }
-    arguments
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -469,7 +480,7 @@ mod tests {
         };
         assert_eq!((key.key, value), ("-1".into(), Some("-5.5".into())));
         assert_eq!(key.at.addr[0].to_string(), "h:1");
-        assert!(matches!(command("kv scan -1"), Command::Scan(args) if args.prefix == "-1"));
+        assert!(matches!(command("kv scan -1"), Command::Scan(args) if args.keys.prefix == "-1"));
         // Any other argument with a hyphen is an option, so a misspelt option is not taken for a value.
         assert!(Cli::try_parse_from(["kv", "put", "k", "--if-absend"]).is_err());
     }
@@ -482,13 +493,5 @@ mod tests {
                 matches!(parsed.command, Command::Members { at, .. } if at.addr[0].to_string() == "h:1")
             );
         }
-    }
-
-    #[test]
-    fn a_program_called_dkv_runs_a_node() {
-        let parsed = |given: &[&str]| arguments(given.iter().map(OsString::from));
-        assert_eq!(parsed(&["bin/dkv", "--name", "a"]), ["bin/dkv", "node", "--name", "a"]);
-        assert_eq!(parsed(&["bin/kv", "status"]), ["bin/kv", "status"]);
-        assert!(parsed(&[]).is_empty());
     }
 }

@@ -5,6 +5,7 @@
 use std::io;
 use std::process::ExitCode;
 
+use kv_client::ErrorKind;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -120,6 +121,11 @@ impl Exit {
         self.details.get("code").is_some_and(|it| it == "no_connection" || it == "no_response")
     }
 
+    /// Whether its message says already how much the command has changed.
+    pub(crate) fn tells_what_is_written(&self) -> bool {
+        self.kind == Kind::Partial || self.details.contains_key("unknown_keys")
+    }
+
     /// Changes the kind, unless a signal ended the command.
     pub(crate) fn into_kind(self, kind: Kind) -> Self {
         match self.kind {
@@ -184,5 +190,50 @@ impl Exit {
             self.with("error", &message).with("outcome", outcome).with("exit_code", status);
         exit.details.entry("code").or_insert_with(|| json!(exit.kind));
         (ExitCode::from(status), exit.details.into())
+    }
+}
+
+impl From<kv_client::Error> for Exit {
+    fn from(error: kv_client::Error) -> Self {
+        let kind = match error.kind() {
+            ErrorKind::Invalid => Kind::Usage,
+            ErrorKind::NotFound => Kind::NotFound,
+            ErrorKind::Conflict => Kind::Conflict,
+            ErrorKind::Denied => Kind::Denied,
+            ErrorKind::Unavailable => Kind::Unavailable,
+            ErrorKind::Unknown => Kind::Unknown,
+            ErrorKind::Compacted => Kind::Missed,
+            ErrorKind::DiskFull => Kind::Full,
+            ErrorKind::Other => Kind::Failed,
+        };
+        Self::new(kind, error.to_string()).with_all(error.fields())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kv_core::model::error::Code;
+
+    use super::*;
+    use crate::api::http::error::status_of;
+
+    /// The client knows the codes without the core.
+    #[test]
+    fn the_exit_code_of_every_error_follows_its_status() {
+        for code in Code::ALL.iter().copied() {
+            let expected = match (code, status_of(code).as_u16()) {
+                (Code::UnknownPath | Code::MethodNotAllowed | Code::Internal, _) => Kind::Failed,
+                (Code::Compacted, _) => Kind::Missed,
+                (Code::DiskFull, _) => Kind::Full,
+                (Code::BodyTimeout, _) | (_, 500..) => Kind::Unavailable,
+                (Code::TooManyLogins, _) | (_, 401 | 403) => Kind::Denied,
+                (_, 404) => Kind::NotFound,
+                (_, 409 | 412) => Kind::Conflict,
+                _ => Kind::Usage,
+            };
+            let body = json!({ "error": "", "code": code, "outcome": "unchanged" });
+            let exit = Exit::from(kv_client::Error::reported(&body, true).unwrap());
+            assert_eq!(exit.kind(), expected, "{code:?}");
+        }
     }
 }

@@ -6,7 +6,7 @@
 //! ```text
 //! cli       the commands; `run_node` puts a node together
 //! local     starts nodes on this machine, signals them, and waits until they have settled
-//! client    calls nodes; `exit` says how a call or a command has failed
+//! client    asks one node about itself; commands use `kv-client`, and `exit` says how they have failed
 //! proxy     one address in front of many nodes
 //! api       v1 │ compat: items │ causal │ dkv │ pairs    dialects, which never use each other
 //!           http                                        what they share

@@ -78,6 +78,8 @@ pub(crate) struct Shared {
     pub(crate) counts: strong::Counts,
     pub(crate) monitor: monitor::MonitorState,
     pub(crate) expiring_tokens: ExpiringTokens,
+    /// The node that restores a backup, if this one was started to join it then.
+    pub(crate) restorer: Option<String>,
     /// Whether the node has yet to make sure that its cluster requires tokens.
     pub(crate) must_secure: AtomicBool,
 }

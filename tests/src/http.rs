@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kv_native::client::{Connections, HeaderMap};
+use kv_client::http::{Connections, HeaderMap};
 use serde_json::Value;
 
 use crate::{TIMEOUT, assert_contains};

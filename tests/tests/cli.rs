@@ -2,7 +2,8 @@
 
 mod failover;
 mod json;
-mod lost_responses;
+pub(crate) mod lost_responses;
+mod many_keys;
 mod options;
 
 use std::process::Command;

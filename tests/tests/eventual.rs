@@ -162,7 +162,7 @@ fn a_node_lists_the_keys_that_it_stores() {
     let page = node.get("/v1/eventual/keys?prefix=other").expect(200).json();
     assert_eq!(
         page,
-        json!({"records": [{"key": "other", "values_base64": ["dg=="]}], "next": null})
+        json!({"records": [{"key": "other", "value_base64": "dg==", "values_base64": ["dg=="]}], "next": null})
     );
     node.get("/v1/eventual/keys?limit=0").says(400, "limit must be a positive integer");
     node.get("/v1/eventual/keys?read=linearizable").expect(400);
@@ -223,7 +223,7 @@ fn the_client_commands_work() {
     node.command(&["put", "piped"]).run_with("from a pipe\n").ok();
     assert_eq!(done(&["get", "piped"]), "from a pipe\n");
     done(&["delete", "piped"]);
-    assert!(failed(4, &["get", "piped"]).contains("no value under this key"));
+    assert!(failed(4, &["get", "piped"]).contains("no value under the key \"piped\""));
 
     let empty = node.get("/v1/eventual/keys/twice").expect(404);
     let empty = empty.header("kv-context");
@@ -281,7 +281,10 @@ fn a_watch_continues_on_another_node_until_all_owners_have_restarted() {
         put(&cluster.nodes[1], &format!("/v1/eventual/keys/{key}"), "", b"milk").expect(200);
     }
     let event = events.find(|event| event.data["values_base64"].is_array()).unwrap();
-    assert_eq!(event.data, json!({ "key": "cart", "values_base64": ["bWlsaw=="] }));
+    assert_eq!(
+        event.data,
+        json!({ "key": "cart", "value_base64": "bWlsaw==", "values_base64": ["bWlsaw=="] })
+    );
 
     cluster.nodes[0].kill();
     cluster.nodes[1].delete("/v1/eventual/keys/cart").expect(200);

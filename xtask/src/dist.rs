@@ -76,7 +76,16 @@ pub(crate) fn package(publish: bool) -> Result<()> {
         cargo.env("CARGO_BUILD_BUILD_DIR", &build);
         // Cargo takes the copy of the page for an uncommitted change.
         cargo.args([if publish { "publish" } else { "package" }, "--allow-dirty"]);
-        shell::run(cargo.args(["-p", "kv-core", "-p", "kv-sim", "-p", "kv-native"]))
+        shell::run(cargo.args([
+            "-p",
+            "kv-client",
+            "-p",
+            "kv-core",
+            "-p",
+            "kv-sim",
+            "-p",
+            "kv-native",
+        ]))
     });
     let removed = remove(&copy).and_then(|()| remove(&build));
     packed.and(removed)

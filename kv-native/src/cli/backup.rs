@@ -25,11 +25,9 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use indicatif::{ProgressBar, ProgressStyle};
-
 use self::manifest::Counts;
 use self::pages::Backup;
-use super::{Exit, Kind, report};
+use super::{Exit, Kind, report, styled};
 
 /// The name of standard input and output.
 const STANDARD: &str = "-";
@@ -77,13 +75,6 @@ fn unusable(path: &Path, reason: &str) -> Exit {
 /// Creates a file that other users of the machine cannot read.
 fn create_private(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)
-}
-
-/// Gives a progress bar its style. It is visible only if standard error is a terminal.
-fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
-    let style = ProgressStyle::with_template(template);
-    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        .with_finish(indicatif::ProgressFinish::AndClear)
 }
 
 /// A SHA-256 digest in hexadecimal digits, as `sha256sum` prints it.

@@ -1,12 +1,16 @@
-//! The client commands, such as `kv get`: they call the `/v1` API of a cluster, through [`crate::client`].
+//! The client commands, such as `kv get`: they call the `/v1` API of a cluster, through [`kv_client`].
 
 pub(crate) mod args;
 mod auth;
 mod compact;
+mod context_file;
 mod force_remove;
 mod get_put_delete;
 mod health;
+pub(crate) mod loader;
+mod many_keys;
 mod members;
+pub(crate) mod operator_args;
 pub(crate) mod record;
 mod scan;
 mod settings;
@@ -20,8 +24,9 @@ pub(crate) use auth::auth;
 pub(crate) use compact::compact;
 pub(crate) use get_put_delete::{delete, get, put};
 pub(crate) use health::{ready, save_report};
+pub(crate) use many_keys::{delete_prefix, export, import};
 pub(crate) use members::members;
-pub(crate) use scan::{each_page, scan};
+pub(crate) use scan::scan;
 pub(crate) use settings::settings;
 pub(crate) use status::status;
 pub(crate) use trust::trust;

@@ -1,9 +1,10 @@
 //! The text of `kv --help`: all commands by task, on one screen.
 
 /// Each task with its commands.
-const TASKS: [(&str, &[&str]); 10] = [
+const TASKS: [(&str, &[&str]); 11] = [
     ("Try kv on this machine", &["play", "sandbox", "mgmt"]),
     ("Read and write keys", &["get", "put", "delete", "scan", "watch"]),
+    ("Move many keys", &["export", "import"]),
     ("Coordinate with strong keys", &["txn", "lease", "history"]),
     ("Run a cluster", &["node", "proxy", "members", "settings", "upgrade"]),
     ("Secure it", &["init", "secret", "auth"]),

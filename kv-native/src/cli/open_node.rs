@@ -48,6 +48,12 @@ impl Opening {
         }
     }
 
+    /// The node that restores a backup for all listed ones, unless there is no restore or it is this one.
+    pub(super) fn restorer(&self) -> Option<String> {
+        let Founding::Listed { nodes } = &self.boot.founding else { return None };
+        nodes.first().filter(|first| self.restore.is_some() && **first != self.boot.name).cloned()
+    }
+
     pub(super) fn open(mut self, clock: &SystemClock) -> Result<(Node, FileDisk), Exit> {
         let mut disk = FileDisk::open(&self.data).map_err(|error| match error {
             FolderError::InUse(_) => Exit::failed(format!("{error} with --data DIR")),
@@ -58,12 +64,7 @@ impl Opening {
             check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
         }
         outdated_restart::finish(&self.data, &mut disk)?;
-        let restorer = match &self.boot.founding {
-            Founding::Listed { nodes } if self.restore.is_some() => {
-                nodes.first().filter(|first| **first != self.boot.name).cloned()
-            }
-            _ => None,
-        };
+        let restorer = self.restorer();
         if self.restore.is_none() {
             Restore::forget(&self.data);
         }

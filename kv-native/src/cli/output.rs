@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::primitives::text;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -112,4 +113,11 @@ pub(super) fn note(data: &Value, text: &str) {
     let line = if is_json() { json_line(data) } else { text::lines(text) + "\n" };
     // There is nowhere left to report this failure, and the exit code must stay that of the command.
     let _ = io::stderr().write_all(line.as_bytes());
+}
+
+/// Gives a progress bar its style. It is visible only if standard error is a terminal.
+pub(crate) fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template);
+    bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
+        .with_finish(indicatif::ProgressFinish::AndClear)
 }

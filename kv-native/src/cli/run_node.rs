@@ -139,6 +139,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let opening =
         Opening::new(boot, &config, &setup.data, &setup.own_addresses, args.restore.clone());
     let connections = Connections::new(Arc::clone(&limits));
+    let restorer = opening.restorer();
     let explaining = explain_restore(&listeners, &connections, &security, &mut stop);
     let stop_of_restore = args.restore.is_some().then_some(explaining);
     let (node, disk) = unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
@@ -148,11 +149,9 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let (handle, mut ended) =
         driver::start(node, disk, clock, &limits, recorder.clone()).map_err(threads)?;
     warn_about_overruled_options(config.clone(), &handle, args);
-
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
-    tokio::spawn(keep_dialling(transport.clone(), config.seeds));
-    tokio::spawn(keep_checking_addresses(transport.clone()));
+    keep_in_touch(&transport, config.seeds);
     setup.log_listening(&config.access);
     let (closing, close) = watch::channel(false);
     let shared = Shared {
@@ -166,11 +165,12 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         counts: Counts::default(),
         monitor: MonitorState::new(recorder, setup.data.clone()),
         expiring_tokens: ExpiringTokens::default(),
+        restorer,
         must_secure: password.is_some().into(),
     };
     let service = start_service(&handle, shared, password);
     let (hosts, shard_format) = (Arc::new(config.access.hosts), config.causal.format);
-    let origins = Arc::new(Origins::new(config.access.origins));
+    let origins = Origins::new(config.access.origins);
     let app =
         App { service, transport, connections, security, audit_log, hosts, origins, shard_format };
     let handler = api::handler(app.clone(), page);
@@ -181,8 +181,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         () = &mut stop => None,
     };
     if ending.is_none() {
-        info!(node = setup.name, "stopping");
-        hand_over(&handle, args.with_parent).await;
+        hand_over(&handle, &setup.name, args.with_parent).await;
     }
     // Open watches are sent the reason why they end.
     closing.send_replace(true);
@@ -192,6 +191,12 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
         return Err(outdated_restart::renew(&setup.data, &reason, has_diverged));
     }
     finish(if let Some(ending) = ending { ending } else { ended.await }, &setup.data)
+}
+
+/// Dials the seeds, and checks the addresses of the members, for as long as the node runs.
+fn keep_in_touch(transport: &Transport, seeds: Vec<String>) {
+    tokio::spawn(keep_dialling(transport.clone(), seeds));
+    tokio::spawn(keep_checking_addresses(transport.clone()));
 }
 
 /// Reads the file of `--admin-password-file`.
@@ -217,7 +222,8 @@ fn start_service(handle: &Handle, shared: Shared, password: Option<Password>) ->
     service
 }
 
-async fn hand_over(handle: &Handle, with_parent: bool) {
+async fn hand_over(handle: &Handle, name: &str, with_parent: bool) {
+    info!(node = name, "stopping");
     tokio::select! {
         () = handle.hand_over() => {}
         () = asked_again(with_parent) => warn!("asked again; stopping without a hand-over"),
@@ -389,7 +395,8 @@ impl NodeSetup {
     /// Logs where the node listens, and who can reach it if that may not be what the user intended.
     fn log_listening(&self, access: &Access) {
         let (listening, data) = (self.listening.join(", "), self.data.display());
-        info!(node = self.name, "listening on {listening}; data in {data}");
+        let release = env!("CARGO_PKG_VERSION");
+        info!(node = self.name, "kv {release} is listening on {listening}; data in {data}");
         if let Some(warning) = access.warning {
             warn!("{warning}");
         }

@@ -9,12 +9,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
+use kv_client::http::direct;
 use serde_json::{Value, json};
 use ureq::http::Request;
 
 use super::play::{Description, LinkFault, Move, State};
 use super::{Exit, report};
-use crate::client::{self, probe};
+use crate::client::probe;
 use crate::local::{self, Log};
 
 const FOLDER: &str = "kv-data/sandbox";
@@ -199,7 +200,12 @@ impl Sandbox {
     }
 
     fn describe(&self) -> Result<Description, Exit> {
-        client::parse(&self.call(0, "GET", "/play", "")?)
+        serde_json::from_slice(&self.call(0, "GET", "/play", "")?).map_err(|error| {
+            Exit::failed(format!(
+                "the program at {} is no sandbox of this version of kv: {error}",
+                self.address(0)
+            ))
+        })
     }
 
     /// The address of a node, or of the console for 0.
@@ -211,12 +217,12 @@ impl Sandbox {
         let exchange = || {
             let url = format!("http://{}{path}", self.address(node));
             let request = Request::builder().method(method).uri(url).body(body)?;
-            client::direct(WAIT).run(request)?.body_mut().read_to_vec()
+            direct(WAIT).run(request)?.body_mut().read_to_vec()
         };
         let answer = exchange().map_err(|error| {
             Exit::failed(format!("no sandbox answers: {error}; kv sandbox start starts one"))
         })?;
-        match client::parse::<Value>(&answer).unwrap_or_default()["error"].as_str() {
+        match serde_json::from_slice::<Value>(&answer).unwrap_or_default()["error"].as_str() {
             Some(error) => Err(Exit::failed(error)),
             None => Ok(answer),
         }

@@ -4,6 +4,7 @@ use std::net::ToSocketAddrs;
 use std::thread;
 use std::time::Duration;
 
+use kv_client::http::{MEMBERSHIP, direct};
 use kv_core::model::status::NodeStatus;
 use kv_core::node::NotReady;
 use serde_json::Value;
@@ -13,9 +14,6 @@ use crate::api::http::names::{LAYOUT, METADATA_LEADER};
 
 /// How long a node may take to answer.
 const WAIT: Duration = Duration::from_secs(3);
-
-/// The path that succeeds on any member, even if its cluster has no leader.
-pub const MEMBERSHIP: &str = "/health?serializable=true";
 
 /// A node that belongs to a cluster.
 pub(crate) struct Running {
@@ -71,8 +69,7 @@ fn get(address: &str, path: &str) -> Result<Response<String>, String> {
     let found = address.to_socket_addrs().map_err(|error| error.to_string())?;
     let mut answer = Err(ureq::Error::HostNotFound);
     for address in found {
-        answer =
-            answer.or_else(|_| super::direct(WAIT).get(format!("http://{address}{path}")).call());
+        answer = answer.or_else(|_| direct(WAIT).get(format!("http://{address}{path}")).call());
     }
     let (head, mut body) = answer.map_err(|error| error.to_string())?.into_parts();
     let body = body.read_to_string().map_err(|error| error.to_string())?;

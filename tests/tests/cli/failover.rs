@@ -68,7 +68,7 @@ fn a_restore_names_a_key_with_an_unknown_outcome_and_writes_the_others() {
     let saved = kv(&format!("{NOBODY},{from}"), &format!("backup {}", folder.display())).done();
     assert_eq!(saved["keys"], json!({ "eventual": 1, "strong": 1, "causal": 0 }));
     let restore = format!("restore {}", folder.display());
-    let error = sent_once(to, "/keys/lost", &restore).failed(10, "partial", "partial");
+    let error = sent_once(to, "/eventual/import", &restore).failed(10, "partial", "partial");
     assert_eq!(
         (&error["restored"], &error["unknown_keys"]),
         (&json!(1), &json!(["eventual/lost"]))
@@ -102,8 +102,9 @@ fn reads_and_scans_continue_at_the_next_node() {
     let after_loss = |marker, line| {
         let relay = Relay::start(&node.address, marker);
         kv(&relay.address, line).failed(8, "no_response", "unchanged");
+        let relay = Relay::start(&node.address, marker);
         let ran = kv(&format!("{},{}", relay.address, node.address), line);
-        assert_eq!((ran.code, relay.lost()), (Some(0), 2), "{:?}", ran.messages);
+        assert_eq!((ran.code, relay.lost()), (Some(0), 1), "{:?}", ran.messages);
         ran.results
     };
     assert_eq!(after_loss("/keys/", "get --keyspace strong k0007")[0]["value"], "v");
@@ -125,7 +126,7 @@ fn a_watch_continues_at_the_next_node_without_a_gap_or_a_repetition() {
     };
     put("before");
     let begin = Events::open(&cluster.nodes[0], "/v1/strong/watch", &[]).next().unwrap().id;
-    let mut watch = json_command(&all, &format!("watch --after {begin} k"));
+    let mut watch = json_command(&all, &format!("watch --keyspace strong --after {begin} k"));
     let mut watch = watch.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
     let mut put_and_see = |key| {
@@ -167,7 +168,7 @@ fn a_watch_reports_missed_changes_after_it_has_asked_every_node() {
 fn a_watch_goes_on_as_long_as_each_connection_brings_progress() {
     let node = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = node.local_addr().unwrap().to_string();
-    // The client gives up after ten failures in a row. The last event ends it, because it is no JSON.
+    // Each connection breaks after one event. The last event ends it, because it is no JSON.
     let events = (1..=11).map(|id| format!("id: {id}")).chain(["data: ?".into()]);
     std::thread::spawn(move || {
         for (event, mut client) in events.zip(node.incoming().flatten()) {

@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use kv_native::local::relay::{self, Link, Side};
 
 /// A running relay.
-pub(super) struct Relay {
-    pub(super) address: String,
+pub(crate) struct Relay {
+    pub(crate) address: String,
     lost: Arc<AtomicUsize>,
 }
 
 impl Relay {
     /// Forwards everything to `node`, but closes a connection instead of passing on the response to a request that
     /// contains `marker`.
-    pub(super) fn start(node: &str, marker: &'static str) -> Self {
+    pub(crate) fn start(node: &str, marker: &'static str) -> Self {
         let lost = Arc::<AtomicUsize>::default();
         let (count, mut is_marked) = (Arc::clone(&lost), false);
         let address = relay::start(node, Link::default(), move |side, chunk| {
@@ -32,7 +32,7 @@ impl Relay {
     }
 
     /// How many responses were lost.
-    pub(super) fn lost(&self) -> usize {
+    pub(crate) fn lost(&self) -> usize {
         self.lost.load(SeqCst)
     }
 }

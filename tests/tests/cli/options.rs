@@ -11,7 +11,7 @@ fn options_that_cannot_take_effect_are_refused_before_anything_is_sent() {
     for (line, option) in [
         ("get k --stale", "--stale"),
         ("get k --keyspace strong --quorum 2", "--quorum"),
-        ("get k --context file", "--context"),
+        ("get k --keyspace strong --context file", "--context"),
         ("get k --timeout-ms 600001", "--timeout-ms"),
         ("get k --addr localhost:1,,localhost:2", "--addr"),
         ("put k v --keyspace causal --ttl 5", "--ttl"),

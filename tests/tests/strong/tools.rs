@@ -76,13 +76,16 @@ fn kv_watch_prints_changes() {
     let node = &cluster(1, &[]).nodes[0];
     let begin = Events::open(node, "/v1/strong/watch", &[]).next().unwrap().id;
     put(node, "a", "one");
-    let mut child =
-        node.command(&["watch", "--after", &begin, "a"]).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = node
+        .command(&["watch", "--keyspace=strong", "--after", &begin, "a"])
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    let mut next = || -> Value { serde_json::from_str(&lines.next().unwrap().unwrap()).unwrap() };
-    assert_eq!(next()["changes"][0]["value_base64"], "b25l");
-    put(node, "a", "two");
-    assert_eq!(next()["changes"][0]["value_base64"], "dHdv");
+    let mut next = || lines.next().unwrap().unwrap();
+    assert_eq!(next(), "put\ta\tone");
+    node.delete("/v1/strong/keys/a").expect(200);
+    assert_eq!(next(), "delete\ta");
     child.kill().unwrap();
     child.wait().unwrap();
     node.kv(&["watch", "--after", "nonsense"]).says(2, "not the id");

@@ -7,13 +7,14 @@ use serde_json::Value;
 use super::Finding;
 
 /// Each crate, with the crates of the workspace that it may depend on.
-const ALLOWED: [(&str, &[&str]); 7] = [
+const ALLOWED: [(&str, &[&str]); 8] = [
+    ("kv-client", &[]),
     ("kv-core", &[]),
     ("kv-sim", &["kv-core"]),
-    ("kv-native", &["kv-core", "kv-sim"]),
+    ("kv-native", &["kv-client", "kv-core", "kv-sim"]),
     ("kv-stage", &["kv-core", "kv-sim"]),
     ("kv-wasm", &["kv-core", "kv-sim", "kv-stage"]),
-    ("kv-tests", &["kv-core", "kv-sim", "kv-native", "kv-wasm"]),
+    ("kv-tests", &["kv-client", "kv-core", "kv-sim", "kv-native", "kv-wasm"]),
     ("xtask", &[]),
 ];
 
@@ -43,7 +44,7 @@ pub(super) fn check(metadata: &Value) -> Result<Vec<Finding>> {
             if used != name && !allowed.contains(&used) {
                 find(format!(
                     "{name} must not depend on {used}; the direction is kv-wasm → kv-stage, \
-                     kv-native and kv-stage → kv-sim → kv-core, kv-tests → all"
+                     kv-native and kv-stage → kv-sim → kv-core, kv-native → kv-client, kv-tests → all"
                 ));
             }
         }

@@ -26,7 +26,7 @@ pub(crate) struct App {
     /// Other host names by which browsers reach the node.
     pub(crate) hosts: Arc<Vec<String>>,
     /// The web applications that may use keys.
-    pub(crate) origins: Arc<Origins>,
+    pub(crate) origins: Origins,
     /// How the causal API writes lists.
     pub(crate) shard_format: ShardFormat,
 }

@@ -45,7 +45,7 @@ impl FromRequestParts<Arc<HandlerState>> for Call {
     ) -> Result<Self, Failure> {
         let query = Query::parse(&parts.uri, &of.parameters.options)?;
         query.refuse_repeated()?;
-        check_own_headers(&parts.headers, &of.parameters.headers)?;
+        check_own_headers(&parts.headers, &of.parameters)?;
         Ok(Self {
             service: service_for(&of.app, parts),
             method: parts.method.clone(),
@@ -69,15 +69,15 @@ impl FromRequestParts<Arc<HandlerState>> for App {
 }
 
 /// Refuses a `KV-` header that is not `listed`, or occurs twice.
-fn check_own_headers(all: &HeaderMap, listed: &[String]) -> Result<(), Failure> {
+fn check_own_headers(all: &HeaderMap, listed: &Parameters) -> Result<(), Failure> {
     for name in all.keys().filter(|name| name.as_str().starts_with("kv-") && **name != PROXY) {
-        if !listed.iter().any(|it| it == name.as_str()) {
-            let advice = match listed {
-                _ if name == CONTEXT && listed.iter().any(|it| it == "if-match") => {
+        if !listed.has_header(name.as_str()) {
+            let advice = match &listed.headers[..] {
+                _ if name == CONTEXT && listed.has_header("if-match") => {
                     "The strong keyspace has no contexts; use If-Match".into()
                 }
                 [] => "Send the request without it".into(),
-                _ => format!("Supported headers: {}", listed.join(", ")),
+                names => format!("Supported headers: {}", names.join(", ")),
             };
             let message = format!(
                 "the header {name} is not supported by this request; nothing was changed. {advice}"

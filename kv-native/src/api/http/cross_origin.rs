@@ -3,6 +3,8 @@
 //! They get the paths of the three keyspaces and the login, but nothing that manages the cluster. A token travels in a
 //! header that the application sets itself, so browsers need not send credentials.
 
+use std::sync::Arc;
+
 use axum::extract::Request;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -20,12 +22,12 @@ const PATHS: [&str; 4] = ["/v1/eventual/", "/v1/causal/", "/v1/strong/", "/v1/au
 const PREFLIGHT_SECONDS: u32 = 600;
 
 /// The origins of `--allow-origin`.
-#[derive(Debug, Default)]
-pub(crate) struct Origins(Vec<String>);
+#[derive(Clone, Debug)]
+pub(crate) struct Origins(Arc<[String]>);
 
 impl Origins {
     pub(crate) fn new(origins: Vec<String>) -> Self {
-        Self(origins)
+        Self(origins.into())
     }
 
     /// The origin of a request, if it is one of these and may use the path.

@@ -65,11 +65,14 @@ pub(super) const HEADERS: [(&str, Type, &str); 11] = [
 #[derive(Default)]
 pub(crate) struct Parameters {
     pub(crate) options: Vec<String>,
-    /// In lower case.
     pub(crate) headers: Vec<String>,
 }
 
 impl Parameters {
+    pub(crate) fn has_header(&self, name: &str) -> bool {
+        self.headers.iter().any(|listed| listed.eq_ignore_ascii_case(name))
+    }
+
     pub(crate) fn of(mut description: Paths) -> Self {
         let mut names = Self::default();
         let operations = description.paths.values_mut().flat_map(operations);
@@ -77,7 +80,7 @@ impl Parameters {
             let RefOr::T(parameter) = parameter else { continue };
             match parameter.parameter_in {
                 ParameterIn::Query => names.options.push(parameter.name.clone()),
-                ParameterIn::Header => names.headers.push(parameter.name.to_lowercase()),
+                ParameterIn::Header => names.headers.push(parameter.name.clone()),
                 _ => {}
             }
         }

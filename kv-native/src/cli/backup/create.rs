@@ -8,6 +8,8 @@ use std::{fs, io, thread};
 
 use bytes::Bytes;
 use indicatif::{HumanBytes, ProgressBar};
+use kv_client::http::Request;
+use kv_client::{Client, ErrorKind};
 use kv_core::backup::{Contents, Reader, StoppedNode};
 use kv_core::format;
 use kv_core::format::backup::Page;
@@ -21,7 +23,6 @@ use crate::api::http::names::{GAP, NEXT};
 use crate::cli::client::args::AtArgs;
 use crate::cli::run_node::allow_many_files;
 use crate::cli::{Exit, Kind, confirm, tell};
-use crate::client::{Client, Request};
 use crate::server::clock::SystemClock;
 use crate::server::disk::{FileDisk, FolderError, make_folder};
 
@@ -161,7 +162,7 @@ fn save(
             saving.add(&page)?;
             bar.set_position(saving.counts.total());
             bar.set_message(HumanBytes(bytes).to_string());
-            Ok(())
+            Ok::<_, Exit>(())
         })
     })?;
     let Saving { file, reader, counts, .. } = saving;
@@ -188,12 +189,12 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>
             Request::get("/v1/backup").option("stale", stale.then_some(1)).option("cursor", cursor);
         let began = Instant::now();
         let response = match stale {
-            true => client.call_within(&request, STALE_WAIT),
-            false => client.call(&request).or_else(|exit| {
-                if exit.kind() != Kind::Unavailable {
-                    return Err(exit);
+            true => client.retrying(STALE_WAIT, || client.call(&request)),
+            false => client.call(&request).or_else(|error| {
+                if error.kind() != ErrorKind::Unavailable {
+                    return Err(error);
                 }
-                tell(&format!("the backup waits: {}", exit.message()));
+                tell(&format!("the backup waits: {error}"));
                 client.call_with_retries(&request)
             }),
         };
@@ -201,7 +202,7 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>
         cursor =
             response.as_ref().ok().and_then(|response| response.header(NEXT)).map(str::to_owned);
         let page = response.map(|it| (it.body.clone(), it.header(GAP).map(String::from)));
-        if pages.send(page).is_err() || cursor.is_none() {
+        if pages.send(page.map_err(Exit::from)).is_err() || cursor.is_none() {
             return;
         }
         // Half of the time is left to the other clients.

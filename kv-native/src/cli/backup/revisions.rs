@@ -4,14 +4,15 @@
 use std::{panic, thread};
 
 use indicatif::ProgressBar;
+use kv_client::http::Method;
+use kv_client::http::{CONNECTIONS_MAX, Request};
+use kv_client::{Client, ErrorKind};
 use kv_core::model::id::Revision;
 use serde_json::json;
-use ureq::http::Method;
 
 use super::styled;
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision, StrongPage, StrongRecord};
 use crate::cli::{Exit, Kind};
-use crate::client::{CONNECTIONS_MAX, Client, Request};
 use crate::server::clock::SystemClock;
 
 const KEYS: &str = "/v1/strong/keys";
@@ -40,7 +41,7 @@ fn advance(client: &Client, shard: u32, least: u64) -> Result<(), Exit> {
     };
     let ShardRevision { revision, .. } = change("advance", least)?.parse()?;
     match change("compact", revision) {
-        Err(exit) if exit.kind() != Kind::Missed => Err(exit),
+        Err(error) if error.kind() != ErrorKind::Compacted => Err(error.into()),
         _ => Ok(()),
     }
 }
@@ -77,5 +78,5 @@ fn touch(client: &Client, StrongRecord { key, revision, .. }: &StrongRecord) -> 
         "then": [{ "touch": { "key": key } }],
     });
     let request = Request::new(Method::POST, "/v1/strong/transaction").json(&body);
-    client.call_with_retries(&request).map(drop)
+    Ok(client.call_with_retries(&request).map(drop)?)
 }

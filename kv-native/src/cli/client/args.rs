@@ -1,19 +1,20 @@
 //! The options of the client commands.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Args, Subcommand, value_parser};
-use kv_core::model::ring::WEIGHT_MAX;
+use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueParser};
+use clap::{Args, value_parser};
+use kv_client::Client;
+use kv_client::http::Address;
 
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
-use crate::cli::{Exit, Kind, warn};
-use crate::client::{Client, NodeAddress};
+use crate::cli::{Exit, Kind, duration, warn};
 use crate::server::config::LISTEN;
 
-/// Nodes shorten any longer time limit to this one.
-const TIMEOUT_MS_MAX: u64 = kv_core::requests::rules::TIMEOUT_MAX.0 / 1_000;
+/// For how long a command that takes many requests tries again while the cluster is unavailable.
+const RETRY_FOR: Duration = Duration::from_secs(5);
 
 /// Parses the id of a lease.
 pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
@@ -27,8 +28,8 @@ pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
 pub(crate) struct AtArgs {
     /// Nodes of one cluster, tried in order; a write that may have happened is never repeated. Prefix an
     /// address with https:// to use TLS
-    #[arg(long, env = "KV_ADDR", value_name = "HOST:PORT,…", value_delimiter = ',', default_value = LISTEN, global = true)]
-    pub(crate) addr: Vec<NodeAddress>,
+    #[arg(long, env = "KV_ADDR", visible_alias = "endpoints", value_name = "HOST:PORT,…", value_delimiter = ',', default_value = LISTEN, global = true)]
+    pub(crate) addr: Vec<Address>,
     /// File with your token, if the cluster requires one
     #[arg(long, env = "KV_TOKEN_FILE", value_name = "FILE", global = true)]
     pub(crate) token_file: Option<PathBuf>,
@@ -48,11 +49,11 @@ pub(crate) struct KeyArgs {
     /// Number of replicas that must answer a read, or have a write on disk (eventual only)
     #[arg(long, value_name = "NODES", value_parser = value_parser!(u32).range(1..))]
     pub(crate) quorum: Option<u32>,
-    /// Longest time that a node may spend on the request
-    #[arg(long, value_name = "MILLISECONDS", value_parser = value_parser!(u64).range(1..=TIMEOUT_MS_MAX))]
+    /// Longest time that a node may spend on the request, such as 2s; a bare number counts milliseconds
+    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = duration::timeout_ms)]
     pub(crate) timeout_ms: Option<u64>,
-    /// File that remembers what you have seen, so that no node shows older data; created and updated
-    /// automatically (causal only)
+    /// File that remembers what you have seen, created and updated automatically. In causal, no node then shows
+    /// older data. In eventual, a write replaces only what the last command has seen of this key
     #[arg(long, value_name = "FILE")]
     pub(crate) context: Option<PathBuf>,
     /// Report how the request was carried out: on standard error, or in the result of --json
@@ -72,17 +73,31 @@ pub(crate) struct PutArgs {
     /// Store the value only if the key does not exist (strong only)
     #[arg(long)]
     pub(crate) if_absent: bool,
-    /// Lifetime of the value; unlimited if omitted (eventual and strong only)
-    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..))]
-    pub(crate) ttl: Option<u64>,
+    /// Lifetime of the value, such as 90s or 5m; unlimited if omitted (eventual and strong only)
+    #[arg(long, value_name = "DURATION", value_parser = duration::lifetime)]
+    pub(crate) ttl: Option<Duration>,
     /// Delete the key when the lease with this id ends (strong only)
     #[arg(long, value_name = "ID", conflicts_with = "ttl", value_parser = lease_id)]
     pub(crate) lease: Option<u64>,
 }
 
-/// Options of `kv scan`.
+/// Options of `kv delete` besides the key.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct ScanArgs {
+pub(crate) struct DeleteArgs {
+    /// Delete the key only if its value has this revision (strong only)
+    #[arg(long, value_name = "REVISION")]
+    pub(crate) if_match: Option<u64>,
+    /// Delete all keys that begin with KEY; atomic only within one shard of strong
+    #[arg(long, visible_alias = "recurse", conflicts_with_all = ["if_match", "quorum", "receipt", "timeout_ms", "context"])]
+    pub(crate) prefix: bool,
+    /// Allow the empty prefix, which deletes every key of the keyspace
+    #[arg(long, requires = "prefix")]
+    pub(crate) all: bool,
+}
+
+/// The keys that `kv scan` and `kv export` read.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct PrefixArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
     /// Keyspace to use
@@ -91,6 +106,29 @@ pub(crate) struct ScanArgs {
     /// Read from the replicas that can be reached; values may be stale, and keys may be missing
     #[arg(long)]
     pub(crate) stale: bool,
+    /// Prefix of the keys; all keys if omitted
+    #[arg(default_value = "", allow_negative_numbers = true)]
+    pub(crate) prefix: OsString,
+}
+
+/// Options of `kv import`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ImportArgs {
+    #[command(flatten)]
+    pub(crate) at: AtArgs,
+    /// Keyspace to use
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = one_of(&[Eventual, Causal, Strong]))]
+    pub(crate) keyspace: KeyspaceName,
+    /// File with one record per line; `-` for standard input
+    #[arg(default_value = "-")]
+    pub(crate) file: PathBuf,
+}
+
+/// Options of `kv scan`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct ScanArgs {
+    #[command(flatten)]
+    pub(crate) keys: PrefixArgs,
     /// Print only the keys before this one (strong only)
     #[arg(long, value_name = "KEY")]
     pub(crate) end: Option<OsString>,
@@ -101,11 +139,20 @@ pub(crate) struct ScanArgs {
     #[arg(long)]
     pub(crate) local: bool,
     /// Print only the number of keys
-    #[arg(long)]
+    #[arg(long, visible_alias = "count-only", conflicts_with_all = ["keys_only", "separator"])]
     pub(crate) count: bool,
-    /// Prefix of the keys; all keys if omitted
-    #[arg(default_value = "", allow_negative_numbers = true)]
-    pub(crate) prefix: OsString,
+    /// Print only the keys
+    #[arg(long, visible_alias = "keys")]
+    pub(crate) keys_only: bool,
+    /// Print one level of a tree: the keys only up to the first TEXT after the prefix, such as /
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub(crate) separator: Option<String>,
+    /// Stop after this many keys; only strong lists them in ascending order
+    #[arg(long, value_name = "KEYS", value_parser = value_parser!(u32).range(1..))]
+    pub(crate) limit: Option<u32>,
+    /// File that remembers what you have seen, as for kv get (causal only)
+    #[arg(long, value_name = "FILE", conflicts_with = "stale")]
+    pub(crate) context: Option<PathBuf>,
 }
 
 /// Options of `kv watch`.
@@ -114,149 +161,17 @@ pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
     /// Keyspace to watch
-    #[arg(long, env = "KV_KEYSPACE", value_parser = one_of(&[Eventual, Strong]), default_value = "strong")]
+    #[arg(long, env = "KV_KEYSPACE", value_parser = one_of(&[Eventual, Strong]), default_value = "eventual")]
     pub(crate) keyspace: KeyspaceName,
     /// Continue after the event with this id; only new changes if omitted
     #[arg(long, value_name = "ID")]
     pub(crate) after: Option<String>,
+    /// Print the current values first
+    #[arg(long, conflicts_with = "after")]
+    pub(crate) current: bool,
     /// Prefix of the keys; all keys if omitted
     #[arg(default_value = "", allow_negative_numbers = true)]
     pub(crate) prefix: OsString,
-}
-
-/// The subcommands of `kv members`. Without one it lists the members.
-#[derive(Subcommand, Debug)]
-pub(crate) enum MembersCommand {
-    /// Succeed if this member can stop without costing any key its quorum
-    ///
-    /// Replicas that are catching up do not count. The answer holds for one member at a time.
-    SafeToStop {
-        /// Name of the member
-        name: String,
-        /// Wait up to this long for it to become safe
-        #[arg(long, value_name = "SECONDS", default_value_t = 0)]
-        wait: u32,
-    },
-    /// Divide the members that are up into shards of the causal keyspace, spread over the zones
-    Reshard {
-        /// Number of shards; each needs two members
-        shards: u32,
-    },
-    /// Merge this cluster with the cluster of another node
-    Add {
-        /// Address of the other node
-        #[arg(value_name = "HOST:PORT")]
-        address: String,
-        /// Show what would be copied, without changing anything
-        #[arg(long)]
-        dry_run: bool,
-        /// Weight with which the node will be started, for --dry-run [default: 1]
-        #[arg(
-            long,
-            value_name = "N",
-            requires = "dry_run",
-            value_parser = value_parser!(u8).range(1..=i64::from(WEIGHT_MAX))
-        )]
-        weight: Option<u8>,
-        /// Zone that the node will be started in, for --dry-run
-        #[arg(long, value_name = "NAME", requires = "dry_run")]
-        zone: Option<String>,
-    },
-    /// Remove a member permanently, after it has handed over its data
-    Remove {
-        /// Name of the member; with --accept-data-loss, any number of names
-        #[arg(value_name = "NAME", required_unless_present = "accept_data_loss")]
-        names: Vec<String>,
-        /// Remove a dead member at once; data that only it stores is lost
-        #[arg(long, conflicts_with = "dry_run")]
-        force: bool,
-        /// First recover the shards of strong that have lost their majority; acknowledged writes may be lost
-        #[arg(long, requires = "force")]
-        accept_data_loss: bool,
-        /// Do not ask for confirmation
-        #[arg(long, requires = "force")]
-        yes: bool,
-        /// Show what would be copied, without changing anything
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// Replace a member: wait until the new node has joined, then remove the old one
-    Replace {
-        /// Name of the member to remove
-        old: String,
-        /// Name of the node that takes its place
-        new: String,
-    },
-}
-
-/// The subcommands of `kv auth`. Without one it lists users and roles.
-#[derive(Subcommand, Debug)]
-pub(crate) enum AuthCommand {
-    /// Create or change a user
-    User {
-        /// Name of the user
-        name: String,
-        /// Role of the user, repeatable; replaces all earlier roles. Built in: root (everything), view
-        /// (status and metrics)
-        #[arg(long)]
-        role: Vec<String>,
-        /// Set a new password, read from the terminal or standard input; revokes all the user's tokens
-        #[arg(long)]
-        password: bool,
-    },
-    /// Create a role, or replace its permissions
-    Role {
-        /// Name of the role
-        name: String,
-        /// Keyspace and key prefix that the role may read, repeatable
-        #[arg(long, value_name = "KEYSPACE/PREFIX")]
-        read: Vec<String>,
-        /// Keyspace and key prefix that the role may write and delete, repeatable
-        #[arg(long, value_name = "KEYSPACE/PREFIX")]
-        write: Vec<String>,
-    },
-    /// Remove a user and revoke all their tokens
-    RemoveUser {
-        /// Name of the user
-        name: String,
-    },
-    /// Remove a role from the cluster and from all its users
-    RemoveRole {
-        /// Name of the role
-        name: String,
-    },
-    /// Log in with a password and get a token that is valid for 12 hours
-    Login {
-        /// Name of the user
-        name: String,
-        /// File for the token; if omitted, the token is printed
-        file: Option<PathBuf>,
-    },
-    /// Create a token for a service; requires an administrator's token
-    Token {
-        /// Name of the user
-        name: String,
-        /// File for the token; if omitted, the token is printed
-        file: Option<PathBuf>,
-        /// Number of days until the token expires
-        #[arg(long, default_value_t = 90, value_parser = value_parser!(u64).range(1..=3_650))]
-        days: u64,
-    },
-    /// Give an administrator a new password, with the cluster secret instead of a token
-    ///
-    /// The password is read from the terminal or standard input. All tokens of that user are revoked, and
-    /// the node logs the reset.
-    Reset {
-        /// Name of the administrator
-        name: String,
-        /// File with the secret that the nodes were started with
-        #[arg(long, env = "KV_SECRET_FILE", value_name = "FILE")]
-        secret_file: PathBuf,
-    },
-    /// Require a token from all clients
-    Enable,
-    /// Serve clients without a token again
-    Disable,
 }
 
 impl KeyArgs {
@@ -279,7 +194,7 @@ impl AtArgs {
         &self,
         command: impl FnOnce(&Client) -> Result<(), Exit>,
     ) -> Result<(), Exit> {
-        self.client()?.session(command).map_err(|exit| match exit.kind() {
+        session(&self.client()?, command).map_err(|exit| match exit.kind() {
             Kind::Unavailable if exit.is_unanswered() => {
                 exit.advise("Check that the nodes are running, or choose others with --addr")
             }
@@ -289,14 +204,41 @@ impl AtArgs {
 
     /// A client of these nodes.
     pub(crate) fn client(&self) -> Result<Client, Exit> {
-        let client = Client::new(&self.addr, self.token_file.as_deref(), self.ca_file.as_deref())?;
-        for address in self.addr.iter().filter(|it| self.ca_file.is_some() && !it.is_tls) {
+        let mut builder = Client::builder_of(self.addr.clone()).timeout(RETRY_FOR);
+        if let Some(path) = &self.token_file {
+            builder = builder.token(&read(path, "Save a token with kv auth login NAME FILE")?);
+        }
+        if let Some(path) = &self.ca_file {
+            let pem = read(path, "Name the certificate of the authority with --ca-file")?;
+            let unusable =
+                |_| Exit::misuse(format!("{} contains no PEM certificate", path.display()));
+            builder = builder.trust(pem.as_bytes()).map_err(unusable)?;
+        }
+        for address in self.addr.iter().filter(|it| self.ca_file.is_some() && !it.is_tls()) {
             warn(&format!(
                 "--ca-file has no effect on {address}, which is used without TLS; write https://{address}"
             ));
         }
-        Ok(client)
+        Ok(builder.build()?)
     }
+}
+
+/// Runs a command. Whatever fails after a successful write, the command is partly done.
+pub(crate) fn session(
+    client: &Client,
+    command: impl FnOnce(&Client) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    command(client).map_err(|exit| match client.has_written() && !exit.tells_what_is_written() {
+        true => exit.into_kind(Kind::Partial).also("the cluster had already accepted the change"),
+        false => exit,
+    })
+}
+
+fn read(path: &Path, advice: &str) -> Result<String, Exit> {
+    std::fs::read_to_string(path).map_err(|error| {
+        let path = path.display();
+        Exit::misuse(format!("{path} cannot be read: {error}; nothing was sent. {advice}"))
+    })
 }
 
 /// Refuses the options of other keyspaces. Each entry has an option's name, whether it was given, and the

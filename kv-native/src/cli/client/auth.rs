@@ -5,12 +5,15 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
+use kv_client::Client;
+use kv_client::http::Method;
+use kv_client::http::{Request, encoded};
 use percent_encoding::percent_decode_str;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
-use ureq::http::Method;
 
-use super::args::{AtArgs, AuthCommand};
+use super::args::AtArgs;
+use super::operator_args::AuthCommand;
 use crate::api::http::names::PASSWORD_RESET;
 use crate::api::v1::bodies::auth::{
     Credentials, IssuedToken, KeyGrant, RoleGrants, TokenRequest, UserChange, UserChanged,
@@ -19,7 +22,7 @@ use crate::api::v1::bodies::auth::{
 use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
 use crate::cli::{Exit, confirm, report, warn};
-use crate::client::{Client, Request, encoded, with_secret};
+use crate::client::with_secret;
 use crate::server::config::LimitArgs;
 use crate::server::secure::KeyRing;
 
@@ -107,10 +110,9 @@ fn reset(client: &Client, name: &str, secret_file: &Path) -> Result<(), Exit> {
     let password = ask_password(&format!("New password for {name}: "))?;
     let body = Credentials { user: name.into(), password };
     let request = Request::new(Method::POST, PASSWORD_RESET).json(&body);
-    client.try_nodes(|node| {
-        runtime(LimitArgs { threads: Some(1), ..LimitArgs::default() })?
-            .block_on(with_secret::call(&node.address, &secret, &request))
-    })?;
+    let runtime = runtime(LimitArgs { threads: Some(1), ..LimitArgs::default() })?;
+    client
+        .try_nodes(|node| runtime.block_on(with_secret::call(node.address(), &secret, &request)))?;
     let message = format!(
         "{name} has a new password, and all earlier tokens of {name} are revoked; get a new one with kv auth login"
     );

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use ureq::http::Method;
+use kv_client::http::Method;
+use kv_client::http::Request;
 
 use super::args::AtArgs;
 use crate::api::v1::bodies::cluster::Compacted;
 use crate::cli::table::format_bytes;
 use crate::cli::{Exit, confirm};
-use crate::client::Request;
 
 /// A compaction reads all tables, which can take long.
 const WAIT: Duration = Duration::from_secs(24 * 3_600);

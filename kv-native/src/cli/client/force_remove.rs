@@ -1,13 +1,14 @@
 //! `kv members remove --force --accept-data-loss`: recovers the shards that have lost their majority, and removes the
 //! lost members. Each step does nothing if it was done before, so the command can be repeated.
 
+use kv_client::Client;
+use kv_client::http::Method;
+use kv_client::http::Request;
 use serde_json::json;
-use ureq::http::Method;
 
 use super::members::{await_copies, last_copies, list, request_removal};
 use crate::api::v1::bodies::cluster::{LostShard, LostShards};
 use crate::cli::{Exit, Kind, ask, confirm, tell};
-use crate::client::{Client, Request};
 use crate::service::status::MemberStatus;
 
 const PATH: &str = "/v1/recovery";

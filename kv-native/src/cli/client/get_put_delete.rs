@@ -4,21 +4,22 @@
 //! replaces the present value, unless a condition says otherwise.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read};
-use std::path::Path;
 
+use kv_client::Record;
+use kv_client::http::Method;
+use kv_client::http::{Request, Response, encoded};
+use kv_core::model::version::Context;
 use serde::Serialize;
 use serde_json::Value;
-use ureq::http::Method;
 use ureq::http::header::{IF_MATCH, IF_NONE_MATCH};
 
 use super::args::{KeyArgs, PutArgs, check_options};
-use super::record::Record;
+use super::context_file;
+use super::record::AsJson;
 use crate::api::http::names::{CONTEXT, RECEIPT};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
-use crate::cli::{Exit, Kind, is_json, output, report, say};
-use crate::client::{Request, Response, encoded, parse};
+use crate::cli::{Exit, Kind, is_json, output, report, say, tell, warn};
 
 /// Runs `kv get`.
 pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<(), Exit> {
@@ -30,9 +31,12 @@ pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<
         .option("read", stale.then_some("stale"))
         .option("revision", revision);
     call(args, &request, |response, receipt| {
-        let record = Record::of_read(args.key.as_encoded_bytes(), response)?;
+        let record = Record::of_response(args.key.as_encoded_bytes(), response)?;
+        if record.concurrent_delete && !is_json() {
+            warn("a client has deleted this key without having seen what follows");
+        }
         match record.values.as_slice() {
-            _ if is_json() => report(&WithReceipt { result: &record, receipt }, "")?,
+            _ if is_json() => report(&WithReceipt { result: AsJson(&record), receipt }, "")?,
             // A pipe gets only the bytes of the value.
             [value] if !io::stdout().is_terminal() || value.ends_with(b"\n") => output(value)?,
             values => values.iter().try_for_each(|value| output(&[value, &b"\n"[..]].concat()))?,
@@ -41,7 +45,10 @@ pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<
             1 => Ok(()),
             count => Err(Exit::new(
                 Kind::Siblings,
-                format!("concurrent writes left {count} values; the next kv put replaces them all"),
+                format!(
+                    "concurrent writes left {count} values under the key {:?}; the next kv put replaces them all",
+                    args.key
+                ),
             )),
         }
     })
@@ -60,10 +67,13 @@ pub(crate) fn put(args: &KeyArgs, value: Option<&OsStr>, options: &PutArgs) -> R
     let request = write_request(args, Method::PUT, options.if_match)?
         .header(IF_NONE_MATCH, options.if_absent.then_some("*"))
         .option("lease", options.lease)
-        .option("ttl_ms", options.ttl.map(|seconds| seconds.saturating_mul(1_000)));
+        .option("ttl_ms", options.ttl.map(|ttl| ttl.as_millis()));
     let value = match value {
         Some(value) if value != "-" => value.as_encoded_bytes().to_vec(),
         _ => {
+            if io::stdin().is_terminal() {
+                tell("reading the value from the terminal; end it with Ctrl-D");
+            }
             let mut input = Vec::new();
             io::stdin().read_to_end(&mut input).map_err(|error| {
                 Exit::misuse(format!("the value cannot be read from standard input: {error}"))
@@ -105,12 +115,15 @@ fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
         args.keyspace,
         &[
             ("--quorum", args.quorum.is_some(), &[Eventual]),
-            ("--context", args.context.is_some(), &[Causal]),
+            ("--context", args.context.is_some(), &[Eventual, Causal]),
         ],
     )?;
-    let context = args.context.as_ref().map(|path| {
-        let file = File::options().read(true).append(true).create(true).open(path);
-        file.and_then(io::read_to_string).map_err(unusable_context)
+    let context = args.context.as_deref().map(context_file::load).transpose()?;
+    let context = context.and_then(|context| match args.keyspace {
+        Eventual if method == Method::GET => None,
+        // A client that has seen nothing replaces nothing.
+        Eventual if context.is_empty() => Some(Context::default().to_text()),
+        _ => Some(context),
     });
     let quorum = if method == Method::GET { "r" } else { "w" };
     let key = encoded(args.key.as_encoded_bytes());
@@ -118,21 +131,7 @@ fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
         .option(quorum, args.quorum)
         .option("receipt", args.receipt.then_some(1))
         .timeout_ms(args.timeout_ms)
-        .header(CONTEXT, context.transpose()?.as_deref().map(str::trim)))
-}
-
-/// Replaces the file of a context in one step. An interrupted write would leave it empty, and the next command
-/// would then depend on nothing.
-fn store_context(path: &Path, context: &[u8]) -> io::Result<()> {
-    // A link or a device must stay what it is.
-    if fs::symlink_metadata(path).is_ok_and(|file| !file.is_file()) {
-        return fs::write(path, context);
-    }
-    let new = path.with_added_extension(format!("{}.new", std::process::id()));
-    fs::write(&new, context).and_then(|()| fs::rename(&new, path)).inspect_err(|_| {
-        // The first error is the one to report.
-        let _ = fs::remove_file(&new);
-    })
+        .header(CONTEXT, context))
 }
 
 /// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.
@@ -145,17 +144,15 @@ fn call(
         // A read that finds no value has a context and a receipt, too.
         let response = client.exchange(request)?;
         if let (Some(path), Some(context)) = (&args.context, response.header(CONTEXT)) {
-            store_context(path, context.as_ref()).map_err(unusable_context)?;
+            context_file::store(path, context)?;
         }
-        let receipt = response.headers.get(RECEIPT).map(|text| parse::<Value>(text.as_bytes()));
-        let receipt = receipt.transpose()?;
+        let receipt: Option<Value> = response.header(RECEIPT).and_then(|it| it.parse().ok());
         if let (Some(receipt), false) = (&receipt, is_json()) {
             say(&receipt.to_string());
         }
-        print(response.check(request).map_err(|exit| exit.with("receipt", &receipt))?, receipt)
+        print(
+            response.check(request).map_err(|error| Exit::from(error).with("receipt", &receipt))?,
+            receipt,
+        )
     })
-}
-
-fn unusable_context(error: io::Error) -> Exit {
-    Exit::misuse(format!("the --context file cannot be used: {error}"))
 }

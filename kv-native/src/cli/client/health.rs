@@ -6,12 +6,13 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use kv_client::Client;
+use kv_client::http::{Address, Request};
 use kv_core::cluster::health::{Diagnosis, Finding, Presence};
 use serde_json::json;
 
 use super::args::AtArgs;
 use crate::cli::{Exit, Kind, confirm, tell, warn};
-use crate::client::{Client, NodeAddress, Request};
 use crate::service::monitor::{ClusterReport, Recording};
 
 /// How long the members may take to report.
@@ -42,19 +43,19 @@ pub(super) fn diagnosis_text(Diagnosis { headline, findings, members, .. }: &Dia
 }
 
 /// Runs `kv ready`.
-pub(crate) fn ready(at: &AtArgs, wait_s: u32) -> Result<(), Exit> {
+pub(crate) fn ready(at: &AtArgs, wait: Duration) -> Result<(), Exit> {
     let request = Request::get("/ready").wait(Duration::from_millis(WAIT_MS));
-    let check = |address: &NodeAddress| {
+    let check = |address: &Address| {
         let client =
             AtArgs { addr: vec![address.clone()], token_file: None, ..at.clone() }.client()?;
-        client.current().call(&request).map(drop).map_err(|exit| {
+        client.current().call(&request).map(drop).map_err(Exit::from).map_err(|exit| {
             match exit.message().contains(&address.to_string()) {
                 true => exit,
                 false => exit.during(&format!("asking {address}")),
             }
         })
     };
-    retry(wait_s, || at.addr.iter().try_for_each(check))?;
+    retry(wait, || at.addr.iter().try_for_each(check))?;
     confirm(
         &json!({ "ready": true }),
         if at.addr.len() == 1 { "the node is ready" } else { "all nodes are ready" },
@@ -62,14 +63,14 @@ pub(crate) fn ready(at: &AtArgs, wait_s: u32) -> Result<(), Exit> {
 }
 
 /// Runs `kv members safe-to-stop`.
-pub(super) fn safe_to_stop(client: &Client, name: &str, wait_s: u32) -> Result<(), Exit> {
-    retry(wait_s, || check(client, name))?;
+pub(super) fn safe_to_stop(client: &Client, name: &str, wait: Duration) -> Result<(), Exit> {
+    retry(wait, || check(client, name))?;
     confirm(&json!({ "safe_to_stop": name }), &format!("{name} is safe to stop"))
 }
 
-/// Repeats a check for up to this many seconds.
-fn retry(wait_s: u32, check: impl Fn() -> Result<(), Exit>) -> Result<(), Exit> {
-    let (deadline, mut told) = (Instant::now() + Duration::from_secs(wait_s.into()), false);
+/// Repeats a check for up to this long.
+fn retry(wait: Duration, check: impl Fn() -> Result<(), Exit>) -> Result<(), Exit> {
+    let (deadline, mut told) = (Instant::now() + wait, false);
     loop {
         match check() {
             // The node that is asked may be the one that has just been restarted.

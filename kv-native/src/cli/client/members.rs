@@ -4,16 +4,18 @@ use std::io::{self, IsTerminal};
 use std::thread;
 use std::time::Duration;
 
+use kv_client::Client;
+use kv_client::http::{Request, Response, encoded};
 use serde_json::json;
 use ureq::http::{Method, StatusCode};
 
-use super::args::{AtArgs, MembersCommand};
+use super::args::AtArgs;
+use super::operator_args::MembersCommand;
 use super::status::members_text;
 use super::{force_remove, health};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan, Resharding};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask, confirm, report, tell};
-use crate::client::{Client, Request, Response, encoded};
 use crate::service::status::{MemberList, MemberStatus};
 
 const PATH: &str = "/v1/members";
@@ -88,13 +90,13 @@ pub(super) fn until_complete(
         let waiting = |exit: Exit| {
             exit.during("waiting for data to be copied (kv members shows the progress)")
         };
-        response = node.call(request).map_err(waiting)?;
+        response = node.call(request).map_err(Exit::from).map_err(waiting)?;
     }
     Ok(response)
 }
 
 pub(super) fn list(client: &Client) -> Result<MemberList, Exit> {
-    client.fetch(&Request::get(PATH))
+    Ok(client.fetch(&Request::get(PATH))?)
 }
 
 /// Shows what a change would copy.
@@ -134,7 +136,7 @@ fn await_member(client: &Client, name: &str) -> Result<(), Exit> {
     let mut is_reported = false;
     while !list(client)?.members.iter().any(|member| member.name == name && member.alive) {
         if !std::mem::replace(&mut is_reported, true) {
-            let address = &client.current().address;
+            let address = client.current().address();
             tell(&format!("waiting for {name} to join; start it with --join {address}"));
         }
         thread::sleep(POLL_INTERVAL);
@@ -170,7 +172,7 @@ fn remove_dead(client: &Client, name: &str, yes: bool) -> Result<(), Exit> {
 pub(super) fn request_removal(client: &Client, name: &str, force: bool) -> Result<(), Exit> {
     let request = Request::new(Method::DELETE, format!("{PATH}/{}", encoded(name)))
         .option("force", force.then_some(1));
-    let accepted = client.call(&request).inspect_err(|exit| {
+    let accepted = client.call(&request).map_err(Exit::from).inspect_err(|exit| {
         if force && exit.kind() == Kind::Unavailable {
             tell(
                 "if most voters of the metadata group are permanently lost, see kv recover --help",

@@ -1,128 +1,171 @@
-//! A key with its values, in the one form that `--json` uses for all commands and keyspaces.
+//! A key with its values, as all commands print it and `kv import` reads it: as JSON, or as lines of text.
 
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde::{Serialize, Serializer};
+use kv_client::Record;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value, json};
-use ureq::http::StatusCode;
-use ureq::http::header::ETAG;
 
-use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
-use crate::api::v1::bodies::causal::CausalRecord;
-use crate::api::v1::bodies::eventual::EventualRecord;
-use crate::api::v1::bodies::strong::StrongRecord;
-use crate::api::v1::bodies::{Base64, DeletedKey};
-use crate::cli::Exit;
-use crate::client::Response;
+use crate::api::v1::bodies::Base64;
 
-/// A key with its values.
-#[derive(Default)]
-pub(crate) struct Record {
-    pub(crate) key: Bytes,
-    /// None if the key was deleted. Several, newest first, if concurrent writes left siblings.
-    pub(crate) values: Vec<Bytes>,
-    /// Only `strong` has revisions.
-    pub(crate) revision: Option<u64>,
-    /// In `strong`: the revision that created the key.
-    pub(crate) created: Option<u64>,
-    /// In `strong`: how often the key was written since then.
-    pub(crate) version: Option<u64>,
-    /// In `strong`: the id of the lease with which the key ends.
-    pub(crate) lease: Option<String>,
-    /// The remaining lifetime; unlimited if absent.
-    pub(crate) ttl_ms: Option<u64>,
-}
+/// The one form that `--json` uses for a record.
+pub(crate) struct AsJson<'a>(pub(crate) &'a Record);
 
-impl Record {
-    /// The result of a successful read of `key`.
-    pub(crate) fn of_read(key: &[u8], response: &Response) -> Result<Self, Exit> {
-        let key = Bytes::copy_from_slice(key);
-        if response.status == StatusCode::MULTIPLE_CHOICES {
-            return Ok(response.parse::<EventualRecord>()?.into());
-        }
-        let number = |name| response.header(name)?.trim_matches('"').parse().ok();
-        Ok(Self {
-            key,
-            values: vec![response.body.clone()],
-            revision: number(ETAG),
-            created: number(CREATED),
-            version: number(VERSION),
-            lease: response.header(LEASE).map(str::to_owned),
-            ttl_ms: number(TTL),
-        })
-    }
-}
-
-impl Serialize for Record {
+impl Serialize for AsJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = bytes_as("key", &self.key);
-        match self.values.as_slice() {
+        let Self(record) = self;
+        let millis = |ttl: &Option<Duration>| ttl.map(|it| it.as_millis() as u64);
+        let mut fields = bytes_as("key", &record.key);
+        match record.values.as_slice() {
             [] => fields.extend([("deleted".into(), true.into())]),
             [value] => fields.extend(bytes_as("value", value)),
             several => {
-                let siblings = several.iter().map(|value| bytes_as("value", value));
-                fields.insert("siblings".into(), siblings.collect());
+                let sibling = |(value, ttl)| {
+                    let mut fields = bytes_as("value", value);
+                    fields.extend(millis(ttl).map(|ttl| ("ttl_ms".into(), ttl.into())));
+                    fields
+                };
+                fields.insert(
+                    "siblings".into(),
+                    several.iter().zip(&record.lifetimes).map(sibling).collect(),
+                );
             }
         }
+        let longest = record.lifetimes.iter().map(millis).reduce(|a, b| Some(a?.max(b?)));
         for (name, number) in [
-            ("revision", self.revision),
-            ("created", self.created),
-            ("version", self.version),
-            ("ttl_ms", self.ttl_ms),
+            ("revision", record.revision),
+            ("created", record.created),
+            ("version", record.version),
+            ("ttl_ms", longest.flatten()),
         ] {
             fields.extend(number.map(|number| (name.into(), number.into())));
         }
-        fields.extend(self.lease.clone().map(|id| ("lease".into(), id.into())));
+        fields.extend(record.lease.clone().map(|id| ("lease".into(), id.into())));
+        fields.extend(record.concurrent_delete.then(|| ("concurrent_delete".into(), true.into())));
         fields.serialize(serializer)
     }
 }
 
 /// The fields `NAME_base64` and `NAME`. The second is null unless the bytes are UTF-8.
-fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
+pub(super) fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
     Map::from_iter([
         (name.to_owned(), json!(str::from_utf8(bytes).ok())),
         (format!("{name}_base64"), json!(Base64(bytes.clone()))),
     ])
 }
 
-impl From<EventualRecord> for Record {
-    fn from(record: EventualRecord) -> Self {
-        let values = record
-            .value_base64
-            .into_iter()
-            .chain(record.siblings.into_iter().flatten().map(|it| it.value_base64))
-            .map(|value| value.0)
-            .collect();
-        Self { key: record.key.0, values, ttl_ms: record.ttl_ms, ..Self::default() }
+/// One line for each value: the key, a tab and the value.
+pub(super) fn lines(record: &Record) -> impl Iterator<Item = String> {
+    let key = printed(&record.key);
+    record.values.iter().map(move |value| format!("{key}\t{}\n", printed(value)))
+}
+
+/// Bytes as one line: text as it is, and anything else as base64.
+pub(super) fn printed(bytes: &[u8]) -> String {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains(char::is_control) && !text.starts_with("base64:") => {
+            text.to_owned()
+        }
+        _ => format!("base64:{}", STANDARD.encode(bytes)),
     }
 }
 
-impl From<StrongRecord> for Record {
-    fn from(record: StrongRecord) -> Self {
-        let StrongRecord { key, value_base64, revision, created, version, lease, ttl_ms } = record;
-        Self {
-            key: key.0,
-            values: value_base64.into_iter().map(|it| it.0).collect(),
-            revision: Some(revision),
-            created: Some(created),
-            version: Some(version),
-            lease,
-            ttl_ms,
+/// What [`AsJson`] writes. Of the two forms of some bytes, one is enough.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = r#"a record such as {"key": "a", "value": "b"}"#)]
+struct Line {
+    key: Option<String>,
+    key_base64: Option<Base64>,
+    value: Option<String>,
+    value_base64: Option<Base64>,
+    ttl_ms: Option<u64>,
+    siblings: Vec<Sibling>,
+    concurrent_delete: bool,
+    deleted: bool,
+    // They describe the cluster that the record comes from.
+    #[serde(rename = "revision")]
+    _revision: IgnoredAny,
+    #[serde(rename = "created")]
+    _created: IgnoredAny,
+    #[serde(rename = "version")]
+    _version: IgnoredAny,
+    lease: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Sibling {
+    value: Option<String>,
+    value_base64: Option<Base64>,
+    ttl_ms: Option<u64>,
+}
+
+/// Reads one line of JSON. The error says what is wrong with it.
+pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
+    let line: Line = serde_json::from_slice(line)
+        .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
+    let Line { value, value_base64, ttl_ms, mut siblings, concurrent_delete, .. } = line;
+    let has_value = value.is_some() || value_base64.is_some();
+    if [has_value, !siblings.is_empty(), line.deleted].into_iter().filter(|it| *it).count() != 1 {
+        return Err(r#"it needs exactly one of a value, siblings, and "deleted": true"#.into());
+    }
+    if line.lease.is_some() && ttl_ms.is_none() {
+        return Err("a lease cannot be imported; give the record ttl_ms, as kv export does".into());
+    }
+    siblings.extend(has_value.then_some(Sibling { value, value_base64, ttl_ms }));
+    let lifetimes = siblings.iter().map(|it| it.ttl_ms.map(Duration::from_millis)).collect();
+    let values = siblings.into_iter().map(|it| bytes_in("value", it.value, it.value_base64));
+    let (key, values) =
+        (bytes_in("key", line.key, line.key_base64)?, values.collect::<Result<_, _>>()?);
+    Ok(Record { key, values, lifetimes, concurrent_delete, ..Record::default() })
+}
+
+/// Somebody may have edited only one of the two forms.
+fn bytes_in(name: &str, text: Option<String>, base64: Option<Base64>) -> Result<Bytes, String> {
+    match (text.map(Bytes::from), base64) {
+        (Some(text), Some(Base64(bytes))) if text != bytes => {
+            Err(format!("{name} and {name}_base64 differ; remove one of them"))
+        }
+        (Some(bytes), _) | (_, Some(Base64(bytes))) => Ok(bytes),
+        (None, None) => Err(format!("it has neither {name} nor {name}_base64")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_is_read_as_it_was_printed() {
+        let record = Record {
+            key: b"\xff\n"[..].into(),
+            values: vec!["new".into(), b"\xfe"[..].into()],
+            lifetimes: vec![None, Some(Duration::from_secs(5))],
+            concurrent_delete: true,
+            ..Record::default()
+        };
+        for record in [Record { key: "deleted".into(), ..Record::default() }, record] {
+            assert_eq!(parse(json!(AsJson(&record)).to_string().as_bytes()), Ok(record));
         }
     }
-}
 
-impl From<CausalRecord> for Record {
-    fn from(record: CausalRecord) -> Self {
-        Self {
-            key: record.key.0,
-            values: record.value_base64.into_iter().map(|it| it.0).collect(),
-            ..Self::default()
+    #[test]
+    fn a_line_that_is_in_doubt_is_refused() {
+        for (line, reason) in [
+            (r#"{"key": "a"}"#, "exactly one of"),
+            (r#"{"key": "a", "value": "b", "deleted": true}"#, "exactly one of"),
+            (r#"{"value": "b"}"#, "neither key"),
+            (r#"{"key": "a", "value": "b", "value_base64": "YQ=="}"#, "differ"),
+            (r#"{"key": "a", "value": "b", "ttl": 5}"#, "unknown field `ttl`"),
+            (r#"{"key": "a", "value": "b", "lease": "7"}"#, "ttl_ms"),
+            ("a\tb", "at column 1"),
+        ] {
+            let error = parse(line.as_bytes()).unwrap_err();
+            assert!(error.contains(reason), "{line}: {error}");
         }
-    }
-}
-
-impl From<DeletedKey> for Record {
-    fn from(deleted: DeletedKey) -> Self {
-        Self { key: deleted.key.0, ..Self::default() }
     }
 }

@@ -1,97 +1,116 @@
 //! `kv scan`: prints many keys, one per line.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use kv_client::http::{Request, encoded};
+use kv_client::{Record, Scan};
 use serde_json::json;
 
-use super::args::{ScanArgs, check_options};
-use super::record::Record;
-use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
-use crate::api::v1::bodies::causal::CausalPage;
-use crate::api::v1::bodies::eventual::EventualPage;
-use crate::api::v1::bodies::strong::StrongPage;
+use super::args::{PrefixArgs, ScanArgs, check_options};
+use super::context_file;
+use super::record::{AsJson, bytes_as, lines, printed};
+use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, is_json, json_line, output, report};
-use crate::client::{Client, Request, encoded};
 
-/// Runs `kv scan`: prints each key with its value, or only their number.
+/// The most keys that are asked for at once.
+const PAGE_KEYS: u32 = 1_000;
+
+/// Runs `kv scan`.
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
+    let PrefixArgs { at, keyspace, .. } = &args.keys;
     check_options(
-        args.keyspace,
+        *keyspace,
         &[
             ("--end", args.end.is_some(), &[Strong]),
             ("--revision", args.revision.is_some(), &[Strong]),
             ("--local", args.local, &[Eventual]),
+            ("--context", args.context.is_some(), &[Causal]),
         ],
     )?;
-    if args.local && args.at.addr.len() > 1 {
+    if args.local && at.addr.len() > 1 {
         return Err(Exit::misuse(
             "--local lists the keys of one node; give --addr only one address",
         ));
     }
-    let first = Request::get(format!("/v1/{}/keys", args.keyspace.name()))
-        .option("prefix", Some(encoded(args.prefix.as_encoded_bytes())))
+    let has_values = !(args.count || args.keys_only || args.separator.is_some());
+    let first = first_page(&args.keys)
         .option("end", args.end.as_ref().map(|end| encoded(end.as_encoded_bytes())))
         .option("revision", args.revision)
-        .option("read", args.stale.then_some("stale"))
         .option("local", args.local.then_some(true))
-        .option("values", (args.count && args.keyspace == Eventual).then_some(false));
-    args.at.run(|client| {
-        if args.count {
-            let count = each_page(client, args.keyspace, &first, |_| Ok(()))?;
-            return report(&json!({ "count": count }), &format!("{count}\n"));
-        }
-        let print =
-            |records: &[Record]| output(records.iter().map(lines).collect::<String>().as_bytes());
-        each_page(client, args.keyspace, &first, print).map(drop)
+        .option("limit", args.limit.filter(|it| *it < PAGE_KEYS && args.separator.is_none()))
+        .option("values", (!has_values).then_some(false));
+    let context = args.context.as_deref().map(context_file::load).transpose()?;
+    at.run(|client| {
+        let causal = client.causal().with_context(&context.unwrap_or_default());
+        let scan = Scan::new(client, first);
+        let scan =
+            if *keyspace == Causal && !args.keys.stale { causal.scan_with(scan) } else { scan };
+        let printed = match &args.separator {
+            Some(separator) => print_level(args, scan, separator),
+            None => print_records(args, scan),
+        };
+        // Even the pages before a failure were seen.
+        let stored =
+            args.context.iter().try_for_each(|it| context_file::store(it, &causal.context()));
+        printed.and(stored)
     })
 }
 
-/// Passes all pages of a scan to `take`, and returns the number of records. Each page may come from another node.
-pub(crate) fn each_page(
-    client: &Client,
-    keyspace: KeyspaceName,
-    first: &Request,
-    take: impl Fn(&[Record]) -> Result<(), Exit>,
+/// The request for the first page of these keys.
+pub(super) fn first_page(PrefixArgs { keyspace, stale, prefix, .. }: &PrefixArgs) -> Request {
+    Request::get(format!("/v1/{}/keys", keyspace.name()))
+        .option("prefix", Some(encoded(prefix.as_encoded_bytes())))
+        .option("read", stale.then_some("stale"))
+}
+
+/// Passes the pages of a scan to `take`, up to a limit, and returns the number of records.
+pub(super) fn each_page(
+    mut scan: Scan,
+    limit: Option<u32>,
+    mut take: impl FnMut(Vec<Record>) -> Result<(), Exit>,
 ) -> Result<usize, Exit> {
-    fn all(records: Vec<impl Into<Record>>) -> Vec<Record> {
-        records.into_iter().map(Into::into).collect()
-    }
-    let (mut after, mut count) = (None, 0);
-    loop {
-        let request = first.clone().option("after", after);
-        let (records, next) = match keyspace {
-            Eventual => {
-                client.fetch(&request).map(|page: EventualPage| (all(page.records), page.next))
-            }
-            Strong => client.fetch(&request).map(|page: StrongPage| (all(page.records), page.next)),
-            Causal => client.fetch(&request).map(|page: CausalPage| (all(page.records), page.next)),
-        }
-        .map_err(|exit| if count > 0 { exit.also("the scan is incomplete") } else { exit })?;
-        take(&records)?;
+    let (limit, mut count) = (limit.map_or(usize::MAX, |it| it as usize), 0);
+    while count < limit {
+        let page = scan.next_page().map_err(Exit::from);
+        let page =
+            page.map_err(|it| if count > 0 { it.also("the scan is incomplete") } else { it })?;
+        let Some(mut records) = page else { break };
+        records.truncate(limit - count);
         count += records.len();
-        if next.is_none() {
-            return Ok(count);
-        }
-        after = next;
+        take(records)?;
     }
+    Ok(count)
 }
 
-/// One line for each value of a key. A key that is a line of text is printed as other commands take it, and so is a
-/// value. Anything else is printed as base64.
-fn lines(record: &Record) -> String {
-    if is_json() {
-        return json_line(record);
-    }
-    let key = printed(&record.key);
-    record.values.iter().map(|value| format!("{key}\t{}\n", printed(value))).collect()
+fn print_records(args: &ScanArgs, scan: Scan) -> Result<(), Exit> {
+    let text = |record: &Record| match record {
+        _ if args.count => String::new(),
+        _ if args.keys_only => key_line(&record.key),
+        _ if is_json() => json_line(&AsJson(record)),
+        _ => lines(record).collect(),
+    };
+    let print = |page: Vec<Record>| output(page.iter().map(text).collect::<String>().as_bytes());
+    let count = each_page(scan, args.limit, print)?;
+    if args.count { report(&json!({ "count": count }), &format!("{count}\n")) } else { Ok(()) }
 }
 
-/// Bytes as one line: text as it is, and anything else as base64.
-pub(super) fn printed(bytes: &[u8]) -> String {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains(char::is_control) && !text.starts_with("base64:") => {
-            text.to_owned()
-        }
-        _ => format!("base64:{}", STANDARD.encode(bytes)),
-    }
+/// Prints each beginning once, in ascending order. That takes all keys, because two keyspaces have no order.
+fn print_level(args: &ScanArgs, scan: Scan, separator: &str) -> Result<(), Exit> {
+    let (start, mut names) = (args.keys.prefix.len(), BTreeSet::new());
+    let name = |Record { key, .. }: Record| {
+        let found =
+            memchr::memmem::find(key.get(start..).unwrap_or_default(), separator.as_bytes());
+        key.slice(..found.map_or(key.len(), |at| start + at + separator.len()))
+    };
+    each_page(scan, None, |page| {
+        names.extend(page.into_iter().map(name));
+        Ok(())
+    })?;
+    let names = names.iter().take(args.limit.map_or(usize::MAX, |it| it as usize));
+    output(names.map(key_line).collect::<String>().as_bytes())
+}
+
+fn key_line(key: &Bytes) -> String {
+    if is_json() { json_line(&bytes_as("key", key)) } else { printed(key) + "\n" }
 }

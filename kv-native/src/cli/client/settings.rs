@@ -1,15 +1,15 @@
 //! `kv settings`: lists, shows and changes the live settings.
 
+use kv_client::http::Method;
+use kv_client::http::Request;
 use kv_core::model::error::Code;
 use serde_json::{Value, json};
-use ureq::http::Method;
 
 use super::args::AtArgs;
 use super::members::until_complete;
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
 use crate::cli::table::Table;
 use crate::cli::{Exit, report};
-use crate::client::Request;
 
 const PATH: &str = "/v1/settings";
 

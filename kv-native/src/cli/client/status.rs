@@ -1,5 +1,6 @@
 //! `kv status`, and the table of members that it shares with `kv members`.
 
+use kv_client::http::Request;
 use kv_core::cluster::health::Diagnosis;
 use kv_core::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, MemberCondition, NodeIdentity, Quotient,
@@ -11,7 +12,6 @@ use super::args::AtArgs;
 use super::health::{diagnosis_text, fresh_report};
 use crate::cli::table::{Table, format_bytes};
 use crate::cli::{Exit, report};
-use crate::client::Request;
 use crate::service::monitor::ClusterReport;
 use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
 
@@ -34,7 +34,9 @@ pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
             Ok((
                 status,
                 members,
-                node.call(&fresh_report()).and_then(|it| it.parse::<ClusterReport>()),
+                node.call(&fresh_report())
+                    .and_then(|it| it.parse::<ClusterReport>())
+                    .map_err(Exit::from),
             ))
         })?;
         let findings = match cluster {

@@ -1,13 +1,13 @@
 //! `kv trust`: chooses the replica with which a Raft group goes on, if no majority has the same data.
 
+use kv_client::http::Method;
+use kv_client::http::Request;
 use kv_core::model::id::ShardId;
 use kv_core::node::metadata::METADATA;
-use ureq::http::Method;
 
 use super::args::AtArgs;
 use crate::api::v1::bodies::cluster::TrustedReplica;
 use crate::cli::{Exit, confirm};
-use crate::client::Request;
 
 /// Runs `kv trust` for a shard, or else for the metadata group.
 pub(crate) fn trust(at: &AtArgs, shard: Option<u32>) -> Result<(), Exit> {

@@ -4,19 +4,19 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Read};
 use std::path::Path;
+use std::time::Duration;
 
-use clap::{Subcommand, value_parser};
-use kv_core::model::request::strong::LEASE_TTL_MAX;
+use clap::Subcommand;
+use kv_client::http::Method;
+use kv_client::http::Request;
 use serde_json::Value;
-use ureq::http::Method;
 
 use super::args::{AtArgs, lease_id};
-use super::scan::printed;
+use super::record::printed;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
-use crate::cli::{Exit, confirm, json_line, report};
-use crate::client::Request;
+use crate::cli::{Exit, confirm, duration, json_line, report};
 
 const LEASES: &str = "/v1/strong/leases";
 const HISTORY: &str = "/v1/strong/history";
@@ -26,9 +26,9 @@ const HISTORY: &str = "/v1/strong/history";
 pub(crate) enum LeaseCommand {
     /// Create a lease, and print its id for kv put --lease
     Grant {
-        /// Lifetime of the lease, unless it is renewed
-        #[arg(value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=LEASE_TTL_MAX.0 / 1_000_000))]
-        ttl: u64,
+        /// Lifetime of the lease unless it is renewed, such as 30s
+        #[arg(value_name = "DURATION", value_parser = duration::lifetime)]
+        ttl: Duration,
         /// Shard whose keys can have the lease; needed if there are several
         #[arg(long, value_name = "NUMBER")]
         shard: Option<u32>,
@@ -39,6 +39,7 @@ pub(crate) enum LeaseCommand {
     /// Print the ids of all leases
     List,
     /// Print the remaining lifetime of a lease
+    #[command(alias = "timetolive")]
     Show {
         /// Id of the lease
         #[arg(value_parser = lease_id)]
@@ -48,6 +49,7 @@ pub(crate) enum LeaseCommand {
         keys: bool,
     },
     /// Give a lease its whole lifetime again
+    #[command(alias = "keep-alive")]
     Renew {
         /// Id of the lease
         #[arg(value_parser = lease_id)]
@@ -98,7 +100,7 @@ pub(crate) fn lease(at: &AtArgs, command: &LeaseCommand) -> Result<(), Exit> {
     at.run(|client| match command {
         LeaseCommand::Grant { ttl, shard, key } => {
             let key = key.as_ref().map(|key| EncodedKey(key.as_encoded_bytes().to_vec().into()));
-            let new = NewLease { ttl_ms: ttl.saturating_mul(1_000), shard: *shard, key };
+            let new = NewLease { ttl_ms: ttl.as_millis() as u64, shard: *shard, key };
             let lease: LeaseState = client.fetch(&Request::new(Method::POST, LEASES).json(&new))?;
             report(&lease, &format!("{}\n", lease.id))
         }

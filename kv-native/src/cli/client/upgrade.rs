@@ -1,13 +1,13 @@
 //! `kv upgrade`: shows how far a rolling upgrade has come, and ends it.
 
 use clap::Subcommand;
-use ureq::http::Method;
+use kv_client::http::Method;
+use kv_client::http::Request;
 
 use super::args::AtArgs;
 use super::status::members_text;
 use crate::api::v1::bodies::cluster::Finalized;
 use crate::cli::{Exit, confirm, report};
-use crate::client::Request;
 use crate::service::status::MemberList;
 
 /// The subcommands of `kv upgrade`. Without one, it shows the releases of the members.

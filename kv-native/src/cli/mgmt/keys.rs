@@ -2,26 +2,29 @@
 //!
 //! Every wait is bounded: the node gets a time limit, and `kv mgmt` waits a little longer than that.
 
+use std::time::Duration;
+
+use kv_client::http::Method;
+use kv_client::http::{Request, encoded};
+use kv_client::{Client, Record, Scan};
 use kv_core::model::error::Code;
 use kv_core::model::request::KEY_BYTES;
 use serde_json::Value;
-use ureq::http::Method;
 use ureq::http::header::IF_MATCH;
 
 use super::{MgmtArgs, missing};
-use crate::api::v1::bodies::auth::KeyspaceName;
-use crate::cli::client::each_page;
-use crate::cli::client::record::Record;
+use crate::cli::client::args::session;
+use crate::cli::client::record::AsJson;
 use crate::cli::{Exit, Kind, is_json, output, report, say};
-use crate::client::{Client, NodeAddress, Request, encoded};
 
 /// How long a node may try to reach a majority, in milliseconds.
 const TRY_MS: u64 = 5_000;
 
 /// Runs one of these commands.
 pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
-    let node = NodeAddress { address: args.host()?.reachable(), is_tls: false };
-    let result = Client::new(&[node], None, None)?.session(|client| send(client, command, args));
+    let client =
+        Client::builder(&args.host()?.reachable().to_string())?.timeout(Duration::ZERO).build()?;
+    let result = session(&client, |client| send(client, command, args));
     result.map_err(|exit| match (exit.kind(), &args.key) {
         // The only condition that these commands set is that the key exists.
         (Kind::NotFound | Kind::Conflict, Some(key)) => Exit::failed(format!(
@@ -61,7 +64,7 @@ fn send(client: &Client, command: &str, args: &MgmtArgs) -> Result<(), Exit> {
 fn read(client: &Client, key: &str) -> Result<(), Exit> {
     let response = client.call(&request(Method::GET, key))?;
     match is_json() {
-        true => report(&Record::of_read(key.as_bytes(), &response)?, ""),
+        true => report(&AsJson(&Record::of_response(key.as_bytes(), &response)?), ""),
         false => output(&[&response.body, &b"\n"[..]].concat()),
     }
 }
@@ -69,9 +72,11 @@ fn read(client: &Client, key: &str) -> Result<(), Exit> {
 /// Prints every key with its value, one per line.
 fn read_all(client: &Client) -> Result<(), Exit> {
     let first = Request::get("/v1/strong/keys").timeout_ms(Some(TRY_MS));
-    let print =
-        |page: &[Record]| page.iter().try_for_each(|record| report(record, &record_line(record)));
-    if each_page(client, KeyspaceName::Strong, &first, print)? == 0 {
+    let print = |record: kv_client::Result<Record>| {
+        let record = record?;
+        report(&AsJson(&record), &record_line(&record))
+    };
+    if Scan::new(client, first).map(print).try_fold(0, |count, it| it.map(|()| count + 1))? == 0 {
         say("there are no keys");
     }
     Ok(())

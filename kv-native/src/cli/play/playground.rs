@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use kv_client::http::direct;
 use kv_core::model::error::Code;
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
@@ -19,7 +20,7 @@ use super::play_node::{self, Ended, PlayNode, State};
 use super::{NODES_MAX, PlayArgs, START_WAIT};
 use crate::api::http::error::Failure;
 use crate::cli::{Exit, say};
-use crate::client::{self, probe};
+use crate::client::probe;
 use crate::local::name_at;
 use crate::local::relay::{Link, Links};
 use crate::server::meter::KEYSPACES;
@@ -93,7 +94,7 @@ impl Playground {
         for place in args.folder().places(args.count()) {
             nodes.insert(place, PlayNode::start(args, place, relays[place])?);
         }
-        let agent = client::direct(Duration::from_secs(30));
+        let agent = direct(Duration::from_secs(30));
         let (args, nodes, has_traffic) = (args.clone(), nodes.into(), false.into());
         let playground = Arc::new(Self { args, agent, nodes, relays, links, has_traffic });
         tokio::spawn(Arc::clone(&playground).send_traffic());

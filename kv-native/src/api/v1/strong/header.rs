@@ -17,9 +17,8 @@ pub(super) const ACK: &str = "kv-ack";
 /// Refuses conditions that the operation does not list. Every read understands them, which
 /// [`crate::api::http::headers`] handles.
 pub(crate) fn refuse_conditions(call: &Call) -> Result<(), Failure> {
-    let listed = &call.handler.parameters.headers;
-    let is_unsupported =
-        |name: &&str| call.headers.contains_key(*name) && !listed.iter().any(|it| it == name);
+    let listed = &call.handler.parameters;
+    let is_unsupported = |name: &&str| call.headers.contains_key(*name) && !listed.has_header(name);
     match [IF_MATCH, IF_NONE_MATCH].into_iter().find(is_unsupported) {
         Some(name) if !call.method.is_safe() => Err(bad_request(format!(
             "the header {name} is not supported by this request; nothing was changed. Send the request without it"

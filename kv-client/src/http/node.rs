@@ -1,24 +1,22 @@
 //! One attempt to send a request to one node.
 
 use std::io::Read;
-use std::path::Path;
 use std::time::Duration;
 
 use rustls::CertificateError;
 use ureq::http;
 use ureq::http::header::{AUTHORIZATION, EXPECT};
 use ureq::tls::TlsConfig;
-use ureq::{AsSendBody, Body, Error, Proxy};
+use ureq::{AsSendBody, Body, Proxy};
 
-use super::connections::{Connections, NoResponse, read_to_end, trusting};
-use super::{NodeAddress, Request, Response};
-use crate::exit::{Exit, Kind};
-use crate::server::secure::tls_error;
+use super::connections::{Connections, NoResponse, read_to_end};
+use super::{Address, Request, Response};
+use crate::{Error, ErrorKind, Result};
 
-/// The most requests that a command sends at the same time. As many connections stay open for the next ones.
-pub(crate) const CONNECTIONS_MAX: usize = 16;
+/// How many idle connections to each node stay open for the next requests.
+pub const CONNECTIONS_MAX: usize = 16;
 /// The time limit for opening a connection.
-pub(super) const CONNECT_WAIT: Duration = Duration::from_secs(5);
+pub const CONNECT_WAIT: Duration = Duration::from_secs(5);
 /// After this silence, a stream counts as broken. Nodes send something every 10 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
@@ -26,42 +24,32 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
 
 /// A node, and the connections to it.
-pub(crate) struct Node {
-    pub(crate) address: NodeAddress,
+pub struct Node {
+    address: Address,
     connections: Connections,
     token: Option<String>,
 }
 
 impl Node {
-    pub(super) fn all(
-        addresses: &[NodeAddress],
-        token_file: Option<&Path>,
-        ca_file: Option<&Path>,
-    ) -> Result<Vec<Self>, Exit> {
-        let token = token_file
-            .map(|path| read(path, "Save a token with kv auth login NAME FILE"))
-            .transpose()?;
-        let token = token.map(|token| token.trim().to_owned());
-        let tls = ca_file.map(trusted).transpose()?;
-        let node = |address: &NodeAddress| {
-            let config = super::config()
-                .proxy(Proxy::try_from_env())
-                .max_idle_connections(CONNECTIONS_MAX)
-                .max_idle_connections_per_host(CONNECTIONS_MAX)
-                .timeout_connect(Some(CONNECT_WAIT))
-                .tls_config(tls.clone().unwrap_or_default())
-                .build();
-            Self {
-                address: address.clone(),
-                connections: Connections::new(config),
-                token: token.clone(),
-            }
-        };
-        Ok(addresses.iter().map(node).collect())
+    pub(crate) fn new(address: Address, token: Option<String>, tls: TlsConfig) -> Self {
+        let config = super::config()
+            .proxy(Proxy::try_from_env())
+            .max_idle_connections(CONNECTIONS_MAX)
+            .max_idle_connections_per_host(CONNECTIONS_MAX)
+            .timeout_connect(Some(CONNECT_WAIT))
+            .tls_config(tls)
+            .build();
+        Self { address, connections: Connections::new(config), token }
+    }
+
+    /// Where it is reached.
+    #[must_use]
+    pub fn address(&self) -> &Address {
+        &self.address
     }
 
     /// Sends a request once. Fails only if no complete response arrives.
-    pub(super) fn send(&self, request: &Request) -> Result<Response, Exit> {
+    pub(crate) fn send(&self, request: &Request) -> Result<Response> {
         let response = match &request.body {
             Some(body) => self.run(request, &body[..], Some(request.wait)),
             None => self.run(request, (), Some(request.wait)),
@@ -69,15 +57,15 @@ impl Node {
         self.read_body(request, response?)
     }
 
-    /// Like [`Self::send`], but an error in the response is a failure, too.
-    pub(crate) fn call(&self, request: &Request) -> Result<Response, Exit> {
+    /// Sends a request once. An error in the response is a failure.
+    pub fn call(&self, request: &Request) -> Result<Response> {
         let response = self.send(request)?;
         response.check(request)?;
         Ok(response)
     }
 
     /// Sends a request whose response has no end, and returns a reader for the body.
-    pub(super) fn stream(&self, request: &Request) -> Result<impl Read + use<>, Exit> {
+    pub(crate) fn stream(&self, request: &Request) -> Result<impl Read + Send + use<>> {
         let response = self.run(request, (), None)?;
         if response.body().mime_type() == Some("text/event-stream") {
             return Ok(response.into_body().into_reader());
@@ -91,8 +79,8 @@ impl Node {
         request: &Request,
         body: impl AsSendBody,
         wait: Option<Duration>,
-    ) -> Result<http::Response<Body>, Exit> {
-        let scheme = if self.address.is_tls { "https" } else { "http" };
+    ) -> Result<http::Response<Body>> {
+        let scheme = if self.address.is_tls() { "https" } else { "http" };
         let url = format!("{scheme}://{}{}", self.address, request.path);
         let mut head = http::Request::builder().method(&request.method).uri(url);
         for (name, value) in &request.headers {
@@ -105,42 +93,38 @@ impl Node {
             head = head.header(EXPECT, "100-continue");
         }
         let built = head.body(body).map_err(|error| {
-            Exit::misuse(format!(
-                "the request is invalid: {error}; nothing was sent. Check the key, the token file and the context file"
+            Error::new(ErrorKind::Invalid, "usage", format!(
+                "the request is invalid: {error}; nothing was sent. Check the key, the token and the context"
             ))
         })?;
         let silence = wait.is_none().then_some(SILENCE_MAX);
         self.connections.send(built, wait, silence).map_err(|error| self.failure(request, &error))
     }
 
-    fn read_body(
-        &self,
-        request: &Request,
-        response: http::Response<Body>,
-    ) -> Result<Response, Exit> {
+    fn read_body(&self, request: &Request, response: http::Response<Body>) -> Result<Response> {
         let (head, body) =
             read_to_end(response).map_err(|error| self.failure(request, &error))?.into_parts();
         Ok(Response { status: head.status, headers: head.headers, body: body.into() })
     }
 
-    fn failure(&self, request: &Request, error: &NoResponse) -> Exit {
+    fn failure(&self, request: &Request, error: &NoResponse) -> Error {
         let address = &self.address;
         let Some(error) = error.before_sending() else {
             return request.lost(&format!("{address} did not respond to the request ({error})"));
         };
-        if let Error::Io(error) = error
-            && let Some(error) = tls_error(error)
+        if let ureq::Error::Io(error) = error
+            && let Some(error) = error.get_ref().and_then(|it| it.downcast_ref())
         {
             let (reason, advice) = explain_distrust(error);
             let message =
                 format!("no trusted connection to {address}: {reason}; nothing was sent. {advice}");
-            return Exit::new(Kind::Denied, message).with("code", "untrusted");
+            return Error::new(ErrorKind::Denied, "untrusted", message);
         }
         let mut message = format!("{address} is not responding ({error}); nothing was sent");
-        if matches!(address.address.port, 80 | 443) {
+        if matches!(address.port, 80 | 443) {
             message += ". Nodes usually have the port 7101, which a URL must name";
         }
-        Exit::new(Kind::Unavailable, message).with("code", "no_connection")
+        Error::new(ErrorKind::Unavailable, "no_connection", message)
     }
 }
 
@@ -162,8 +146,8 @@ fn explain_distrust(error: &rustls::Error) -> (String, &'static str) {
             "Check the clock of this machine, or renew the certificate",
         ),
         CertificateError::UnknownIssuer | CertificateError::BadSignature => (
-            "its certificate is not signed by an authority that this command trusts".into(),
-            "Give --ca-file the certificate of the authority that has signed it",
+            "its certificate is not signed by an authority that this client trusts".into(),
+            "Trust the authority that has signed it; commands take its certificate with --ca-file",
         ),
         // rustls has no variant for this error of the library below it.
         _ if format!("{problem:?}").contains("CaUsedAsEndEntity") => (
@@ -172,20 +156,4 @@ fn explain_distrust(error: &rustls::Error) -> (String, &'static str) {
         ),
         _ => (error.to_string(), "Give the node another certificate, for example from kv init"),
     }
-}
-
-fn read(path: &Path, advice: &str) -> Result<String, Exit> {
-    std::fs::read_to_string(path).map_err(|error| {
-        Exit::misuse(format!(
-            "{} cannot be read: {error}; nothing was sent. {advice}",
-            path.display()
-        ))
-    })
-}
-
-/// TLS that trusts only the certificates in this file.
-fn trusted(path: &Path) -> Result<TlsConfig, Exit> {
-    let text = read(path, "Name the certificate of the authority with --ca-file")?;
-    trusting(text.as_bytes())
-        .ok_or_else(|| Exit::misuse(format!("{} contains no PEM certificate", path.display())))
 }

@@ -1,4 +1,4 @@
-//! HTTP for commands and tests. No request is ever repeated here.
+//! Plain HTTP. No request is ever repeated here.
 //!
 //! Only the moment of a network error shows whether the request may have arrived: a reset, a timeout or a TLS
 //! error can each occur before or after sending. So [`BeforeSending`] marks the errors of resolving and
@@ -107,7 +107,7 @@ pub(super) fn read_to_end(response: Response<Body>) -> Result<Response<Vec<u8>>,
 }
 
 /// TLS that trusts only these certificates; `None` if there are none.
-pub(super) fn trusting(pem: &[u8]) -> Option<TlsConfig> {
+pub(crate) fn trusting(pem: &[u8]) -> Option<TlsConfig> {
     let certificates: Vec<Certificate<'static>> = parse_pem(pem)
         .filter_map(|item| match item {
             Ok(PemItem::Certificate(certificate)) => Some(certificate),

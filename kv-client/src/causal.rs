@@ -1,0 +1,87 @@
+//! The `causal` keyspace, and the context that goes from each call to the next.
+
+use std::sync::{Arc, Mutex};
+
+use crate::client::lock;
+use crate::http::{CONTEXT, Method, Request, Response, encoded};
+use crate::{Client, Record, Result, Scan};
+
+/// One user's view of the keyspace that never shows an effect without its cause. No call sees less than the earlier
+/// ones, whichever node it reaches. Clones share that, and their calls take turns.
+#[derive(Clone, Debug)]
+pub struct Causal {
+    client: Client,
+    context: Context,
+}
+
+/// The latest `KV-Context`, if there was one.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Context(Arc<Mutex<Option<String>>>);
+
+impl Context {
+    /// Makes a call with the context, and keeps that of the response. Only nodes can merge contexts, so calls take turns.
+    pub(crate) fn carry(
+        &self,
+        request: Request,
+        call: impl FnOnce(&Request) -> Result<Response>,
+    ) -> Result<Response> {
+        let mut context = lock(&self.0);
+        let response = call(&request.header(CONTEXT, context.as_ref()))?;
+        *context = response.header(CONTEXT).map(str::to_owned).or_else(|| context.take());
+        Ok(response)
+    }
+}
+
+impl Causal {
+    pub(crate) fn new(client: Client) -> Self {
+        Self { client, context: Context::default() }
+    }
+
+    /// All that this handle has seen, as text that can be kept in a cookie, or given to another process.
+    #[must_use]
+    pub fn context(&self) -> String {
+        lock(&self.context.0).clone().unwrap_or_default()
+    }
+
+    /// A new handle that has seen what [`Self::context`] has returned.
+    #[must_use]
+    pub fn with_context(&self, context: &str) -> Self {
+        let context = Some(context.trim().to_owned()).filter(|it| !it.is_empty());
+        Self { client: self.client.clone(), context: Context(Arc::new(Mutex::new(context))) }
+    }
+
+    /// Reads a key. If it is absent, the record has no value.
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Record> {
+        let request = self.request(Method::GET, key.as_ref());
+        Record::of_response(key.as_ref(), &self.context.carry(request, |it| self.client.read(it))?)
+    }
+
+    /// Stores a value, after everything that this handle has seen. Of concurrent writes, only one stays.
+    pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<()> {
+        self.call(self.request(Method::PUT, key.as_ref()).body(value.as_ref().to_vec())).map(drop)
+    }
+
+    /// Deletes a key, after everything that this handle has seen.
+    pub fn delete(&self, key: impl AsRef<[u8]>) -> Result<()> {
+        self.call(self.request(Method::DELETE, key.as_ref())).map(drop)
+    }
+
+    /// The keys with a prefix, in no useful order. Each page counts as a read of this handle.
+    pub fn scan(&self, prefix: impl AsRef<[u8]>) -> Scan {
+        self.scan_with(Scan::of_prefix(&self.client, "causal", prefix.as_ref()))
+    }
+
+    /// Lets any scan of this keyspace carry the context of this handle.
+    pub fn scan_with(&self, scan: Scan) -> Scan {
+        scan.with_context(self.context.clone())
+    }
+
+    /// Like [`Client::call_with_retries`], with the context of this handle.
+    pub fn call(&self, request: Request) -> Result<Response> {
+        self.context.carry(request, |request| self.client.call_with_retries(request))
+    }
+
+    fn request(&self, method: Method, key: &[u8]) -> Request {
+        self.client.request(method, format!("/v1/causal/keys/{}", encoded(key)))
+    }
+}

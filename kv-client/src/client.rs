@@ -1,0 +1,296 @@
+//! The client of one cluster, and its failover between the nodes.
+//!
+//! A request goes to the next node only after a failure of the kind [`ErrorKind::Unavailable`]. A write fails that way
+//! only if it was not sent, or if the node has said that nothing was changed. A watch also moves on
+//! after [`ErrorKind::Compacted`], because another node may still have the changes.
+//!
+//! A frozen node still accepts connections, and a write to it would have an unknown outcome. So while there is
+//! another node to try, a node must pass a health check before it gets its first request.
+
+use std::io::Read;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use std::{fmt, thread};
+
+use serde::de::DeserializeOwned;
+use ureq::tls::TlsConfig;
+
+use crate::http::{Address, MEMBERSHIP, Method, Node, Request, Response, trusting};
+use crate::strong::Sessions;
+use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
+
+/// How long a node may take to answer the health check.
+const HEALTH_WAIT: Duration = Duration::from_secs(3);
+/// The pause after all nodes have failed. It doubles up to [`PAUSE_MAX`].
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+
+/// The connections to one cluster. Clones share them.
+#[derive(Clone)]
+pub struct Client(Arc<Shared>);
+
+struct Shared {
+    /// Never empty.
+    nodes: Vec<Node>,
+    timeout: Duration,
+    state: Mutex<State>,
+    sessions: Sessions,
+}
+
+#[derive(Clone, Copy, Default)]
+struct State {
+    /// The node to try first.
+    current: usize,
+    /// Whether that node has served the last request.
+    is_healthy: bool,
+    has_written: bool,
+}
+
+/// The options of a new [`Client`].
+#[must_use]
+pub struct Builder {
+    addresses: Vec<Address>,
+    token: Option<String>,
+    tls: TlsConfig,
+    timeout: Duration,
+}
+
+impl Builder {
+    /// Sends this token with each request, as `kv auth token` creates it.
+    pub fn token(self, token: &str) -> Self {
+        Self { token: Some(token.trim().into()), ..self }
+    }
+
+    /// Trusts only these PEM certificates for `https://`, instead of the public authorities. Fails if there are none.
+    pub fn trust(self, pem: &[u8]) -> Result<Self> {
+        let tls = trusting(pem).ok_or_else(|| invalid("it contains no PEM certificate"))?;
+        Ok(Self { tls, ..self })
+    }
+
+    /// For how long a call tries again while the cluster is unavailable; 30 seconds by default.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Creates the client, which connects with its first call. Fails if there is no address.
+    pub fn build(self) -> Result<Client> {
+        let Self { addresses, token, tls, timeout } = self;
+        let node = |address| Node::new(address, token.clone(), tls.clone());
+        let nodes = Vec::from_iter(addresses.into_iter().map(node));
+        if nodes.is_empty() {
+            return Err(invalid("a client needs the address of at least one node"));
+        }
+        let (state, sessions) = Default::default();
+        Ok(Client(Arc::new(Shared { nodes, timeout, state, sessions })))
+    }
+}
+
+impl Client {
+    /// A client of the nodes in a list such as `a:7101,b:7101`. An address with `https://` uses TLS.
+    pub fn new(addresses: &str) -> Result<Self> {
+        Self::builder(addresses)?.build()
+    }
+
+    /// Like [`Self::new`], with options.
+    pub fn builder(addresses: &str) -> Result<Builder> {
+        let parse = |text: &str| text.parse().map_err(invalid);
+        Ok(Self::builder_of(addresses.split(',').map(parse).collect::<Result<_>>()?))
+    }
+
+    /// Like [`Self::builder`], for addresses that are parsed already.
+    pub fn builder_of(addresses: Vec<Address>) -> Builder {
+        let timeout = Duration::from_secs(30);
+        Builder { addresses, token: None, tls: TlsConfig::default(), timeout }
+    }
+
+    /// The keyspace that stays available, and keeps concurrent writes as siblings.
+    #[must_use]
+    pub fn eventual(&self) -> Eventual {
+        Eventual::new(self.clone())
+    }
+
+    /// The keyspace that never shows an effect without its cause. Each call returns a handle that has seen nothing yet.
+    #[must_use]
+    pub fn causal(&self) -> Causal {
+        Causal::new(self.clone())
+    }
+
+    /// The linearizable keyspace.
+    #[must_use]
+    pub fn strong(&self) -> Strong {
+        Strong::new(self.clone())
+    }
+}
+
+// Any request.
+impl Client {
+    /// Sends a request to the first node that can serve it, trying each once. An error in the response is a failure.
+    pub fn call(&self, request: &Request) -> Result<Response> {
+        let response = self.exchange(request)?;
+        response.check(request)?;
+        Ok(response)
+    }
+
+    /// Like [`Self::call`], and returns the JSON of the response.
+    pub fn fetch<T: DeserializeOwned>(&self, request: &Request) -> Result<T> {
+        self.call(request)?.parse()
+    }
+
+    /// Like [`Self::call`], but tries again until the timeout while the cluster is unavailable.
+    pub fn call_with_retries(&self, request: &Request) -> Result<Response> {
+        self.retrying(self.0.timeout, || self.call(request))
+    }
+
+    /// Like [`Self::call`], but also returns a response with an error that any node would report.
+    pub fn exchange(&self, request: &Request) -> Result<Response> {
+        self.try_nodes(|node| {
+            let response = node.send(request)?;
+            match response.check(request) {
+                Err(error)
+                    if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unknown) =>
+                {
+                    return Err(error);
+                }
+                Err(_) => {}
+                Ok(_) => self.state().has_written |= request.is_write,
+            }
+            Ok(response)
+        })
+    }
+
+    /// Repeats a call while the cluster is unavailable, but begins none after this time.
+    pub fn retrying<T>(&self, limit: Duration, mut call: impl FnMut() -> Result<T>) -> Result<T> {
+        let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
+        loop {
+            match call() {
+                Err(it)
+                    if it.kind() == ErrorKind::Unavailable && began.elapsed() + pause < limit =>
+                {
+                    thread::sleep(pause);
+                    pause = PAUSE_MAX.min(2 * pause);
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Makes at most one attempt at each node.
+    pub fn try_nodes<T>(&self, attempt: impl Fn(&Node) -> Result<T>) -> Result<T> {
+        let State { current: mut index, mut is_healthy, .. } = *self.state();
+        let (nodes, mut failures) = (&self.0.nodes, Vec::new());
+        loop {
+            let node = &nodes[index % nodes.len()];
+            let is_last = failures.len() + 1 == nodes.len();
+            let health = if is_healthy || is_last { Ok(()) } else { check_health(node) };
+            let is_skipped = health.is_err();
+            let error = match health.and_then(|()| attempt(node)) {
+                Ok(result) => {
+                    self.prefer(index, true);
+                    return Ok(result);
+                }
+                Err(error) => error,
+            };
+            (index, is_healthy) = (index + 1, false);
+            self.prefer(index, false);
+            if !is_skipped && !matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Compacted)
+            {
+                return Err(error);
+            }
+            if is_last {
+                return Err(failures.into_iter().rev().fold(error, combine));
+            }
+            failures.push(error);
+        }
+    }
+
+    /// The node that has served the last request.
+    #[must_use]
+    pub fn current(&self) -> &Node {
+        &self.0.nodes[self.state().current]
+    }
+
+    /// Whether any write of this client has succeeded.
+    #[must_use]
+    pub fn has_written(&self) -> bool {
+        self.state().has_written
+    }
+
+    /// Opens a stream at the first node that can serve it. The next request will begin with another node,
+    /// because a stream ends only if something has failed.
+    pub(crate) fn stream(&self, request: &Request) -> Result<impl Read + Send + use<>> {
+        let stream = self.try_nodes(|node| node.stream(request))?;
+        let current = self.state().current;
+        self.prefer(current + 1, false);
+        Ok(stream)
+    }
+
+    /// A request of a keyspace. A node gets only a part of the timeout, so that there is time left for others.
+    pub(crate) fn request(&self, method: Method, path: String) -> Request {
+        Request::new(method, path).wait((self.0.timeout / 3).max(HEALTH_WAIT))
+    }
+
+    /// Reads a key, which may be absent.
+    pub(crate) fn read(&self, request: &Request) -> Result<Response> {
+        let response = self.retrying(self.0.timeout, || self.exchange(request))?;
+        match response.check(request) {
+            Err(error) if error.code() != "key_not_found" => Err(error),
+            _ => Ok(response),
+        }
+    }
+
+    pub(crate) fn timeout(&self) -> Duration {
+        self.0.timeout
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.0.sessions
+    }
+
+    fn prefer(&self, index: usize, is_healthy: bool) {
+        let mut state = self.state();
+        *state = State { current: index % self.0.nodes.len(), is_healthy, ..*state };
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.0.state)
+    }
+}
+
+/// It leaves out the token.
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.nodes.iter().map(Node::address)).finish()
+    }
+}
+
+/// No code panics while it holds a lock.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn invalid(message: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Invalid, "usage", message)
+}
+
+fn check_health(node: &Node) -> Result<()> {
+    node.call(&Request::get(MEMBERSHIP).wait(HEALTH_WAIT)).map(drop)
+}
+
+/// One failure for two nodes. Missed changes matter more than a node that is down.
+fn combine(one: Error, other: Error) -> Error {
+    let (main, rest) =
+        if other.kind() == ErrorKind::Compacted { (other, one) } else { (one, other) };
+    main.also(&rest.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_of_several_nodes_is_told_once() {
+        let failure = |message| Error::new(ErrorKind::Unavailable, "", message);
+        let all = ["c is down", "no quorum", "no quorum"].map(failure).into_iter().reduce(combine);
+        assert_eq!(all.unwrap().to_string(), "c is down; no quorum");
+    }
+}

@@ -1,0 +1,177 @@
+//! A request to the API, and its response.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use bytes::Bytes;
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use ureq::http::header::AsHeaderName;
+use ureq::http::{HeaderMap, HeaderName, Method, StatusCode};
+
+use crate::{Error, ErrorKind, Result};
+
+/// The header with what a client has seen.
+pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
+
+/// How long to wait for a response by default: longer than the largest `request_timeout_ms`.
+const WAIT: Duration = Duration::from_secs(70);
+/// How long a node has to report that its own time limit has passed.
+const GRACE: Duration = Duration::from_secs(5);
+
+/// A request that any node can serve.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Request {
+    pub(super) method: Method,
+    /// The path and the query.
+    pub(super) path: String,
+    pub(super) headers: Vec<(HeaderName, String)>,
+    pub(super) body: Option<Bytes>,
+    /// Whether it may change something, and so must not be carried out twice.
+    pub(crate) is_write: bool,
+    /// How long to wait for the response of one node.
+    pub(crate) wait: Duration,
+}
+
+/// A complete response.
+#[derive(Clone, Debug)]
+pub struct Response {
+    /// Any status, also that of an error.
+    pub status: StatusCode,
+    /// All its headers.
+    pub headers: HeaderMap,
+    /// A value, or JSON.
+    pub body: Bytes,
+}
+
+impl Request {
+    /// A request without a body. Every method except GET counts as a write.
+    pub fn new(method: Method, path: impl Into<String>) -> Self {
+        let is_write = method != Method::GET;
+        Self { method, path: path.into(), headers: Vec::new(), body: None, is_write, wait: WAIT }
+    }
+
+    /// A read. The path begins with a slash.
+    pub fn get(path: impl Into<String>) -> Self {
+        Self::new(Method::GET, path)
+    }
+
+    /// Adds a query parameter, if it has a value. The value must already be [`encoded`].
+    pub fn option(mut self, name: &str, value: Option<impl Display>) -> Self {
+        if let Some(value) = value {
+            let separator = if self.path.contains('?') { '&' } else { '?' };
+            self.path += &format!("{separator}{name}={value}");
+        }
+        self
+    }
+
+    /// Adds a header, if it has a value.
+    pub fn header(mut self, name: HeaderName, value: Option<impl Display>) -> Self {
+        self.headers.extend(value.map(|value| (name, value.to_string())));
+        self
+    }
+
+    /// Sends these bytes, such as a value.
+    pub fn body(self, body: impl Into<Bytes>) -> Self {
+        Self { body: Some(body.into()), ..self }
+    }
+
+    /// Sends this as JSON.
+    pub fn json(self, body: &impl Serialize) -> Self {
+        // If it has no form in JSON, the node refuses the empty body.
+        self.body(serde_json::to_vec(body).unwrap_or_default())
+    }
+
+    /// Gives the node a time limit, and waits a little longer than that.
+    pub fn timeout_ms(self, limit: Option<u64>) -> Self {
+        let wait = limit.map_or(WAIT, |limit| Duration::from_millis(limit) + GRACE);
+        self.option("timeout_ms", limit).wait(wait)
+    }
+
+    /// Limits the wait for the response of each node.
+    pub fn wait(self, wait: Duration) -> Self {
+        Self { wait, ..self }
+    }
+
+    /// Declares that the request changes nothing, despite its method.
+    pub fn read_only(self) -> Self {
+        Self { is_write: false, ..self }
+    }
+
+    /// The same request without its node, for another way of sending it.
+    pub fn to_http(&self) -> ureq::http::Result<ureq::http::Request<Bytes>> {
+        let head = ureq::http::Request::builder().method(&self.method).uri(&self.path);
+        let head = self.headers.iter().fold(head, |head, (name, value)| head.header(name, value));
+        head.body(self.body.clone().unwrap_or_default())
+    }
+
+    /// The failure if this request may have reached a node, but no response of that node came back.
+    #[must_use]
+    pub fn lost(&self, reason: &str) -> Error {
+        match self.is_write {
+            true => Error::new(ErrorKind::Unknown, "no_response", reason).also(
+                "it is unknown whether the write took effect. It may still arrive, so try again only if repeating it is harmless",
+            ),
+            false => Error::new(ErrorKind::Unavailable, "no_response", reason),
+        }
+    }
+}
+
+impl Response {
+    /// The body as one of the API's types.
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T> {
+        serde_json::from_slice(&self.body).map_err(Error::unreadable)
+    }
+
+    /// The value of a header, if it is text.
+    pub fn header(&self, name: impl AsHeaderName) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// The response, unless it reports a failure of `request`.
+    pub fn check(&self, request: &Request) -> Result<&Self> {
+        if self.status.is_success() || self.status == StatusCode::MULTIPLE_CHOICES {
+            return Ok(self);
+        }
+        let reported = self.parse().ok().and_then(|it| Error::reported(&it, request.is_write));
+        // A gateway may have passed the request on before it gave up.
+        Err(reported.unwrap_or_else(|| {
+            let status = self.status;
+            request
+                .lost(&format!("the response ({status}) is not from a node of this version of kv"))
+        }))
+    }
+}
+
+/// Bytes as one segment of a path, or as the value of a query parameter.
+pub fn encoded(bytes: impl AsRef<[u8]>) -> String {
+    percent_encode(bytes.as_ref(), NON_ALPHANUMERIC).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn kind(method: Method, body: &str) -> ErrorKind {
+        let (status, headers) = (StatusCode::SERVICE_UNAVAILABLE, HeaderMap::new());
+        let response = Response { status, headers, body: body.to_owned().into() };
+        response.check(&Request::new(method, "/")).map(drop).unwrap_err().kind()
+    }
+
+    #[test]
+    fn a_write_counts_as_unchanged_only_if_the_node_says_so() {
+        let unknown = |code| json!({ "error": "", "code": code, "outcome": "unknown" }).to_string();
+        for body in ["timeout", "busy", "other"]
+            .map(unknown)
+            .into_iter()
+            .chain(["<h1>Unavailable</h1>".into()])
+        {
+            assert_eq!(kind(Method::PUT, &body), ErrorKind::Unknown, "{body}");
+            assert_eq!(kind(Method::GET, &body), ErrorKind::Unavailable, "{body}");
+        }
+    }
+}

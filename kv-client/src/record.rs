@@ -1,0 +1,137 @@
+//! A key with its values, in one form for gets, scans, watches and transactions.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+
+use crate::Result;
+use crate::http::{CONTEXT, Response, StatusCode};
+
+/// A key with its values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "Json")]
+pub struct Record {
+    /// The whole key, with any prefix.
+    pub key: Bytes,
+    /// None if the key is absent or deleted. Several, newest first, if concurrent writes to `eventual` have left siblings.
+    pub values: Vec<Bytes>,
+    /// For each value, how much longer it lives. `None` if it has no end, or that of its lease.
+    pub lifetimes: Vec<Option<Duration>>,
+    /// In `eventual`: whether a client has deleted the key without having seen these values.
+    pub concurrent_delete: bool,
+    /// In `strong`: the revision of the last write.
+    pub revision: Option<u64>,
+    /// In `strong`: the revision that created the key.
+    pub created: Option<u64>,
+    /// In `strong`: how often the key was written since then.
+    pub version: Option<u64>,
+    /// In `strong`: the id of the lease with which the key ends.
+    pub lease: Option<String>,
+    /// After a get in `eventual` or `causal`: what the client has seen.
+    pub context: Option<String>,
+}
+
+impl Record {
+    /// The newest value, if there is any.
+    #[must_use]
+    pub fn value(&self) -> Option<&Bytes> {
+        self.values.first()
+    }
+
+    /// The record in the response to a get of `key`, which has found values or none.
+    pub fn of_response(key: &[u8], response: &Response) -> Result<Self> {
+        let text = |name: &str| response.header(name).map(str::to_owned);
+        let number = |name: &str| response.header(name)?.trim_matches('"').parse().ok();
+        let mut record = match response.status {
+            StatusCode::NOT_FOUND => Self::default(),
+            StatusCode::MULTIPLE_CHOICES => response.parse()?,
+            _ => Self {
+                values: vec![response.body.clone()],
+                lifetimes: vec![number("kv-ttl").map(Duration::from_millis)],
+                concurrent_delete: text("kv-concurrent-delete").is_some(),
+                revision: number("etag"),
+                created: number("kv-created"),
+                version: number("kv-version"),
+                lease: text("kv-lease"),
+                ..Self::default()
+            },
+        };
+        (record.key, record.context) = (Bytes::copy_from_slice(key), text(CONTEXT.as_str()));
+        Ok(record)
+    }
+}
+
+/// A record or a sibling, as a node writes it.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Json {
+    key: String,
+    value_base64: Option<String>,
+    ttl_ms: Option<u64>,
+    siblings: Vec<Self>,
+    /// Release 0.3.0 has only this in its scans and watches of `eventual`.
+    values_base64: Vec<String>,
+    concurrent_delete: bool,
+    revision: Option<u64>,
+    created: Option<u64>,
+    version: Option<u64>,
+    lease: Option<String>,
+}
+
+impl TryFrom<Json> for Record {
+    type Error = base64::DecodeError;
+
+    fn try_from(json: Json) -> std::result::Result<Self, Self::Error> {
+        let Json { key, ttl_ms, concurrent_delete, revision, created, version, lease, .. } = json;
+        let siblings =
+            json.siblings.into_iter().filter_map(|it| Some((it.value_base64?, it.ttl_ms)));
+        let mut all =
+            Vec::from_iter(json.value_base64.map(|it| (it, ttl_ms)).into_iter().chain(siblings));
+        if all.is_empty() {
+            all.extend(json.values_base64.into_iter().map(|value| (value, ttl_ms)));
+        }
+        let values = all.iter().map(|(value, _)| STANDARD.decode(value).map(Bytes::from));
+        Ok(Self {
+            key: percent_decode_str(&key).collect(),
+            values: values.collect::<std::result::Result<_, _>>()?,
+            lifetimes: all.iter().map(|(_, ttl_ms)| ttl_ms.map(Duration::from_millis)).collect(),
+            concurrent_delete,
+            revision,
+            created,
+            version,
+            lease,
+            context: None,
+        })
+    }
+}
+
+/// A lifetime as nodes take it. They have no use for zero.
+pub(crate) fn millis(span: Duration) -> u64 {
+    u64::try_from(span.as_millis()).unwrap_or(u64::MAX).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn every_form_of_a_record_gives_its_values_once() {
+        let siblings = json!([{ "value_base64": "YQ==" }, { "value_base64": "Yg==", "ttl_ms": 5 }]);
+        for (json, values) in [
+            (json!({ "value_base64": "YQ==", "values_base64": ["YQ=="] }), &["a"][..]),
+            (json!({ "siblings": siblings, "values_base64": ["YQ==", "Yg=="] }), &["a", "b"]),
+            (json!({ "values_base64": ["YQ==", "Yg=="] }), &["a", "b"]),
+            (json!({ "deleted": true }), &[]),
+        ] {
+            let record = Record::deserialize(&json).unwrap();
+            assert!(record.values == values && record.lifetimes.len() == values.len(), "{json}");
+        }
+        assert_eq!(Record::deserialize(json!({ "key": "a%2F%FF" })).unwrap().key, b"a/\xff"[..]);
+    }
+}

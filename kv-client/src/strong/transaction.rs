@@ -1,0 +1,128 @@
+//! Transactions: conditions, and the steps that depend on them.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::Lease;
+use crate::Record;
+use crate::http::encoded;
+
+/// If all conditions hold, the steps of `then` are carried out, and else those of `otherwise`, all at one revision.
+#[derive(Clone, Debug, Default, Serialize)]
+#[must_use]
+pub struct Transaction {
+    #[serde(rename = "if")]
+    conditions: Vec<Compare>,
+    then: Vec<Step>,
+    #[serde(rename = "else")]
+    otherwise: Vec<Step>,
+}
+
+/// A test of a key, as it is before the transaction.
+#[derive(Clone, Debug, Serialize)]
+#[must_use]
+pub struct Compare(Value);
+
+/// A read or write in a transaction. It sees the steps before it.
+#[derive(Clone, Debug, Serialize)]
+#[must_use]
+pub struct Step(Value);
+
+/// What a transaction has done.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Outcome {
+    /// Whether all conditions held.
+    pub succeeded: bool,
+    /// The revision of the shard afterwards, which is that of all its changes.
+    pub revision: u64,
+    /// One for each step that was carried out.
+    pub results: Vec<StepResult>,
+}
+
+/// What one step has done.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct StepResult {
+    /// How many keys it found, replaced or deleted.
+    pub count: u64,
+    /// What a get found.
+    pub records: Vec<Record>,
+}
+
+impl Transaction {
+    /// Adds a condition.
+    pub fn when(mut self, condition: Compare) -> Self {
+        self.conditions.push(condition);
+        self
+    }
+
+    /// Adds a step for the case that all conditions hold.
+    pub fn then(mut self, step: Step) -> Self {
+        self.then.push(step);
+        self
+    }
+
+    /// Adds a step for the case that one fails.
+    pub fn otherwise(mut self, step: Step) -> Self {
+        self.otherwise.push(step);
+        self
+    }
+}
+
+impl Compare {
+    /// The key has no value.
+    pub fn absent(key: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "key": encoded(key), "version": 0 }))
+    }
+
+    /// The key has this value.
+    pub fn value(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "key": encoded(key), "value_base64": STANDARD.encode(value) }))
+    }
+
+    /// The key was last written at this revision.
+    pub fn revision(key: impl AsRef<[u8]>, revision: u64) -> Self {
+        Self(json!({ "key": encoded(key), "revision": revision }))
+    }
+
+    /// The key was created at this revision, and has existed since.
+    pub fn created(key: impl AsRef<[u8]>, revision: u64) -> Self {
+        Self(json!({ "key": encoded(key), "created": revision }))
+    }
+}
+
+impl Step {
+    /// Reads a key.
+    pub fn get(key: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "get": { "key": encoded(key) } }))
+    }
+
+    /// Reads all keys with a prefix.
+    pub fn get_prefix(prefix: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "get": { "prefix": encoded(prefix) } }))
+    }
+
+    /// Stores a value.
+    pub fn put(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "put": { "key": encoded(key), "value_base64": STANDARD.encode(value) } }))
+    }
+
+    /// Stores a value that ends with a lease.
+    pub fn put_with_lease(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, lease: &Lease) -> Self {
+        let mut step = Self::put(key, value);
+        step.0["put"]["lease"] = lease.id().into();
+        step
+    }
+
+    /// Deletes a key.
+    pub fn delete(key: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "delete": { "key": encoded(key) } }))
+    }
+
+    /// Deletes all keys with a prefix.
+    pub fn delete_prefix(prefix: impl AsRef<[u8]>) -> Self {
+        Self(json!({ "delete": { "prefix": encoded(prefix) } }))
+    }
+}

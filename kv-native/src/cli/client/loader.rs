@@ -1,0 +1,258 @@
+//! Writes a stream of records in large requests, for `kv import`, `kv restore` and `kv delete --prefix`.
+//!
+//! One request is under way while the next one is gathered, so the memory does not grow with the stream, and the later of
+//! two records of a key wins. A write with an unknown outcome is not repeated: the other keys go on, and it is named at
+//! the end.
+
+use std::collections::{HashSet, VecDeque};
+use std::sync::mpsc::{self, SyncSender};
+use std::time::Duration;
+use std::{mem, panic, thread};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use indicatif::{HumanCount, ProgressBar};
+use kv_client::http::{Method, Request};
+use kv_client::{Client, Error, ErrorKind, Record};
+use kv_core::model::request::strong::OPERATIONS_MAX;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::api::http::query::encoded;
+use crate::api::v1::bodies::auth::KeyspaceName;
+use crate::cli::{Exit, Kind};
+
+/// A request ends before its keys and values have more bytes, unless it has only one value.
+const REQUEST_BYTES: usize = 256 << 10;
+
+/// The stream stops after this many keys with an unknown outcome. A node that fails causes those of one request.
+const UNKNOWN_MAX: usize = 4 * OPERATIONS_MAX;
+
+/// How many of them the message lists.
+const UNKNOWN_SHOWN: usize = 10;
+
+/// For how long writes that have changed nothing are repeated.
+const RETRY_FOR: Duration = Duration::from_secs(10);
+
+/// Gathers records into requests.
+pub(crate) struct Loader {
+    requests: SyncSender<Batch>,
+    batch: Batch,
+    keys: HashSet<Bytes>,
+    bytes: usize,
+}
+
+struct Batch {
+    keyspace: KeyspaceName,
+    operations: Vec<Operation>,
+}
+
+/// One write, as `/v1/KEYSPACE/import` takes it.
+#[derive(Clone, Serialize)]
+struct Operation {
+    action: &'static str,
+    key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl_ms: Option<u64>,
+    sibling: bool,
+    /// Whether it completes its record.
+    #[serde(skip)]
+    is_last: bool,
+    #[serde(skip)]
+    line: Option<u64>,
+}
+
+/// Runs `feed`, and writes what it adds. Returns the number of records, which `bar` counts, too. A failure says how many
+/// were `done`, with this word. If `feed` fails, what it has added before is still written.
+pub(crate) fn load(
+    client: &Client,
+    (bar, done): (&ProgressBar, &str),
+    feed: impl FnOnce(&mut Loader) -> Result<(), Exit>,
+) -> Result<u64, Exit> {
+    let (requests, received) = mpsc::sync_channel::<Batch>(0);
+    let mut writer = Writer { client, bar, unknown: Vec::new(), broken: None };
+    let result = thread::scope(|scope| {
+        let written =
+            scope.spawn(|| received.into_iter().try_for_each(|batch| writer.write(batch)));
+        let batch = Batch { keyspace: KeyspaceName::Eventual, operations: Vec::new() };
+        let mut loader = Loader { requests, batch, keys: HashSet::new(), bytes: 0 };
+        let (fed, sent) = (feed(&mut loader), loader.send());
+        drop(loader);
+        written.join().unwrap_or_else(|cause| panic::resume_unwind(cause)).and(fed).and(sent)
+    });
+    let (count, unknown) = (bar.position(), writer.unknown);
+    bar.finish_and_clear();
+    let exit = match (result, in_doubt(&unknown)) {
+        (Ok(()), None) => return Ok(count),
+        (Ok(()), Some(exit)) | (Err(exit), None) => exit,
+        (Err(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),
+    };
+    let exit = if count > 0 { exit.into_kind(Kind::Partial) } else { exit };
+    let summary = format!("In all, {} {done}. You can safely run the command again", were(count));
+    Err(exit.with(done, count).with("unknown_keys", unknown).advise(&summary))
+}
+
+/// A number of keys, in words.
+pub(crate) fn keys(count: u64) -> String {
+    format!("{} {}", HumanCount(count), if count == 1 { "key" } else { "keys" })
+}
+
+fn were(count: u64) -> String {
+    format!("{} {}", keys(count), if count == 1 { "was" } else { "were" })
+}
+
+fn in_doubt(keys: &[String]) -> Option<Exit> {
+    let mut list = keys[..keys.len().min(UNKNOWN_SHOWN)].join(", ");
+    if UNKNOWN_SHOWN < keys.len() {
+        list += &format!(" and {} more, which --json lists", keys.len() - UNKNOWN_SHOWN);
+    }
+    let message = format!("it is unknown whether these keys were written: {list}");
+    (!keys.is_empty()).then(|| Exit::new(Kind::Unknown, message))
+}
+
+impl Loader {
+    /// Makes the key of a record have its values, or deletes it if there are none. An error names the `line`.
+    pub(crate) fn add(
+        &mut self,
+        keyspace: KeyspaceName,
+        record: Record,
+        line: Option<u64>,
+    ) -> Result<(), Exit> {
+        if keyspace != self.batch.keyspace || self.keys.contains(&record.key) {
+            self.send()?;
+        }
+        // The first write replaces all present values, and the others become its siblings. The newest comes last, so
+        // that it is the newest again.
+        let delete =
+            (record.values.is_empty() || record.concurrent_delete).then_some((None, &None));
+        let puts = record.values.iter().map(Some).zip(&record.lifetimes).rev();
+        let writes = Vec::from_iter(delete.into_iter().chain(puts));
+        for (number, (value, ttl)) in writes.iter().enumerate() {
+            let bytes = record.key.len() + value.map_or(0, Bytes::len);
+            if self.batch.operations.len() == OPERATIONS_MAX || REQUEST_BYTES < self.bytes + bytes {
+                self.send()?;
+            }
+            (self.batch.keyspace, self.bytes) = (keyspace, self.bytes + bytes);
+            self.batch.operations.push(Operation {
+                action: if value.is_some() { "put" } else { "delete" },
+                key: encoded(&record.key),
+                value_base64: value.map(|it| STANDARD.encode(it)),
+                // Less than a millisecond may be left, but zero is not a valid lifetime.
+                ttl_ms: ttl.map(|it| (it.as_millis() as u64).max(1)),
+                sibling: number > 0,
+                is_last: number + 1 == writes.len(),
+                line,
+            });
+        }
+        self.keys.insert(record.key);
+        Ok(())
+    }
+
+    /// Fails if the writer has stopped, whose own failure then counts.
+    fn send(&mut self) -> Result<(), Exit> {
+        let batch = Batch { operations: mem::take(&mut self.batch.operations), ..self.batch };
+        self.keys.clear();
+        self.bytes = 0;
+        let is_sent = batch.operations.is_empty() || self.requests.send(batch).is_ok();
+        is_sent.then_some(()).ok_or_else(|| Exit::failed("stopped"))
+    }
+}
+
+/// Sends one request after the other.
+struct Writer<'a> {
+    client: &'a Client,
+    bar: &'a ProgressBar,
+    /// As `KEYSPACE/KEY`, percent-encoded.
+    unknown: Vec<String>,
+    /// A key among those whose record goes on in the next request. Its siblings must not follow a write in doubt.
+    broken: Option<String>,
+}
+
+impl Writer<'_> {
+    fn write(&mut self, Batch { keyspace, mut operations }: Batch) -> Result<(), Exit> {
+        let broken = self.broken.take();
+        let rest =
+            operations.iter().take_while(|it| it.sibling && Some(&it.key) == broken.as_ref());
+        let skipped = Vec::from_iter(operations.drain(..rest.count()));
+        self.broken = broken.filter(|_| skipped.last().is_some_and(|it| !it.is_last));
+        let client = self.client;
+        let result = client.retrying(RETRY_FOR, || self.attempt(keyspace, &mut operations));
+        result.map_err(|error| match operations.first() {
+            Some(Operation { line: Some(line), .. }) => {
+                Exit::from(error).during(&format!("writing line {line}"))
+            }
+            Some(Operation { key, .. }) => {
+                Exit::from(error).during(&format!("writing the key {key}"))
+            }
+            None => error.into(),
+        })
+    }
+
+    /// Leaves the operations that have certainly changed nothing, and returns the failure of the first.
+    fn attempt(
+        &mut self,
+        keyspace: KeyspaceName,
+        operations: &mut Vec<Operation>,
+    ) -> kv_client::Result<()> {
+        let mut errors = send(self.client, keyspace, operations)?;
+        let (mut left, mut last_doubt) = (Vec::new(), None);
+        for of_key in operations.chunk_by(|one, next| one.key == next.key) {
+            let errors = errors.drain(..of_key.len()).enumerate();
+            let (last, failure) =
+                (&of_key[of_key.len() - 1], errors.filter_map(|(at, it)| Some((at, it?))).next());
+            match failure {
+                None => self.bar.inc(last.is_last.into()),
+                Some((_, error)) if error.kind() == ErrorKind::Unknown => {
+                    self.unknown.push(format!("{}/{}", keyspace.name(), last.key));
+                    self.broken =
+                        self.broken.take().or_else(|| (!last.is_last).then(|| last.key.clone()));
+                    last_doubt = Some(error);
+                }
+                Some((at, error)) => left.push((error, of_key[at..].to_vec())),
+            }
+        }
+        // A failure that will last comes first.
+        left.sort_by_key(|(error, _)| error.kind() == ErrorKind::Unavailable);
+        let failure = left.first().map(|(error, _)| error.clone());
+        *operations = left.into_iter().flat_map(|(_, operations)| operations).collect();
+        failure
+            .or_else(|| last_doubt.filter(|_| UNKNOWN_MAX <= self.unknown.len()))
+            .map_or(Ok(()), Err)
+    }
+}
+
+/// Returns the failure of each operation, if it has one. Fails if none of them has changed anything.
+fn send(
+    client: &Client,
+    keyspace: KeyspaceName,
+    operations: &[Operation],
+) -> kv_client::Result<VecDeque<Option<Error>>> {
+    #[derive(Serialize)]
+    struct Import<'a> {
+        operations: &'a [Operation],
+    }
+    #[derive(Deserialize)]
+    struct Imported {
+        failures: Vec<Value>,
+    }
+    let request = Request::new(Method::POST, format!("/v1/{}/import", keyspace.name()));
+    let failures = match client.fetch(&request.json(&Import { operations })) {
+        Ok(Imported { failures }) => failures,
+        Err(error) if error.kind() == ErrorKind::Unknown => {
+            return Ok(vec![Some(error); operations.len()].into());
+        }
+        Err(error) => return Err(error),
+    };
+    let mut errors = vec![None; operations.len()];
+    for failure in &failures {
+        if let Some(error) =
+            failure["operation"].as_u64().and_then(|at| errors.get_mut(at as usize))
+        {
+            *error = Error::reported(failure, true);
+        }
+    }
+    Ok(errors.into())
+}

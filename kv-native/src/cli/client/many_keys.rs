@@ -1,0 +1,170 @@
+//! `kv export`, `kv import` and `kv delete --prefix`: the commands that go through many keys, with a progress bar.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, IsTerminal, Read};
+use std::path::Path;
+use std::time::Duration;
+
+use indicatif::ProgressBar;
+use kv_client::http::{Method, Request, encoded};
+use kv_client::{Client, ErrorKind, Outcome, Record, Scan, Step, Transaction};
+use serde_json::json;
+
+use super::args::{ImportArgs, KeyArgs, PrefixArgs};
+use super::loader::{keys, load};
+use super::record::{AsJson, parse};
+use super::scan::{each_page, first_page};
+use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
+use crate::api::v1::bodies::leases::LeaseState;
+use crate::cli::{Exit, confirm, is_json, json_line, output, styled, tell};
+
+/// The longest line of an import, with room for both forms of the largest siblings.
+const LINE_BYTES_MAX: u64 = 256 << 20;
+
+/// Runs `kv export`.
+pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
+    let is_complete = args.keyspace != Strong && !args.stale;
+    let first = first_page(args).option("read", is_complete.then_some("complete"));
+    args.at.run(|client| {
+        // On a terminal, the records themselves show the progress.
+        let bar =
+            if io::stdout().is_terminal() { ProgressBar::hidden() } else { counter("exported") };
+        each_page(Scan::new(client, first), None, |mut page| {
+            end_with_leases(client, &mut page)?;
+            bar.inc(page.len() as u64);
+            output(page.iter().map(|it| json_line(&AsJson(it))).collect::<String>().as_bytes())
+        })?;
+        bar.finish_and_clear();
+        tell(&format!("exported {} from {}", keys(bar.position()), args.keyspace.name()));
+        Ok(())
+    })
+}
+
+/// Gives each key with a lease the time that the lease has left, so that an imported lock still ends.
+fn end_with_leases(client: &Client, page: &mut [Record]) -> Result<(), Exit> {
+    let mut leases = BTreeMap::new();
+    for record in page {
+        let Some(id) = record.lease.clone() else { continue };
+        if !leases.contains_key(&id) {
+            let left =
+                match client.call_with_retries(&Request::get(format!("/v1/strong/leases/{id}"))) {
+                    Err(error) if error.kind() == ErrorKind::NotFound => 0,
+                    response => response?.parse::<LeaseState>()?.ttl_ms,
+                };
+            leases.insert(id.clone(), Duration::from_millis(left));
+        }
+        record.lifetimes = vec![Some(leases[&id])];
+    }
+    Ok(())
+}
+
+/// Runs `kv import`.
+pub(crate) fn import(ImportArgs { at, keyspace, file }: &ImportArgs) -> Result<(), Exit> {
+    let is_piped = file == Path::new("-");
+    let name = if is_piped { "standard input".into() } else { file.display().to_string() };
+    let unreadable = |error| Exit::misuse(format!("{name} cannot be read: {error}"));
+    let mut input: Box<dyn BufRead> = match is_piped {
+        true => Box::new(io::stdin().lock()),
+        false => Box::new(BufReader::new(File::open(file).map_err(unreadable)?)),
+    };
+    if is_piped && io::stdin().is_terminal() {
+        tell("reading records from the terminal, one per line; end them with Ctrl-D");
+    }
+    at.run(|client| {
+        let count = load(client, (&counter("imported"), "imported"), |loader| {
+            let mut line = Vec::new();
+            for number in 1.. {
+                line.clear();
+                if input
+                    .by_ref()
+                    .take(LINE_BYTES_MAX)
+                    .read_until(b'\n', &mut line)
+                    .map_err(unreadable)?
+                    == 0
+                {
+                    break;
+                }
+                if !line.trim_ascii().is_empty() {
+                    let record = parse(line.trim_ascii_end())
+                        .and_then(|it| suits(*keyspace, it))
+                        .map_err(|reason| {
+                            Exit::misuse(format!(
+                                "line {number} of {name} cannot be imported: {reason}"
+                            ))
+                            .with("line", number)
+                        });
+                    loader.add(*keyspace, record?, Some(number))?;
+                }
+            }
+            Ok(())
+        })?;
+        confirm(
+            &json!({ "imported": count }),
+            &format!("imported {} into {}", keys(count), keyspace.name()),
+        )
+    })
+}
+
+/// Refuses a record of which the keyspace would lose a part.
+fn suits(keyspace: KeyspaceName, record: Record) -> Result<Record, String> {
+    match keyspace {
+        Causal | Strong if record.values.len() > 1 || record.concurrent_delete => {
+            Err("it has concurrent writes, which only the eventual keyspace keeps; merge them"
+                .into())
+        }
+        Causal if record.lifetimes.iter().any(Option::is_some) => {
+            Err("it has ttl_ms, but the causal keyspace has no lifetimes".into())
+        }
+        _ => Ok(record),
+    }
+}
+
+/// Runs `kv delete --prefix`.
+pub(crate) fn delete_prefix(args: &KeyArgs, may_be_empty: bool) -> Result<(), Exit> {
+    let (keyspace, prefix) = (args.keyspace, args.key.as_encoded_bytes());
+    if prefix.is_empty() && !may_be_empty {
+        return Err(Exit::misuse(format!(
+            "the empty prefix stands for every key of the {} keyspace; nothing was changed. If you mean that, add --all",
+            keyspace.name()
+        )));
+    }
+    args.at.run(|client| {
+        let at_once = if keyspace == Strong { delete_at_once(client, prefix)? } else { None };
+        let count = at_once.map_or_else(|| delete_one_by_one(client, keyspace, prefix), Ok)?;
+        let how = match at_once {
+            Some(_) => "atomically",
+            None => "one by one, so a key that was written meanwhile may remain",
+        };
+        let message = format!("deleted {} from {}, {how}", keys(count), keyspace.name());
+        confirm(&json!({ "deleted": count, "atomic": at_once.is_some() }), &message)
+    })
+}
+
+/// `None` if the keys may be in several shards.
+fn delete_at_once(client: &Client, prefix: &[u8]) -> Result<Option<u64>, Exit> {
+    let delete = Transaction::default().then(Step::delete_prefix(prefix));
+    let request = Request::new(Method::POST, "/v1/strong/transaction").json(&delete);
+    match client.call_with_retries(&request) {
+        Err(error) if error.code() == "invalid_batch" => Ok(None),
+        response => Ok(Some(response?.parse::<Outcome>()?.results.iter().map(|it| it.count).sum())),
+    }
+}
+
+fn delete_one_by_one(client: &Client, keyspace: KeyspaceName, prefix: &[u8]) -> Result<u64, Exit> {
+    let first = Request::get(format!("/v1/{}/keys", keyspace.name()))
+        .option("prefix", Some(encoded(prefix)))
+        .option("values", Some(false))
+        // One replica alone may lack keys that were written a moment ago.
+        .option("read", (keyspace == Causal).then_some("complete"));
+    load(client, (&counter("deleted"), "deleted"), |loader| {
+        Scan::new(client, first).try_for_each(|record| {
+            loader.add(keyspace, Record { key: record?.key, ..Record::default() }, None)
+        })
+    })
+}
+
+fn counter(done: &str) -> ProgressBar {
+    let bar = if is_json() { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    styled(bar, &format!("{{spinner}} {{human_pos}} keys {done}"))
+}

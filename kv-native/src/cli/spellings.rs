@@ -1,0 +1,79 @@
+//! Turns the ways in which people call other tools into the usual form of a command.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+/// The options with a value that may stand before the command.
+const LEADING: [&str; 5] = ["--addr", "--endpoints", "--keyspace", "--token-file", "--ca-file"];
+
+/// The options with which `etcdctl get` and `consul kv get` list keys, each with the one of `kv scan`, if it needs any.
+const LISTING: [(&str, Option<&str>); 4] =
+    [("--prefix", None), ("--recurse", None), ("-recurse", None), ("-keys", Some("--keys-only"))];
+
+/// The arguments to parse, with the name of the program.
+pub(super) fn usual(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> = given.into_iter().collect();
+    // A program with this name, such as a link, acts as `kv node`.
+    if arguments.first().is_some_and(|it| Path::new(it).file_stem() == Some("dkv".as_ref())) {
+        arguments.insert(1, "node".into());
+    }
+    put_command_first(&mut arguments);
+    let end = arguments.iter().position(|it| it == "--").unwrap_or(arguments.len());
+    let command = arguments.get(1).and_then(|it| it.to_str()).unwrap_or_default().to_owned();
+    for at in (2..end).rev() {
+        let Some((name, instead)) = LISTING.iter().find(|(name, _)| arguments[at] == *name) else {
+            continue;
+        };
+        match (command.as_str(), *name) {
+            ("get" | "scan", _) | ("watch" | "export", "--prefix") => {
+                arguments.splice(at..=at, instead.map(OsString::from));
+                if command == "get" {
+                    arguments[1] = "scan".into();
+                }
+            }
+            ("delete" | "del" | "rm", "-recurse") => arguments[at] = "--prefix".into(),
+            _ => {}
+        }
+    }
+    arguments
+}
+
+fn put_command_first(arguments: &mut [OsString]) {
+    let mut at = 1;
+    while let Some(argument) = arguments.get(at).and_then(|it| it.to_str()) {
+        match argument.split_once('=') {
+            Some((name, _)) if LEADING.contains(&name) => at += 1,
+            None if LEADING.contains(&argument) => at += 2,
+            None if argument == "--json" => at += 1,
+            _ if argument.starts_with('-') => return,
+            _ => return arguments[1..=at].rotate_right(1),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_habits_of_other_tools_become_commands_of_kv() {
+        for (typed, meant) in [
+            ("bin/dkv --name a", "bin/dkv node --name a"),
+            (
+                "kv --addr h:1 --json --keyspace=strong get a",
+                "kv get --addr h:1 --json --keyspace=strong a",
+            ),
+            ("kv get a/ --prefix --limit 2", "kv scan a/ --limit 2"),
+            ("kv get -recurse -keys a/", "kv scan --keys-only a/"),
+            ("kv watch --prefix a/", "kv watch a/"),
+            ("kv del -recurse a/", "kv del --prefix a/"),
+            ("kv get -- --prefix", "kv get -- --prefix"),
+            ("kv --addr", "kv --addr"),
+            ("kv --help get", "kv --help get"),
+        ] {
+            let words = |text: &str| Vec::from_iter(text.split(' ').map(OsString::from));
+            assert_eq!(usual(words(typed)), words(meant));
+        }
+        assert!(usual([]).is_empty());
+    }
+}
