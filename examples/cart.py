@@ -1,70 +1,23 @@
-"""Three writers fill one cart in `eventual` at the same time.
+"""Adds items to a cart in `eventual`, and prints it. Run many at once: none loses the items of another.
 
-    python3 examples/cart.py 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
+    python3 examples/cart.py 127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103 milk tea
 """
 
-import base64
-import collections
 import json
 import sys
-import threading
-import time
-import uuid
 
-from client import call, nodes_from_arguments
+from kv_client import Client, repeat_if_unknown
 
-NODES = nodes_from_arguments(__doc__)
+if len(sys.argv) < 2:
+    sys.exit("usage: cart.py HOST:PORT,... [ITEM...]")
 
-
-def read(nodes, path):
-    """The items of all siblings together, and the context that stands for them."""
-    while True:
-        status, headers, body = call(nodes[0], "GET", path)
-        if status == 404:
-            return set(), headers["KV-Context"]
-        if status == 200:
-            return set(json.loads(body)), headers["KV-Context"]
-        if status == 300:
-            carts = [json.loads(base64.b64decode(it["value_base64"])) for it in json.loads(body)["siblings"]]
-            return set().union(*carts), headers["KV-Context"]
-        pause_or_fail(nodes, status, body)
+carts = Client.from_env(sys.argv[1]).eventual()
 
 
-def add(nodes, path, item, sends_context):
-    """Adding an item twice does no harm, so a write with an unknown outcome is simply repeated."""
-    while True:
-        items, context = read(nodes, path)
-        headers = {"KV-Context": context} if sends_context else {}
-        status, _, body = call(nodes[0], "PUT", path, json.dumps(sorted(items | {item})).encode(), headers)
-        if status == 200:
-            return
-        pause_or_fail(nodes, status, body)
+def add_items(siblings):
+    items = set(sys.argv[2:]).union(*map(json.loads, siblings))
+    return json.dumps(sorted(items))
 
 
-def pause_or_fail(nodes, status, body):
-    if 400 <= status < 500:
-        raise RuntimeError(body.decode())
-    print(f"{body.decode()}; trying the next node", file=sys.stderr)
-    nodes.rotate(-1)
-    time.sleep(0.5)
-
-
-def fill(sends_context):
-    path = f"/v1/eventual/keys/cart-{uuid.uuid4()}"
-
-    def shop(writer):
-        nodes = collections.deque(NODES)
-        nodes.rotate(-writer)
-        for number in range(20):
-            add(nodes, path, f"item {number} of writer {writer}", sends_context)
-
-    writers = [threading.Thread(target=shop, args=[writer]) for writer in range(3)]
-    for writer in writers:
-        writer.start()
-    for writer in writers:
-        writer.join()
-    return len(read(collections.deque(NODES), path)[0])
-
-
-print(f"with KV-Context: {fill(True)} of 60 items")
-print(f"without it: {fill(False)} of 60 items")
+# Adding an item to a set twice does no harm.
+print(repeat_if_unknown(lambda: carts.update("cart", add_items)))

@@ -1,67 +1,24 @@
-"""Two workers elect a leader in `strong`. The first one stalls, and fencing keeps its late write out.
+"""A worker that writes reports while it is the leader. Run several, and stop or pause the one that leads.
 
-    python3 examples/election.py 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
+    python3 examples/election.py 127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103 ann
 """
 
-import itertools
-import json
+import sys
 import time
-import uuid
 
-from client import call, nodes_from_arguments
+from kv_client import Client, Conflict, Unavailable, Unknown
 
-NODES = itertools.cycle(nodes_from_arguments(__doc__))
+if len(sys.argv) != 3:
+    sys.exit("usage: election.py HOST:PORT,... NAME")
 
-# The tag in braces puts both keys into one shard, so that one transaction can use them.
-TAG = "{" + str(uuid.uuid4()) + "}"
-LEADER, REPORT = f"{TAG}leader", f"{TAG}report"
+strong, name = Client.from_env(sys.argv[1]).strong(), sys.argv[2]
 
-
-def post(path, body=None, headers=None):
-    """Sends a request to one node after the other, until one knows its outcome."""
-    for _ in range(100):
-        data = None if body is None else json.dumps(body).encode()
-        status, _, answer = call(next(NODES), "POST", f"/v1/strong/{path}", data, headers)
-        if 200 <= status < 300:
-            return json.loads(answer)
-        if 400 <= status < 500:
-            raise RuntimeError(answer.decode())
-        time.sleep(0.2)
-    raise RuntimeError("the cluster is not available")
-
-
-class Worker:
-    def __init__(self, name):
-        self.name, self.session, self.numbers = name, post("sessions")["session"], itertools.count(1)
-        self.fencing_token = None
-
-    def transact(self, transaction):
-        """With a session and a number, it takes effect at most once, however often it is sent."""
-        return post("transaction", transaction, {"KV-Session": self.session, "KV-Seq": str(next(self.numbers))})
-
-    def campaign(self):
-        """Waits until this worker leads. A real one would then renew its lease for as long as it works."""
-        while True:
-            lease = post("leases", {"ttl_ms": 3_000, "key": LEADER})["id"]
-            claim = {"put": {"key": LEADER, "value": self.name, "lease": lease}}
-            answer = self.transact({"if": [{"key": LEADER, "version": 0}], "then": [claim]})
-            if answer["succeeded"]:
-                # Each leader creates the key at a higher revision than the one before.
-                self.fencing_token = answer["revision"]
-                return print(f"{self.name} leads")
-            time.sleep(0.5)
-
-    def write(self):
-        """No clock can tell a worker that it still leads. So the write itself checks that."""
-        still_leads = {"key": LEADER, "created": self.fencing_token}
-        answer = self.transact({"if": [still_leads], "then": [{"put": {"key": REPORT, "value": self.name}}]})
-        print(f"{self.name}'s write is {'accepted' if answer['succeeded'] else 'refused'}")
-
-
-first, second = Worker("a"), Worker("b")
-first.campaign()
-first.write()
-# The first worker stalls here, so its lease ends.
-second.campaign()
-second.write()
-first.write()
+while True:
+    try:
+        with strong.lock("{job}/leader", lifetime=5, wait=60) as lock:
+            print(name, "leads with the token", lock.token, flush=True)
+            while True:
+                lock.put("{job}/report", name)  # Refused once the lock is lost.
+                time.sleep(1)
+    except (Conflict, Unavailable, Unknown) as error:
+        print(name, "does not lead:", error, flush=True)

@@ -8,6 +8,7 @@ mod bad_input;
 mod causal;
 mod check_tool;
 mod cli;
+mod clients;
 mod cluster;
 mod containers;
 mod disks;
@@ -26,6 +27,7 @@ mod headers;
 #[cfg(target_os = "linux")]
 mod incidents;
 mod items;
+mod keyspaces;
 mod lessons;
 mod limits;
 mod mgmt;

@@ -1,0 +1,97 @@
+"""Why a call has failed, and whether it may have changed something."""
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+
+class Error(Exception):
+    """A failed call. `code` is the stable name of the cause, and `fields` has all that the node has reported."""
+
+    def __init__(self, message: str, code: str = "failed", fields: dict[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.code, self.fields = code, fields or {}
+
+
+class Invalid(Error):
+    """The request is invalid or too large."""
+
+
+class NotFound(Error):
+    """A lease does not exist."""
+
+
+class Conflict(Error):
+    """A condition is not met, or the current state does not allow the change."""
+
+
+class Denied(Error):
+    """A token, a permission or a trusted certificate is missing."""
+
+
+class Unavailable(Error):
+    """No node could serve the request in time."""
+
+
+class Unknown(Error):
+    """A write may have taken effect, or may still do so. Repeat it only if it does no harm twice."""
+
+
+class Compacted(Error):
+    """A watch would miss changes."""
+
+
+class DiskFull(Error):
+    """The disk of a node is full."""
+
+
+_CODES: dict[type[Error], str] = {
+    Invalid: "session_window too_few_nodes value_too_large body_too_large unsupported_encoding",
+    Denied: """unauthenticated token_ended permission_denied insecure_connection foreign_origin unknown_host
+        too_many_logins""",
+    Conflict: """condition_failed too_many_siblings context_ahead session_expired already_acknowledged
+        upgrade_incomplete future_revision lease_exists too_much_data""",
+    Unavailable: """no_quorum no_leader dependencies_missing moving not_member catching_up node_stopped
+        node_unreachable data_unreadable busy too_many_watches bad_peer body_timeout timeout interrupted""",
+    Compacted: "compacted",
+    DiskFull: "disk_full",
+}
+_KINDS = {code: kind for kind, codes in _CODES.items() for code in codes.split()}
+
+
+def reported(body: dict[str, Any], is_write: bool) -> Error:
+    """The failure in the JSON with which a node reports one."""
+    code, kind = body["code"], Error
+    if body["outcome"] != "unchanged":
+        kind = Unknown if is_write else Unavailable
+    elif code.startswith("invalid_"):
+        kind = Invalid
+    elif code.endswith("_not_found"):
+        kind = NotFound
+    else:
+        kind = _KINDS.get(code, Error)
+    return kind(body["error"], code, body)
+
+
+def lost(reason: str, is_write: bool) -> Error:
+    """The failure if a request may have reached a node, but no response of that node came back."""
+    if not is_write:
+        return Unavailable(reason, "no_response")
+    advice = "It may still arrive, so try again only if repeating it is harmless"
+    return Unknown(f"{reason}; it is unknown whether the write took effect. {advice}", "no_response")
+
+
+def repeat_if_unknown(call: Callable[[], T]) -> T:
+    """Makes a call up to five times, while its outcome is unknown. Use it only for a write that does no harm twice."""
+    doubts: list[Unknown] = []
+    while len(doubts) < 5:
+        try:
+            return call()
+        except Unknown as error:
+            doubts.append(error)
+        except Error as error:
+            if doubts:
+                raise doubts[-1] from error
+            raise
+    raise doubts[-1]

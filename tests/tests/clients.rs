@@ -1,0 +1,92 @@
+//! One list of scenarios for the Rust client and the Python client, on real nodes that are killed meanwhile.
+
+mod driver;
+mod failures;
+mod in_rust;
+mod keyspaces;
+mod leases;
+
+use std::process::Command;
+
+use kv_tests::{Cluster, Execute, NodeProcess, python};
+
+use self::driver::Language;
+
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// Makes two tests of each scenario, one for each client.
+macro_rules! scenarios {
+    ($($module:ident::$name:ident,)+) => {$(
+        mod $name {
+            #[test]
+            #[ignore = "slow"]
+            fn rust() {
+                super::$module::$name(super::Language::Rust);
+            }
+
+            #[test]
+            #[ignore = "needs Python"]
+            fn python() {
+                super::$module::$name(super::Language::Python);
+            }
+        }
+    )+};
+}
+
+scenarios! {
+    keyspaces::concurrent_carts_lose_nothing,
+    keyspaces::a_counter_is_exact_while_each_node_is_killed,
+    keyspaces::a_causal_scan_never_misses_what_its_client_has_seen,
+    keyspaces::watches_miss_nothing_while_each_node_is_killed,
+    keyspaces::scans_return_all_pages_and_any_bytes,
+    keyspaces::a_transaction_takes_one_branch,
+    leases::a_lock_excludes_others_and_fences_off_its_old_holder,
+    leases::a_lease_ends_with_its_keys,
+    failures::a_lost_response_is_unknown_and_the_write_is_not_repeated,
+    failures::a_strong_update_takes_effect_once_although_responses_are_lost,
+    failures::calls_end_although_nodes_are_frozen_or_down,
+    failures::tls_and_tokens_are_checked,
+}
+
+/// Python that finds the client in the repository. It is not installed, so a generated `kv_client` cannot meet it.
+pub(crate) fn python_with_client() -> Command {
+    let mut python = python();
+    python.arg("-B").env("PYTHONPATH", format!("{ROOT}/kv-python/src")).env("no_proxy", "*");
+    for name in ["KV_TOKEN_FILE", "KV_CA_FILE"] {
+        python.env_remove(name);
+    }
+    python
+}
+
+/// The addresses of all nodes, as clients take them.
+pub(crate) fn addresses(cluster: &Cluster) -> String {
+    kv_tests::addresses_of(&cluster.nodes).join(",")
+}
+
+/// Kills each node in turn, and so also every leader, and starts it again after `meanwhile`.
+pub(crate) fn kill_each(cluster: &mut Cluster, mut meanwhile: impl FnMut(usize)) {
+    for at in 0..cluster.nodes.len() {
+        cluster.nodes[at].kill();
+        meanwhile(at);
+        cluster.nodes[at].start().wait_ready();
+    }
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_wheel_works_in_an_empty_environment() {
+    let node = NodeProcess::single(&[]);
+    let run = |line: &str, last: &str| {
+        python().args(line.split(' ')).arg(last).current_dir(node.folder()).run()
+    };
+    run("-m venv --without-pip", "empty").ok();
+    run("-m pip wheel --no-deps", &format!("{ROOT}/kv-python")).ok();
+    let wheel = concat!("kv_client-", env!("CARGO_PKG_VERSION"), "-py3-none-any.whl");
+    let install = format!("-m pip --python empty install --no-compile {wheel} --constraint");
+    run(&install, &format!("{ROOT}/tests/python/requirements.txt")).ok();
+    run("-m pip --python empty show --files", "kv-client").prints(0, "py.typed");
+
+    let mut cart = Command::new(node.folder().join("empty/bin/python"));
+    cart.env_clear().args([&format!("{ROOT}/examples/cart.py"), &node.address, "milk"]);
+    assert_eq!(cart.run().ok(), "[\"milk\"]\n");
+}

@@ -1,0 +1,187 @@
+//! Scenarios for updates, contexts, scans, watches and transactions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::thread;
+
+use kv_tests::{Cluster, NodeProcess, eventually};
+use serde_json::{Value, json};
+
+use super::driver::{Driver, IMPATIENT, Language};
+use super::{addresses, kill_each};
+
+type Pairs = BTreeMap<String, Vec<String>>;
+
+fn pairs(records: Value) -> Pairs {
+    serde_json::from_value::<Vec<_>>(records).unwrap().into_iter().collect()
+}
+
+/// One client for each node, which tries that node first.
+fn clients(language: Language, cluster: &Cluster) -> Vec<Driver> {
+    let mut all = kv_tests::addresses_of(&cluster.nodes);
+    let client = |_| {
+        all.rotate_left(1);
+        language.client(&all.join(","))
+    };
+    cluster.nodes.iter().map(client).collect()
+}
+
+pub(super) fn concurrent_carts_lose_nothing(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let (mut clients, path) = (clients(language, &cluster), "/v1/eventual/keys/cart");
+    let empty = cluster.nodes[0].get(path);
+    for (node, item) in cluster.nodes.iter().zip([b"a", b"b"]) {
+        node.call("PUT", path, &[("kv-context", empty.header("kv-context"))], item).expect(200);
+    }
+    let siblings = clients[0].ok(&["get", "eventual", "cart"]);
+    assert!([json!(["a", "b"]), json!(["b", "a"])].contains(&siblings), "{siblings}");
+    assert_eq!(clients[0].ok(&["scan", "eventual", ""]), json!([["cart", siblings]]));
+    assert_eq!(clients[0].ok(&["add", "cart", "c"]), "a b c");
+    assert_eq!(clients[0].ok(&["get", "eventual", "cart"]), json!(["a b c"]));
+
+    thread::scope(|scope| {
+        for (at, client) in clients.iter_mut().enumerate() {
+            scope.spawn(move || {
+                (0..40).for_each(|it| _ = client.surely(&["add", "cart", &format!("{at}-{it}")]));
+            });
+        }
+        eventually("all have begun", || {
+            let cart = cluster.nodes[1].get(path);
+            if cart.body.len() > 30 { Ok(()) } else { Err(cart.text()) }
+        });
+        cluster.nodes[0].kill();
+    });
+    let cart = clients[0].surely(&["add", "cart", "d"]);
+    assert_eq!(cart.as_str().unwrap().split(' ').count(), 4 + 3 * 40, "{cart}");
+}
+
+pub(super) fn a_counter_is_exact_while_each_node_is_killed(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let (clients, mut seen) = (clients(language, &cluster), BTreeSet::new());
+    let begin = || (0..10).for_each(|_| clients.iter().for_each(|it| it.send(&["increment", "n"])));
+    let mut finish = |count: usize| {
+        for client in clients.iter().cycle().take(3 * count) {
+            assert!(seen.insert(client.receive().unwrap().as_u64().unwrap()));
+        }
+    };
+    for at in 0..3 {
+        begin();
+        finish(1);
+        cluster.nodes[at].kill();
+        finish(9);
+        cluster.nodes[at].start().wait_ready();
+    }
+    assert_eq!(seen, BTreeSet::from_iter(1..=90));
+    assert_eq!(clients[0].ok(&["get", "strong", "n"]), json!(["90"]));
+}
+
+pub(super) fn a_causal_scan_never_misses_what_its_client_has_seen(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let [writer, reader] = [(); 2].map(|()| language.client_with(&addresses(&cluster), IMPATIENT));
+    let write = |key| eventually(key, || writer.call(&["put", "causal", key, "text"]));
+    write("thread/1");
+    cluster.nodes[1..].iter_mut().for_each(NodeProcess::kill);
+    write("thread/2");
+    reader.ok(&["adopt", writer.ok(&["context"]).as_str().unwrap()]);
+
+    // Only the node that is down has the second comment.
+    cluster.nodes[0].kill();
+    cluster.nodes[1..].iter_mut().for_each(|node| _ = node.start());
+    cluster.nodes[1..].iter().for_each(|node| _ = node.fetch("/v1/causal/keys"));
+    let scan = ["scan", "causal", "thread/"];
+    for client in [&writer, &reader] {
+        client.send(&scan);
+    }
+    for client in [&writer, &reader] {
+        assert!(client.receive().unwrap_err().starts_with("Unavailable"));
+    }
+    cluster.nodes[0].start();
+    for client in [&writer, &reader] {
+        let found = pairs(eventually("the scan succeeds", || client.call(&scan)));
+        assert_eq!(Vec::from_iter(found.keys()), ["thread/1", "thread/2"]);
+    }
+}
+
+pub(super) fn watches_miss_nothing_while_each_node_is_killed(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let all = addresses(&cluster);
+    let (writer, mut watchers) = (language.client(&all), Vec::new());
+    for keyspace in ["eventual", "strong"] {
+        writer.ok(&["put", keyspace, "flags/0", "on"]);
+        // One prefix has a value, one has none yet, and the empty one selects all keys.
+        for prefix in ["flags/", "later/", ""] {
+            let watcher = language.client(&all);
+            watcher.ok(&["watch", keyspace, prefix]);
+            let copy = pairs(watcher.ok(&["next"]));
+            assert_eq!(copy.len(), usize::from(prefix != "later/"));
+            watchers.push((keyspace, prefix, watcher, copy));
+        }
+    }
+    kill_each(&mut cluster, |at| {
+        let (old, mut expected) = (format!("flags/{at}"), Pairs::new());
+        let new = ["flags", "later"].map(|it| format!("{it}/{}", at + 1));
+        for keyspace in ["eventual", "strong"] {
+            writer.surely(&["delete", keyspace, &old]);
+            new.iter().for_each(|key| _ = writer.surely(&["put", keyspace, key, "on"]));
+        }
+        let keys = (1..=at + 1).map(|it| format!("later/{it}")).chain([new[0].clone()]);
+        expected.extend(keys.map(|key| (key, vec!["on".to_owned()])));
+        for (keyspace, prefix, watcher, copy) in &mut watchers {
+            let mut expected = expected.clone();
+            expected.retain(|key, _| key.starts_with(*prefix));
+            while *copy != expected {
+                let before = copy.clone();
+                copy.extend(pairs(watcher.ok(&["next"])));
+                copy.retain(|_, values| !values.is_empty());
+                copy.values_mut().for_each(Vec::dedup);
+                assert!(*keyspace == "eventual" || *copy != before, "an event came twice");
+            }
+        }
+    });
+}
+
+pub(super) fn scans_return_all_pages_and_any_bytes(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let client = language.client(&node.address);
+    let bytes = String::from_iter((0..=255).map(char::from));
+    for keyspace in ["eventual", "causal", "strong"] {
+        for key in [".", "..", "a/../b", "%41 +?&#", &bytes] {
+            for value in [&bytes[..], ""] {
+                client.ok(&["put", keyspace, key, value]);
+                assert_eq!(client.ok(&["get", keyspace, key]), json!([value]));
+                assert_eq!(client.ok(&["scan", keyspace, key]), json!([[key, [value]]]));
+            }
+            client.ok(&["delete", keyspace, key]);
+            assert_eq!(client.ok(&["get", keyspace, key]), json!([]));
+        }
+        client.fails(&["put", keyspace, &"k".repeat(20_000), ""], "Invalid");
+
+        // A page has at most 1000 records, and its cursor needs escaping.
+        let keys = Vec::from_iter((0..1010).map(|it| format!("\u{ff}&% /{it:04}")));
+        thread::scope(|scope| {
+            for part in keys.chunks(101) {
+                let url = node.url(&format!("/v1/{keyspace}/keys/%FF%26%25%20/"));
+                scope.spawn(move || {
+                    let http = kv_tests::HttpClient::new(kv_tests::TIMEOUT);
+                    for number in part.iter().map(|key| &key[key.len() - 4..]) {
+                        http.call("PUT", &format!("{url}{number}"), &[], Some(b"v")).expect(200);
+                    }
+                });
+            }
+        });
+        let found = client.ok(&["scan", keyspace, "\u{ff}&"]);
+        assert_eq!(found.as_array().unwrap().len(), keys.len());
+        assert_eq!(Vec::from_iter(pairs(found).into_keys()), keys);
+    }
+}
+
+pub(super) fn a_transaction_takes_one_branch(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let client = language.client(&addresses(&cluster));
+    client.ok(&["put", "strong", "{a}/\u{ff}", "\0"]);
+    let refused = client.ok(&["move", "{a}/\u{ff}", "other", "{a}/to"]);
+    assert_eq!(refused, json!([false, [["{a}/\u{ff}", ["\0"]]]]));
+    cluster.nodes[0].kill();
+    let moved = json!([["{a}/to", ["\0"]]]);
+    assert_eq!(client.ok(&["move", "{a}/\u{ff}", "\0", "{a}/to"]), json!([true, moved]));
+    assert_eq!(client.ok(&["scan", "strong", "{a}/"]), moved);
+}

@@ -1,0 +1,53 @@
+//! Scenarios for leases and locks.
+
+use kv_tests::{Cluster, NodeProcess, eventually, wait_for};
+use serde_json::json;
+
+use super::addresses;
+use super::driver::Language;
+
+pub(super) fn a_lock_excludes_others_and_fences_off_its_old_holder(language: Language) {
+    let mut cluster = Cluster::start(3);
+    let [ann, bob] = [(); 2].map(|()| language.client(&addresses(&cluster)));
+    let first = ann.ok(&["lock", "{job}/lock", "4", "0"]).as_u64();
+    cluster.nodes[0].kill();
+    ann.ok(&["fenced", "{job}/report", "ann"]);
+    // This waits longer than the lifetime, so the lease must be renewed at another node.
+    bob.fails(&["lock", "{job}/lock", "4", "6"], "Conflict lock_held");
+
+    // The lease ends without its holder, as after a long pause.
+    bob.send(&["lock", "{job}/lock", "600", "60"]);
+    let node = &cluster.nodes[1];
+    let lease = node.fetch("/v1/strong/keys/%7Bjob%7D/lock").header("kv-lease").to_owned();
+    eventually("the lease is revoked", || {
+        node.delete(&format!("/v1/strong/leases/{lease}")).is(200)
+    });
+    let second = bob.receive().unwrap().as_u64();
+    bob.ok(&["fenced", "{job}/report", "bob"]);
+    ann.fails(&["fenced", "{job}/report", "ann"], "Conflict lock_lost");
+    ann.ok(&["unlock"]);
+    ann.fails(&["lock", "{job}/lock", "4", "0"], "Conflict lock_held");
+    assert_eq!(ann.ok(&["get", "strong", "{job}/report"]), json!(["bob"]));
+
+    bob.ok(&["unlock"]);
+    let third = ann.ok(&["lock", "{job}/lock", "4", "0"]).as_u64();
+    assert!(first < second && second < third, "{first:?}, {second:?}, {third:?}");
+    ann.ok(&["unlock"]);
+}
+
+pub(super) fn a_lease_ends_with_its_keys(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let client = language.client(&node.address);
+    let get = || client.ok(&["get", "strong", "key"]);
+    client.ok(&["lease", "key", "600"]);
+    client.ok(&["renew"]);
+    assert_eq!(get(), json!(["leased"]));
+    for _ in 0..2 {
+        client.ok(&["revoke"]);
+        assert_eq!(get(), json!([]));
+    }
+
+    client.ok(&["lease", "key", "2"]);
+    wait_for("the lease ends", json!([]), get);
+    client.fails(&["renew"], "NotFound");
+}
