@@ -33,6 +33,8 @@ pub(crate) enum Bench {
     },
     /// The eventual keyspace compared with etcd and Redis, with three nodes each on this machine.
     Eventual(Passed),
+    /// Import and restore of many small keys, compared with a loop of batches.
+    Import(Passed),
     /// Each keyspace, the proxy and etcd with up to ten times the clients that saturate them.
     Overload(Passed),
     /// The page: time until the first click works, per move of a slider, per frame and per seek, and memory.
@@ -61,6 +63,7 @@ pub(crate) fn run(what: Bench) -> Result<()> {
         Bench::Causal(it) => clusters("causal", &it.options),
         Bench::Counts { update } => counts(update),
         Bench::Eventual(it) => clusters("eventual", &it.options),
+        Bench::Import(it) => clusters("import", &it.options),
         Bench::Overload(it) => clusters("overload", &it.options),
         Bench::Page => {
             page::drive("bench", "measure the page", "loading, sliders, frames and memory")

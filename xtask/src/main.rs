@@ -51,7 +51,7 @@ enum Command {
         #[arg(long)]
         pgo: bool,
     },
-    /// Pack and check the crates kv-core, kv-sim and kv-native, the last with the page.
+    /// Pack and check the crates kv-client, kv-core, kv-sim and kv-native, the last with the page.
     Package {
         /// Also upload them to the registry.
         #[arg(long)]

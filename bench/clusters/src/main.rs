@@ -38,6 +38,7 @@ mod backup;
 mod capacity;
 mod client;
 mod fixed_rate;
+mod import;
 mod latency;
 mod load;
 mod measure;
@@ -101,6 +102,7 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
         Benchmark::Overload { target, bytes } => overload::run(target, *bytes, options).await?,
         Benchmark::Capacity { gigabytes } => capacity::run(*gigabytes, options).await?,
         Benchmark::Backup => backup::run(options).await?,
+        Benchmark::Import => import::run(options)?,
         Benchmark::Scaling { nodes, keys } => scaling::run(nodes, keys, options).await?,
     }
     Ok(())

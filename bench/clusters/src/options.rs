@@ -121,6 +121,8 @@ pub(crate) enum Benchmark {
     Capacity { gigabytes: u64 },
     /// Backup, restore and recovery, with 1 GiB in the strong keyspace
     Backup,
+    /// kv import and kv restore of 100,000 small keys, compared with a loop of batches
+    Import,
     /// How costs grow
     Scaling {
         /// Measure clusters with these numbers of nodes
