@@ -4,6 +4,7 @@ use kv_core::eventual::object_key;
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::Basis;
@@ -14,7 +15,7 @@ use kv_core::storage::disk::Disk;
 use kv_core::storage::{Batch, Store, StoreOptions, Suspect};
 
 use super::calls::{
-    get, is_fetched, is_written, put, put_with, set, values, with_quorums, write_keys,
+    delete, get, is_fetched, is_written, put, put_with, set, values, with_quorums, write_keys,
 };
 use super::net::{Net, id};
 
@@ -135,6 +136,34 @@ fn a_damaged_node_recovers_without_any_read() {
         |suspect: &Suspect| suspect.end > b"o\0\0"[..] && suspect.start < b"o\0\x08"[..];
     let suspects = net.view(2).storage.suspects;
     assert!(!suspects.iter().any(in_partitions), "{suspects:?}");
+}
+
+#[test]
+fn a_node_that_recovers_a_partition_of_others_claims_to_have_seen_nothing() {
+    let mut net = Net::cluster(4);
+    write_keys(&mut net, 0, 80, &"v".repeat(2_000));
+    // Only partitions with deletes have clocks.
+    (40..80).for_each(|number| net.write(0, delete(&format!("k{number}"))));
+    net.run(120_000);
+    let claim = |it: &Message| match it {
+        Message::Eventual(EventualMessage::AntiEntropy(AntiEntropy::Versions(versions))) => {
+            Some((versions.partition, versions.seen.is_empty()))
+        }
+        _ => None,
+    };
+    let layout = net.layout(2).unwrap();
+    net.hold(move |it| {
+        let is_unowned = |(partition, _)| !layout.writers(partition).contains(&id(2));
+        it.from == id(2) && claim(&it.message).is_some_and(is_unowned)
+    });
+    // A damaged block also covers the partitions between its keys. n3 recovers those, and then hands them back.
+    for (file, length) in tables(net.disk(2)) {
+        for offset in (0..length / 2).step_by(1_000) {
+            net.disk(2).flip(file, offset, 3).unwrap();
+        }
+    }
+    net.run_until(240_000, |net| !net.held.is_empty());
+    assert!(net.held.iter().all(|it| matches!(claim(&it.message), Some((_, true)))));
 }
 
 /// n3 has begun a recovery, in which the messages of `sender` are held back.

@@ -62,6 +62,9 @@ struct Recovery {
     mine: Clock,
     /// What the other owners had seen when they returned the first page. `None` before that.
     theirs: Option<Clock>,
+    /// Whether this node has been no owner at some time since the start. It may then remove objects at any moment, and
+    /// a clock that covers a removed write would claim that it was deleted. So it uses and adopts no clock.
+    is_unowned: bool,
 }
 
 impl Recoveries {
@@ -116,6 +119,9 @@ impl Recoveries {
         let partition = recovery.partition;
         // While the partition moves, these are its old and its new owners.
         let mut others = env.layout.writers(partition);
+        if !others.contains(&replica.id()) {
+            (recovery.is_unowned, recovery.mine) = (true, Clock::default());
+        }
         others.retain(|node| *node != replica.id());
         let are_reachable = others.iter().all(|node| env.peers.reachable().contains(node));
         let has_copies = env.layout.readers(partition).iter().any(|node| *node != replica.id());
@@ -210,7 +216,7 @@ impl Recoveries {
         let before = mine.0.clone();
         let objects = merge(mine, parts, next.as_ref());
         // By now, this node holds what the others hold, so it has seen what they have seen.
-        let seen = next.is_none().then(|| theirs.clone());
+        let seen = (next.is_none() && !recovery.is_unowned).then(|| theirs.clone());
         if write_page(env, replica, partition, &range, &objects, is_first, seen) {
             if is_damaged {
                 // Nobody can name a key that was unreadable here, and that the others have deleted.
