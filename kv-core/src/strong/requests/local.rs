@@ -7,6 +7,7 @@ use super::operation::{Need, Operation, Phase};
 use super::reader::Reader;
 use super::{Answer, Operations};
 use crate::model::error::{Conflict, ReadFault, RequestError, Unavailable};
+use crate::model::event::EventKind;
 use crate::model::id::{Index, LogPosition, NodeId, Revision, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::message::strong::StrongRefusal;
@@ -20,7 +21,7 @@ use crate::strong::prefetch::has_backlog;
 use crate::strong::shard::Shards;
 use crate::strong::shard::leader_balancing::transfer_leadership;
 use crate::strong::shard::replica::ShardReplica;
-use crate::strong::state::fitting;
+use crate::strong::state::{WorkLimit, fitting};
 use crate::strong::{Env, store_key};
 
 /// How often a follower tries a large read itself. A change of leader takes a few attempts.
@@ -95,6 +96,30 @@ impl Operations {
                 self.forward_to_another(env, id, leader);
             }
         }
+    }
+
+    /// Lets a write wait for the end of the turn, on the leader of its shard.
+    fn queue_proposal(&mut self, env: &mut Env<'_>, shards: &mut Shards, id: CorrelationId) {
+        let Some(operation) = self.open.get_mut(&id) else { return };
+        let Some(replica) = shards.get_mut(operation.shard) else { return };
+        operation.phase = Phase::Here;
+        if let StrongRequest::Transact { transaction, .. } = &operation.request {
+            let state = replica.state();
+            let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
+                let mut view = state.view(state.clock(), store, disk);
+                view.work_limit = WorkLimit::of(env.settings);
+                Ok::<_, ReadFault>((view.check_work_limit(transaction, true), view.work_limit))
+            });
+            if matches!(checked, Poll::Ready(Ok((_, work_limit))) if work_limit.is_near_limit()) {
+                env.out.event(EventKind::LargeTransaction);
+            }
+            match checked {
+                Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
+                Poll::Ready(Ok((Err(error), _))) => return self.fail(env, id, error.into()),
+                Poll::Ready(_) => {}
+            }
+        }
+        shards.queue_write(operation.shard, id);
     }
 
     /// Leaves a read to the leader from now on, however large it is.

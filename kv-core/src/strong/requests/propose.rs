@@ -1,54 +1,20 @@
-//! On the leader of its shard, a write waits for the end of the turn, and is then appended to the Raft log.
+//! At the end of a turn, the leader of a shard appends the writes that it has gathered to the Raft log.
+
+use bytes::Bytes;
 
 use super::Operations;
 use super::operation::{Phase, change_of};
-use crate::model::error::{Invalid, ReadFault, RequestError};
-use crate::model::event::EventKind;
-use crate::model::id::{Index, ShardId};
+use crate::model::error::{Invalid, RequestError};
+use crate::model::id::ShardId;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::EntryId;
-use crate::model::request::strong::StrongRequest;
-use crate::raft::Group;
-use crate::raft::ProposeError;
+use crate::raft::{Group, ProposeError};
 use crate::strong::Env;
 use crate::strong::full_disk::SpaceGuard;
-use crate::strong::shard::Proposal;
-use crate::strong::shard::Shards;
 use crate::strong::shard::proposals::NotProposed;
-use crate::strong::state::WorkLimit;
-use bytes::Bytes;
-use core::task::Poll;
+use crate::strong::shard::{Proposal, Shards};
 
 impl Operations {
-    /// Lets a write wait for the end of the turn, on the leader of its shard.
-    pub(super) fn queue_proposal(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        id: CorrelationId,
-    ) {
-        let Some(operation) = self.open.get_mut(&id) else { return };
-        let Some(replica) = shards.get_mut(operation.shard) else { return };
-        operation.phase = Phase::Here;
-        if let StrongRequest::Transact { transaction, .. } = &operation.request {
-            let state = replica.state();
-            let checked = env.store.attempt(&mut operation.waits, &*env.disk, |store, disk| {
-                let mut view = state.view(state.clock(), store, disk);
-                view.work_limit = WorkLimit::of(env.settings);
-                Ok::<_, ReadFault>((view.check_work_limit(transaction, true), view.work_limit))
-            });
-            if matches!(checked, Poll::Ready(Ok((_, work_limit))) if work_limit.is_near_limit()) {
-                env.out.event(EventKind::LargeTransaction);
-            }
-            match checked {
-                Poll::Pending => return replica.reads.await_disk(operation.waits, Index(0), id),
-                Poll::Ready(Ok((Err(error), _))) => return self.fail(env, id, error.into()),
-                Poll::Ready(_) => {}
-            }
-        }
-        shards.queue_write(operation.shard, id);
-    }
-
     /// Appends the writes of this turn.
     pub(crate) fn propose_gathered(
         &mut self,
