@@ -43,7 +43,8 @@ impl Eventual {
     }
 
     /// Reads a key, and replaces its values by the result of a function; `None` deletes them. The function must merge
-    /// siblings, and is called once. Concurrent writes stay, as siblings for the next reader.
+    /// siblings, and is called once. Concurrent writes stay, as siblings for the next reader. The new value ends when the
+    /// old ones would have, unless this handle has a lifetime.
     pub fn update<V: AsRef<[u8]>>(
         &self,
         key: impl AsRef<[u8]>,
@@ -60,7 +61,8 @@ impl Eventual {
         let context = read.context.as_deref();
         let context =
             context.ok_or_else(|| Error::new(ErrorKind::Invalid, "invalid_context", message))?;
-        self.write(&read.key, value, Some(context))
+        let lifetime = self.lifetime.or_else(|| read.lifetime());
+        Self { lifetime, ..self.clone() }.write(&read.key, value, Some(context))
     }
 
     /// The keys with a prefix, in no useful order.

@@ -42,6 +42,11 @@ impl Record {
         self.values.first()
     }
 
+    /// How much longer the last of the values lives. `None` if there are none, or if one has no end of its own.
+    pub(crate) fn lifetime(&self) -> Option<Duration> {
+        self.lifetimes.iter().copied().collect::<Option<Vec<_>>>()?.into_iter().max()
+    }
+
     /// The record in the response to a get of `key`, which has found values or none.
     pub fn of_response(key: &[u8], response: &Response) -> Result<Self> {
         let text = |name: &str| response.header(name).map(str::to_owned);

@@ -48,7 +48,7 @@ impl Strong {
 
     /// Stores a value, and returns its revision.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<u64> {
-        let request = self.put_request(key.as_ref(), value.as_ref());
+        let request = self.put_request(key.as_ref(), value.as_ref(), self.lifetime);
         Ok(self.write(&request)?.parse::<Written>()?.revision)
     }
 
@@ -59,7 +59,8 @@ impl Strong {
 
     /// Replaces the value of a key by the result of a function, atomically; `None` stands for an absent key. The
     /// function is called again only if another write came in between, and so never after an unknown outcome. If that
-    /// goes on until the timeout, the error is a conflict.
+    /// goes on until the timeout, the error is a conflict. The key keeps its lease or the rest of its lifetime, unless
+    /// this handle has a lifetime.
     pub fn update<V: AsRef<[u8]>>(
         &self,
         key: impl AsRef<[u8]>,
@@ -72,7 +73,9 @@ impl Strong {
             let request = match (&value, read.revision) {
                 (None, None) => return Ok(None),
                 (None, Some(_)) => self.key_request(Method::DELETE, key),
-                (Some(value), _) => self.put_request(key, value.as_ref()),
+                (Some(value), _) => self
+                    .put_request(key, value.as_ref(), self.lifetime.or_else(|| read.lifetime()))
+                    .option("lease", read.lease.as_ref().filter(|_| self.lifetime.is_none())),
             };
             let request = request
                 .header(IF_MATCH, read.revision.map(|revision| format!("\"{revision}\"")))
@@ -126,9 +129,9 @@ impl Strong {
         self.client.sessions().write(&self.client, request)
     }
 
-    fn put_request(&self, key: &[u8], value: &[u8]) -> Request {
+    fn put_request(&self, key: &[u8], value: &[u8], lifetime: Option<Duration>) -> Request {
         self.key_request(Method::PUT, key)
-            .option("ttl_ms", self.lifetime.map(millis))
+            .option("ttl_ms", lifetime.map(millis))
             .body(value.to_vec())
     }
 

@@ -42,6 +42,7 @@ scenarios! {
     keyspaces::a_transaction_takes_one_branch,
     leases::a_lock_excludes_others_and_fences_off_its_old_holder,
     leases::a_lease_ends_with_its_keys,
+    leases::an_update_keeps_a_lease_or_a_lifetime,
     failures::a_lost_response_is_unknown_and_the_write_is_not_repeated,
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,
     failures::calls_end_although_nodes_are_frozen_or_down,

@@ -46,9 +46,9 @@ class Client:
         """The keyspace that stays available, and keeps concurrent writes as siblings."""
         return Eventual(self._nodes)
 
-    def causal(self, context: str = "") -> Causal:
+    def causal(self, context: str | None = None) -> Causal:
         """The keyspace that never shows an effect without its cause. The new handle has seen only `context`."""
-        return Causal(self._nodes, context)
+        return Causal(self._nodes, context or "")
 
     def strong(self) -> Strong:
         """The linearizable keyspace."""

@@ -9,7 +9,7 @@ import httpx
 
 from ._errors import Invalid
 from ._nodes import Nodes, Request
-from ._record import Data, Record, Span, as_bytes, encoded, key_path, of_json, of_response
+from ._record import Data, Record, Span, as_bytes, encoded, key_path, lifetime_of, of_json, of_response
 from ._watch import Watch
 
 V = TypeVar("V", bound=Data | None)
@@ -38,7 +38,7 @@ class Eventual:
 
     def put(self, key: Data, value: Data, *, lifetime: Span | None = None) -> None:
         """Replaces whatever values the key has. To change a value, use `update`, which loses no concurrent write."""
-        self._write(key, value, lifetime, {})
+        self._write(key, as_bytes(value), lifetime, {})
 
     def delete(self, key: Data) -> None:
         """Removes whatever values the key has."""
@@ -48,6 +48,7 @@ class Eventual:
         """Reads a key, and replaces its values by the result of a function; None deletes them.
 
         The function must merge siblings, and is called once. Concurrent writes stay, as siblings for the next reader.
+        Without `lifetime`, the new value ends when the old ones would have.
         """
         read = self.get(key)
         value = function(read.values)
@@ -58,7 +59,7 @@ class Eventual:
         """The second half of `update`: replaces or deletes exactly what `get` has returned."""
         if read.context is None:
             raise Invalid("only a record from a get can be replaced; nothing was changed", "invalid_context")
-        self._write(read.key, value, lifetime, {"kv-context": read.context})
+        self._write(read.key, value, lifetime_of(read) if lifetime is None else lifetime, {"kv-context": read.context})
 
     def scan(self, prefix: Data = "") -> Iterator[Record]:
         """The keys with a prefix, in no useful order."""
@@ -92,7 +93,7 @@ class Causal:
 
     def put(self, key: Data, value: Data) -> None:
         """Stores a value, after everything that this handle has seen. Of concurrent writes, only one stays."""
-        self._call(write_request("causal", key, value, None, {}))
+        self._call(write_request("causal", key, as_bytes(value), None, {}))
 
     def delete(self, key: Data) -> None:
         """Deletes a key, after everything that this handle has seen."""

@@ -77,7 +77,15 @@ def of_response(key: Data, response: httpx.Response) -> Record:
     return replace(record, key=as_bytes(key), context=headers.get("kv-context"))
 
 
+def lifetime_of(record: Record) -> float | None:
+    """How much longer the last of the values lives. None if there are none, or if one has no end of its own."""
+    ends = [it for it in record.lifetimes if it is not None]
+    return max(max(ends), 0.001) if ends and len(ends) == len(record.lifetimes) else None
+
+
 def as_bytes(data: Data) -> bytes:
+    if not isinstance(data, str | bytes):
+        raise TypeError(f"a key or a value must be str or bytes, not {type(data).__name__}")
     return data.encode() if isinstance(data, str) else data
 
 
@@ -91,6 +99,8 @@ def seconds(span: Span) -> float:
 
 
 def millis(span: Span) -> int:
+    if seconds(span) <= 0:
+        raise ValueError(f"a lifetime must be positive, not {span}")
     return max(1, round(seconds(span) * 1000))
 
 

@@ -12,7 +12,7 @@ import httpx
 from ._errors import Conflict, Error, NotFound, Unavailable, Unknown, repeat_if_unknown
 from ._keyspaces import V, scan, write_request
 from ._nodes import Nodes, Request, retrying
-from ._record import Data, Record, Span, encoded, key_path, millis, of_json, of_response, seconds
+from ._record import Data, Record, Span, as_bytes, encoded, key_path, lifetime_of, millis, of_json, of_response, seconds
 from ._transaction import Compare, Outcome, Step, StepResult
 from ._watch import Watch
 
@@ -80,7 +80,7 @@ class Strong:
 
     def put(self, key: Data, value: Data, *, lifetime: Span | None = None) -> int:
         """Stores a value, and returns its revision."""
-        return int(self._write(write_request("strong", key, value, lifetime, {})).json()["revision"])
+        return int(self._write(write_request("strong", key, as_bytes(value), lifetime, {})).json()["revision"])
 
     def delete(self, key: Data) -> None:
         """Deletes a key, if it exists."""
@@ -90,16 +90,20 @@ class Strong:
         """Replaces the value of a key by the result of a function, atomically; None stands for an absent key.
 
         The function is called again only if another write came in between, and so never after an unknown outcome. If
-        that goes on until the timeout, the error is a `Conflict`.
+        that goes on until the timeout, the error is a `Conflict`. Without `lifetime`, the key keeps its lease or the
+        rest of its lifetime.
         """
         deadline = time.monotonic() + self._nodes.timeout
         while True:
             read = self.get(key)
             value = function(read.value)
             condition = {"if-none-match": "*"} if read.revision is None else {"if-match": f'"{read.revision}"'}
+            request = write_request("strong", key, value, lifetime_of(read) if lifetime is None else lifetime, condition)
+            if value is not None and lifetime is None and read.lease:
+                request = replace(request, path=f"{request.path}?lease={read.lease}")
             try:
                 if value is not None or read.values:
-                    self._write(write_request("strong", key, value, lifetime, condition))
+                    self._write(request)
                 return value
             except Conflict as error:
                 if error.code != "condition_failed" or deadline <= time.monotonic():

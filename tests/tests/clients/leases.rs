@@ -51,3 +51,24 @@ pub(super) fn a_lease_ends_with_its_keys(language: Language) {
     wait_for("the lease ends", json!([]), get);
     client.fails(&["renew"], "NotFound");
 }
+
+pub(super) fn an_update_keeps_a_lease_or_a_lifetime(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let client = language.client(&node.address);
+    let put = |path: &str| node.call("PUT", path, &[], b"1").expect(200);
+    put("/v1/eventual/keys/cart?ttl_ms=600000");
+    put("/v1/strong/keys/count?ttl_ms=600000");
+    client.ok(&["add", "cart", "milk"]);
+    client.ok(&["increment", "count"]);
+    for path in ["/v1/eventual/keys/cart", "/v1/strong/keys/count"] {
+        let left: u64 = node.fetch(path).header("kv-ttl").parse().unwrap();
+        assert!((300_000..700_000).contains(&left), "{path} has {left} ms left");
+    }
+
+    client.ok(&["lease", "count", "600"]);
+    let lease = node.fetch("/v1/strong/keys/count").header("kv-lease").to_owned();
+    put(&format!("/v1/strong/keys/count?lease={lease}"));
+    assert_eq!(client.ok(&["increment", "count"]), json!(2));
+    client.ok(&["revoke"]);
+    assert_eq!(client.ok(&["get", "strong", "count"]), json!([]));
+}
