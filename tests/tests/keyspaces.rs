@@ -113,5 +113,6 @@ fn only_the_named_origins_may_use_keys_and_nothing_else() {
         assert!(answer.header("access-control-expose-headers").contains("KV-Context"));
         from("https://shop.example.evil", method, "/v1/strong/keys/k").says(403, "--allow-origin");
         from("https://shop.example", method, "/v1/settings").expect(403);
+        from("https://shop.example", method, "/v1/strong/history/compact").expect(403);
     }
 }

@@ -18,6 +18,9 @@ use super::openapi::HEADERS;
 
 const PATHS: [&str; 4] = ["/v1/eventual/", "/v1/causal/", "/v1/strong/", "/v1/auth/login"];
 
+/// The paths among those that do manage the cluster: they compact its history or skip revisions.
+const MANAGING: &str = "/v1/strong/history/";
+
 /// For how many seconds a browser may remember the answer to a preflight request.
 const PREFLIGHT_SECONDS: u32 = 600;
 
@@ -33,8 +36,10 @@ impl Origins {
     /// The origin of a request, if it is one of these and may use the path.
     pub(crate) fn allowing(&self, request: &Request) -> Option<HeaderValue> {
         let origin = request.headers().get(ORIGIN)?;
+        let path = request.uri().path();
         let is_allowed = self.0.iter().any(|it| it.as_bytes() == origin)
-            && PATHS.iter().any(|path| request.uri().path().starts_with(path));
+            && PATHS.iter().any(|it| path.starts_with(it))
+            && !path.starts_with(MANAGING);
         is_allowed.then(|| origin.clone())
     }
 }
