@@ -451,8 +451,8 @@ impl Cluster {
         if ballot.nodes.is_empty() {
             return match self.linked.is_empty() {
                 true => String::from(
-                    "it is waiting for the nodes given by --join, none of which can be reached: \
-                     start one of them, or correct --join",
+                    "it is waiting for the nodes given by --join or --cluster, none of which can be \
+                     reached: start them, or correct the option",
                 ),
                 false => format!(
                     "it is waiting for a cluster to join, but {} cannot offer one: start the members \

@@ -54,11 +54,11 @@ pub(crate) enum Error {
     /// The password was not checked, because too many logins of this client have failed lately.
     TooManyLogins,
     /// No user has the given name.
-    UnknownUser,
+    UnknownUser { name: String },
     /// The password to reset is not that of one of these users.
     NotAdministrator { administrators: Vec<String> },
     /// No role has the given name.
-    UnknownRole,
+    UnknownRole { name: String },
     /// Tokens cannot be required, because the node has no cluster secret.
     NoSecret,
 }
@@ -84,8 +84,8 @@ impl Error {
             Self::UnknownMember { .. } => Code::MemberNotFound,
             Self::LoginFailed => Code::Unauthenticated,
             Self::TooManyLogins => Code::TooManyLogins,
-            Self::UnknownUser | Self::NotAdministrator { .. } => Code::UserNotFound,
-            Self::UnknownRole => Code::RoleNotFound,
+            Self::UnknownUser { .. } | Self::NotAdministrator { .. } => Code::UserNotFound,
+            Self::UnknownRole { .. } => Code::RoleNotFound,
             Self::NoSecret => Code::AuthConflict,
         }
     }
@@ -162,13 +162,13 @@ impl fmt::Display for Error {
             Self::OwnAddress => "this is the address of the node that was asked; nothing was changed. Specify the node to add",
             Self::AlreadyMember { address } => return write!(f, "the node at {address} is already a member; nothing was changed"),
             Self::Dial(error) => return write!(f, "{error}; nothing was recorded. Start a node there and try again"),
-            Self::UnknownMember { name } => return write!(f, "there is no member {name:?}; GET /v1/members lists all members"),
+            Self::UnknownMember { name } => return write!(f, "there is no member {name:?}; kv members lists all members"),
             Self::LoginFailed => "unknown user or wrong password; try again, or ask an administrator for a new password",
             Self::TooManyLogins => "too many logins from this address have failed, so the password was not checked. Wait a few seconds, then try again",
-            Self::UnknownUser => "unknown user; kv auth lists all users and roles",
+            Self::UnknownUser { name } => return write!(f, "there is no user {name:?}; kv auth lists all users and roles"),
             Self::NotAdministrator { administrators } if administrators.is_empty() => "the cluster has no administrator, and needs no token; nothing was changed. Create one with kv auth user",
             Self::NotAdministrator { administrators } => return write!(f, "no administrator has this name; nothing was changed. The administrators are {}", administrators.join(", ")),
-            Self::UnknownRole => "unknown role; kv auth lists all users and roles",
+            Self::UnknownRole { name } => return write!(f, "there is no role {name:?}; kv auth lists all users and roles"),
             Self::NoSecret => "without a cluster secret, any program can connect as a node and bypass the tokens; nothing was changed. Start all nodes with --secret-file first",
         })
     }

@@ -98,7 +98,8 @@ impl Users<'_> {
         self.0.handle.permissions().check_authenticated_administrator()?;
         self.confirm().await?;
         self.0.handle.permissions().check_authenticated_administrator()?;
-        Ok(sign(name, self.auth().users.get(name).ok_or(Error::UnknownUser)?, lifetime))
+        let unknown = || Error::UnknownUser { name: name.into() };
+        Ok(sign(name, self.auth().users.get(name).ok_or_else(unknown)?, lifetime))
     }
 
     /// All users and roles. This includes keys and password hashes, which no client may see.
@@ -169,7 +170,7 @@ impl Users<'_> {
     /// Removes a user, which revokes their tokens.
     pub(crate) async fn remove_user(self, name: String) -> Result<(), Error> {
         if !self.list()?.users.contains_key(&name) {
-            return Err(Error::UnknownUser);
+            return Err(Error::UnknownUser { name });
         }
         self.change(AuthChange::RemoveUser(name)).await
     }
@@ -182,7 +183,7 @@ impl Users<'_> {
     /// Removes a role from the cluster and from all its users.
     pub(crate) async fn remove_role(self, name: String) -> Result<(), Error> {
         if !self.list()?.roles.contains_key(&name) {
-            return Err(Error::UnknownRole);
+            return Err(Error::UnknownRole { name });
         }
         self.change(AuthChange::Role { name, grants: None }).await
     }

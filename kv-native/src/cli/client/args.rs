@@ -1,6 +1,6 @@
 //! The options of the client commands.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -175,17 +175,26 @@ pub(crate) struct WatchArgs {
 }
 
 impl KeyArgs {
-    /// Adds the right that a command needs to its refusal for lack of a role.
+    /// Adds the key to a failed condition, and the right that a command needs to its refusal for lack of a role.
     pub(crate) fn refused(&self, right: &str) -> impl Fn(Exit) -> Exit {
-        move |exit| match exit.kind() == Kind::Denied && exit.message().contains("has no role") {
-            true => exit.advise(&format!(
-                "This needs --{right} for {}/{}; --keyspace chooses another keyspace",
-                self.keyspace.name(),
-                self.key.display()
-            )),
-            false => exit,
+        move |exit| match exit.kind() {
+            Kind::Conflict if right == "write" => {
+                exit.during(&format!("writing {}/{}", self.keyspace.name(), self.key.display()))
+            }
+            _ => name_right(exit, right, self.keyspace, &self.key),
         }
     }
+}
+
+/// If a command is refused for lack of a role, adds the right that it needs for a key or a prefix.
+pub(super) fn name_right(exit: Exit, right: &str, keyspace: KeyspaceName, keys: &OsStr) -> Exit {
+    if exit.kind() != Kind::Denied || !exit.message().contains("has no role") {
+        return exit;
+    }
+    let (keyspace, keys) = (keyspace.name(), keys.display());
+    exit.advise(&format!(
+        "This needs --{right} for {keyspace}/{keys}; --keyspace chooses another keyspace"
+    ))
 }
 
 impl AtArgs {

@@ -90,8 +90,10 @@ pub(crate) fn load(
         (Ok(()), Some(exit)) | (Err(exit), None) => exit,
         (Err(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),
     };
+    let fix = if exit.kind() == Kind::Usage { "correct that and " } else { "" };
     let exit = if count > 0 { exit.into_kind(Kind::Partial) } else { exit };
-    let summary = format!("In all, {} {done}. You can safely run the command again", were(count));
+    let summary =
+        format!("In all, {} {done}. You can safely {fix}run the command again", were(count));
     Err(exit.with(done, count).with("unknown_keys", unknown).advise(&summary))
 }
 
@@ -180,14 +182,11 @@ impl Writer<'_> {
         self.broken = broken.filter(|_| skipped.last().is_some_and(|it| !it.is_last));
         let client = self.client;
         let result = client.retrying(RETRY_FOR, || self.attempt(keyspace, &mut operations));
-        result.map_err(|error| match operations.first() {
-            Some(Operation { line: Some(line), .. }) => {
-                Exit::from(error).during(&format!("writing line {line}"))
-            }
-            Some(Operation { key, .. }) => {
-                Exit::from(error).during(&format!("writing the key {key}"))
-            }
-            None => error.into(),
+        result.map_err(|error| {
+            let Some(Operation { key, line, .. }) = operations.first() else { return error.into() };
+            let what = line.map_or_else(|| format!("the key {key}"), |line| format!("line {line}"));
+            let exit = Exit::from(error).during(&format!("writing {what}"));
+            exit.advise("Other keys of the same request may have been written, also later ones")
         })
     }
 

@@ -11,13 +11,16 @@ use kv_client::http::{Method, Request, encoded};
 use kv_client::{Client, ErrorKind, Outcome, Record, Scan, Step, Transaction};
 use serde_json::json;
 
-use super::args::{ImportArgs, KeyArgs, PrefixArgs};
+use super::args::{ImportArgs, KeyArgs, PrefixArgs, name_right};
 use super::loader::{keys, load};
 use super::record::{AsJson, parse};
 use super::scan::{each_page, first_page};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
 use crate::api::v1::bodies::leases::LeaseState;
 use crate::cli::{Exit, confirm, is_json, json_line, output, styled, tell};
+
+/// Some editors begin a file with it.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The longest line of an import, with room for both forms of the largest siblings.
 const LINE_BYTES_MAX: u64 = 256 << 20;
@@ -34,7 +37,8 @@ pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
             end_with_leases(client, &mut page)?;
             bar.inc(page.len() as u64);
             output(page.iter().map(|it| json_line(&AsJson(it))).collect::<String>().as_bytes())
-        })?;
+        })
+        .map_err(|exit| name_right(exit, "read", args.keyspace, &args.prefix))?;
         bar.finish_and_clear();
         tell(&format!("exported {} from {}", keys(bar.position()), args.keyspace.name()));
         Ok(())
@@ -86,14 +90,15 @@ pub(crate) fn import(ImportArgs { at, keyspace, file }: &ImportArgs) -> Result<(
                     break;
                 }
                 if !line.trim_ascii().is_empty() {
-                    let record = parse(line.trim_ascii_end())
-                        .and_then(|it| suits(*keyspace, it))
-                        .map_err(|reason| {
-                            Exit::misuse(format!(
-                                "line {number} of {name} cannot be imported: {reason}"
-                            ))
-                            .with("line", number)
-                        });
+                    let record =
+                        parse(line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&line).trim_ascii_end())
+                            .and_then(|it| suits(*keyspace, it))
+                            .map_err(|reason| {
+                                Exit::misuse(format!(
+                                    "line {number} of {name} cannot be imported: {reason}"
+                                ))
+                                .with("line", number)
+                            });
                     loader.add(*keyspace, record?, Some(number))?;
                 }
             }

@@ -106,8 +106,10 @@ struct Sibling {
 
 /// Reads one line of JSON. The error says what is wrong with it.
 pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
-    let line: Line = serde_json::from_slice(line)
-        .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
+    let line: Line = serde_json::from_slice(line).map_err(|error| {
+        let reason = error.to_string().replace(" at line 1 column ", " at column ");
+        if error.is_data() { reason } else { format!("it is not JSON ({reason})") }
+    })?;
     let Line { value, value_base64, ttl_ms, mut siblings, concurrent_delete, .. } = line;
     let has_value = value.is_some() || value_base64.is_some();
     if [has_value, !siblings.is_empty(), line.deleted].into_iter().filter(|it| *it).count() != 1 {

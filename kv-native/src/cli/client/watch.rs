@@ -4,7 +4,7 @@ use kv_client::http::{Request, encoded};
 use kv_client::{Event, Record, Watch};
 use serde_json::json;
 
-use super::args::WatchArgs;
+use super::args::{WatchArgs, name_right};
 use super::record::{AsJson, lines, printed};
 use crate::cli::{Exit, Kind, report, tell};
 
@@ -21,6 +21,7 @@ pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
         id = Some(watch.position().to_owned());
         ended
     });
+    let ended = ended.map_err(|exit| name_right(exit, "read", args.keyspace, &args.prefix));
     ended.map_err(|exit| match (exit.kind(), id) {
         (Kind::Usage | Kind::Missed, _) | (_, None) => exit,
         (_, Some(id)) => exit.also(&format!("continue with --after {id}")).with("after", id),
