@@ -204,6 +204,12 @@ impl Replica {
             None => CausalReply::Page(page),
             Some(mut context) => {
                 self.stability.shorten(&mut context, &env.layout.causal);
+                // In the middle of a copy, the store may have effects without their causes. One page would show both.
+                if !self.claims.state().seen.includes_writes(&context.writes, span)
+                    && !is_injected(Bug::ScanIgnoresContext)
+                {
+                    return Ok(None);
+                }
                 CausalReply::PageAfter(page, context)
             }
         };
