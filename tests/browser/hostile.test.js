@@ -94,7 +94,7 @@ test('a form that submits itself cannot add a member', async ({ node, page }) =>
     }, node),
   ]);
   expect(answer.status()).toBe(403);
-  expect(await answer.text()).toContain('other origins');
+  expect(await answer.text()).toContain('from web pages of http://evil.example');
 });
 
 test('a page cannot read from the node by DNS rebinding', async ({ node, page }) => {
