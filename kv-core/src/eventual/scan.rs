@@ -47,8 +47,8 @@ const SCANS_MAX: usize = 100;
 /// The maximum number of records in a page.
 const LIMIT_MAX: u32 = 10_000;
 
-/// How many partitions the first round of a page covers. Each further round covers four times as many, so that
-/// a page of a small keyspace needs few rounds, and one of a large keyspace little more than it returns.
+/// How many partitions the first round of a page covers. Each further round covers four times as many, so that a page
+/// of a large keyspace reads little more than it returns. If they have no key at all, the second round covers the rest.
 const FIRST_PARTITIONS: u16 = 4;
 
 /// The pause before a round is repeated that needs a replica whose copy is damaged. It may be repaired by then.
@@ -79,6 +79,8 @@ struct Scan {
     answers: BTreeMap<NodeId, ScanPart>,
     /// In a complete scan, what the members hold of this range without owning it.
     unowned: Option<BTreeMap<NodeId, ScanPart>>,
+    /// Whether a round has got all its answers.
+    has_ended_round: bool,
     /// The last key that was looked at. It may have no value.
     examined: Option<Bytes>,
     /// The records of earlier rounds, and their size in bytes.
@@ -152,11 +154,12 @@ impl Scan {
         self.damaged = Some(node);
     }
 
-    /// The error for a scan that has timed out. The others may only have been asked a moment ago, so it names a damaged
-    /// member first.
+    /// The error for a scan that has timed out. It names a damaged member, or one that has never answered. One that has
+    /// answered before may have been asked again only a moment ago.
     fn timeout_error(&self, layout: &Layout) -> Unavailable {
-        let is_silent =
-            |node: &NodeId| self.next_round.is_none() && !self.answers.contains_key(node);
+        let is_silent = |node: &NodeId| {
+            !self.has_ended_round && self.next_round.is_none() && !self.answers.contains_key(node)
+        };
         self.missing(layout, |node| self.damaged == Some(*node))
             .or_else(|| self.missing(layout, is_silent))
             .unwrap_or(Unavailable::ScanTimeout)
@@ -273,6 +276,7 @@ impl Scans {
             damaged: None,
             answers: BTreeMap::new(),
             unowned: None,
+            has_ended_round: false,
             examined: None,
             records: Vec::new(),
             bytes: 0,
@@ -436,6 +440,7 @@ impl Scans {
             return;
         }
         let Some(mut scan) = self.open.remove(&correlation) else { return };
+        scan.has_ended_round = true;
         if scan.range.unowned {
             scan.unowned = Some(core::mem::take(&mut scan.answers));
             return self.begin_round(env, replica, scan);
@@ -456,7 +461,11 @@ impl Scans {
         }
         let covered = scan.range.end - scan.range.start.partition.0;
         let has_all = next.partition.0 == scan.range.end;
-        let partitions = if has_all { covered.saturating_mul(4) } else { covered };
+        let partitions = match has_all {
+            true if scan.examined.is_none() => partitions,
+            true => covered.saturating_mul(4),
+            false => covered,
+        };
         scan.range.end = next.partition.0.saturating_add(partitions);
         scan.range.start = next;
         // The next round begins with a timer, so that a long scan does not hold up other work.

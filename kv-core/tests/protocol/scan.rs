@@ -127,3 +127,27 @@ fn a_complete_scan_names_the_damaged_member_rather_than_one_that_is_late() {
         assert_eq!(net.ask(0, Request::Eventual(EventualRequest::Scan(scan))), Err(error.into()));
     }
 }
+
+#[test]
+fn a_scan_that_finds_nothing_at_first_asks_for_all_the_rest() {
+    let mut net = Net::cluster(3);
+    net.hold(|it| matches!(it.message, Message::Eventual(EventualMessage::Scanning(Scanning::Scan { ref range, .. })) if range.start.partition.0 > 4));
+    assert_eq!(scan_all(&mut net, 0, &all_of(10)), []);
+    assert!(net.held.is_empty(), "no third round began");
+}
+
+#[test]
+fn a_complete_scan_blames_only_a_member_that_has_never_answered() {
+    let missing = Unavailable::ReplicaMissing { member: name(1).as_str().into() };
+    for (held_from, error) in [(0, missing), (1, Unavailable::ScanTimeout)] {
+        let mut net = Net::cluster(3);
+        net.hold(move |it| match &it.message {
+            Message::Eventual(EventualMessage::Scanning(Scanning::Scan { range, .. })) => {
+                it.to == id(1) && range.start.partition.0 >= held_from
+            }
+            _ => false,
+        });
+        let scan = ScanRequest { coverage: Coverage::Complete, ..all_of(100) };
+        assert_eq!(net.ask(0, Request::Eventual(EventualRequest::Scan(scan))), Err(error.into()));
+    }
+}
