@@ -7,7 +7,7 @@
 //! | --- | --- | --- |
 //! | `strong` | values, their revisions, lifetimes and leases | the revision of each shard; no history, no sessions |
 //! | `causal` | values and stamps | the dots |
-//! | `eventual` | siblings, their stamps and remaining lifetimes | the dots |
+//! | `eventual` | siblings, concurrent deletes, stamps and remaining lifetimes | the dots |
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -171,7 +171,10 @@ impl Loader {
         for saved in values.into_iter().rev() {
             self.dot.counter += 1;
             let expires = saved.ttl.map(|ttl| Wall(self.now.0.saturating_add(ttl.0)));
-            let sibling = Sibling { stamp: saved.stamp, value: Some(saved.value), expires };
+            let sibling = match saved.is_delete() {
+                true => Sibling { stamp: saved.stamp, value: None, expires: None },
+                false => Sibling { stamp: saved.stamp, value: Some(saved.value), expires },
+            };
             object.write(&Context::default(), self.dot, sibling);
         }
         let partitions = self.reader.description().map_or(1, |description| description.partitions);

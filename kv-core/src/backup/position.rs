@@ -158,9 +158,9 @@ fn after(ShardId(shard): ShardId, shards: u32) -> Part {
 
 pub(super) fn saved(records: Vec<Record>) -> Vec<SavedKey> {
     let value = |ReadValue { stamp, ttl, value, .. }| SavedValue { stamp, ttl, value };
-    let key = |Record { key, values, .. }| SavedKey {
-        key,
-        values: values.into_iter().map(value).collect(),
+    let key = |Record { key, values, has_concurrent_delete }| {
+        let delete = has_concurrent_delete.then(SavedValue::delete);
+        SavedKey { key, values: values.into_iter().map(value).chain(delete).collect() }
     };
     records.into_iter().map(key).collect()
 }

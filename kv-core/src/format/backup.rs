@@ -64,7 +64,7 @@ pub enum Part {
 pub struct SavedKey {
     /// The key as the client gave it.
     pub key: Bytes,
-    /// Its siblings, newest first.
+    /// Its siblings, newest first. A concurrent delete comes last.
     pub values: Vec<SavedValue>,
 }
 
@@ -73,8 +73,22 @@ pub struct SavedKey {
 pub struct SavedValue {
     /// When it was written.
     pub stamp: Stamp,
-    /// How much longer it lives; `None` if it does not expire.
+    /// How much longer it lives; `None` if it does not expire. Zero stands for a concurrent delete, which release
+    /// 0.3.0 never saved, and reads as a value that has expired.
     pub ttl: Option<Micros>,
     /// The value itself.
     pub value: Bytes,
+}
+
+impl SavedValue {
+    /// A delete that stands beside values, and is no newer than any of them.
+    pub(crate) fn delete() -> Self {
+        Self { stamp: Stamp::default(), ttl: Some(Micros(0)), value: Bytes::new() }
+    }
+
+    /// Whether it stands for a concurrent delete.
+    #[must_use]
+    pub fn is_delete(&self) -> bool {
+        self.ttl == Some(Micros(0))
+    }
 }

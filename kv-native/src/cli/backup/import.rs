@@ -85,10 +85,12 @@ fn summarize(backup: &Backup) -> Result<Summary, Exit> {
 }
 
 impl Summary {
-    fn note(&mut self, (keyspace, Record { key, values, .. }): &(KeyspaceName, Record)) {
+    fn note(&mut self, (keyspace, record): &(KeyspaceName, Record)) {
+        let Record { key, values, concurrent_delete, .. } = record;
         let bytes = values.iter().map(|value| value.len() as u64).max().unwrap_or_default();
-        if values.len() > 1 {
-            let (count, all) = (values.len() as u64, values.iter().map(Bytes::len).sum());
+        let count = values.len() as u64 + u64::from(*concurrent_delete);
+        if count > 1 {
+            let all = values.iter().map(Bytes::len).sum();
             self.siblings = (self.siblings.0.max(count), self.siblings.1.max(all));
         }
         if self.largest.0 < bytes {
@@ -99,6 +101,7 @@ impl Summary {
     /// A key with a lease gets the time that the lease had left, so that an imported lock still ends.
     fn record_of(&self, item: Item<'_>) -> Option<(KeyspaceName, Record)> {
         let span = |ttl: Option<Micros>| ttl.map(|ttl| Duration::from_micros(ttl.min(TTL_MAX).0));
+        let mut concurrent_delete = false;
         let (keyspace, key, values) = match item {
             Item::Strong { shard, key, value, expires, lease } => {
                 let end = expires
@@ -113,14 +116,15 @@ impl Summary {
             Item::Causal { key, value, .. } => {
                 (Causal, Bytes::copy_from_slice(key), vec![(value, None)])
             }
-            Item::Eventual(saved) => {
+            Item::Eventual(mut saved) => {
+                concurrent_delete = saved.values.pop_if(|it| it.is_delete()).is_some();
                 let values = saved.values.into_iter().map(|saved| (saved.value, span(saved.ttl)));
                 (Eventual, saved.key, values.collect())
             }
             Item::Shard { .. } | Item::Lease { .. } => return None,
         };
         let (values, lifetimes) = values.into_iter().unzip();
-        Some((keyspace, Record { key, values, lifetimes, ..Record::default() }))
+        Some((keyspace, Record { key, values, lifetimes, concurrent_delete, ..Record::default() }))
     }
 }
 

@@ -12,8 +12,10 @@ use kv_core::model::causality::partition_of;
 use kv_core::model::id::Revision;
 use kv_core::model::limit::Scale;
 use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest};
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::ring::layout::Layout;
+use kv_core::model::version::Context;
 use kv_core::storage::StoreOptions;
 
 use super::cluster::Cluster;
@@ -23,6 +25,9 @@ use super::{Verdict, require};
 use crate::testbed::action::Action;
 
 const KEYS: u64 = 24;
+
+/// A key that is deleted by a client that has not seen its value.
+const CONTESTED: Bytes = Bytes::from_static(b"contested");
 
 /// The value of each key.
 type Values = BTreeMap<Bytes, Bytes>;
@@ -45,6 +50,9 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
         }
         values.insert(key, value);
     }
+    let (key, basis, options) = (CONTESTED, Basis::Context(Context::default()), Default::default());
+    cluster.insist(&put(Keyspace::Eventual, key.clone(), "value".into()))?;
+    cluster.insist(&EventualRequest::Delete { key, basis, options }.into())?;
     let before = cluster.layout()?;
     let revisions: Vec<_> =
         values.keys().map(|key| revision_of(cluster, key)).collect::<Result<_, _>>()?;
@@ -59,6 +67,14 @@ pub(super) fn restore(cluster: &mut Cluster) -> Verdict {
     let after = cluster.layout()?;
     require!(after.cluster != before.cluster, "the new cluster has the old id");
     require!(after.auth == before.auth, "the new cluster has other roles");
+    let contested = cluster.insist(&get(Keyspace::Eventual, CONTESTED))?;
+    require!(
+        matches!(
+            contested,
+            Reply::Eventual(EventualReply::Read { has_concurrent_delete: true, .. })
+        ),
+        "a concurrent delete is lost"
+    );
     for ((key, value), revision) in first.iter().zip(revisions) {
         cluster.require_value(Keyspace::Eventual, key, Some(value))?;
         cluster.require_value(Keyspace::Causal, key, saved.causal.get(key))?;
