@@ -69,7 +69,6 @@ use crate::model::request::strong::StrongRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
-use crate::model::timers::earliest;
 use crate::peers;
 use crate::primitives::rng::Rng;
 use crate::raft::consistency_checks::Checks;
@@ -187,25 +186,6 @@ impl Strong {
     /// Ends all operations, because this node is no longer a member.
     pub fn leave(&mut self, out: &mut Outbox) {
         self.operations.leave(out);
-    }
-
-    /// When [`Self::on_timer`] must be called next, if at all.
-    #[must_use]
-    pub fn next_deadline(&self) -> Option<Mono> {
-        if self.shards.awaits_turn_end() || self.operations.outgoing.awaits_turn_end() {
-            return Some(self.shards.now());
-        }
-        earliest(self.operations.next_deadline(), self.shards.next_deadline())
-    }
-
-    /// Handles the timers that have expired: operations time out or are tried again, and those that have
-    /// gathered proceed.
-    pub fn on_timer(&mut self, env: &mut Env<'_>) {
-        self.shards.set_now(env.now.mono);
-        self.turn_ended |= self.shards.end_turn();
-        self.turn_ended |= self.operations.outgoing.end_turn();
-        self.operations.on_timer(env, &mut self.shards);
-        self.shards.make_snapshots(env);
     }
 
     /// Does the work that no input causes, or that has failed before. Call this about once a second.

@@ -1,9 +1,9 @@
 //! Carries out the reads and writes of clients. This file starts them. A write then takes these steps, one file each:
-//! [`route`], [`read`] if it has no context, [`mod@write`] and [`answer`].
+//! [`route`], [`read`] if it has no context, [`mod@write`], [`write_quorum`] and [`answer`].
 //!
 //! Each [`operation`] has a fixed [`plan`]. Its [`read_quorum`] and [`write_quorum`] count the answers, including
 //! those of [`stand_ins`]. A busy coordinator asks only R owners at first ([`hedging`]). The copies of a write that stay
-//! [`unconfirmed`] become hints. A [`batch`] writes several keys together.
+//! [`unconfirmed`] become hints. A [`batch`] writes several keys together, and a [`restore`] replaces a damaged copy.
 
 mod answer;
 mod batch;
@@ -12,6 +12,7 @@ mod operation;
 pub(super) mod plan;
 mod read;
 mod read_quorum;
+mod restore;
 mod route;
 mod stand_ins;
 mod unconfirmed;

@@ -28,21 +28,15 @@ mod watches;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
 use self::damage::Damage;
 use self::replica::{ShardReplica, Woken};
 use super::Env;
-use super::command::{Change, Command, first_portion};
-use super::full_disk::is_out_of_space;
-use super::state::WorkLimit;
 use super::state::{NotApplied, State};
 use crate::model::error::ReadFault;
 use crate::model::id::{Index, ShardId};
 use crate::model::memory;
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::Entry;
-use crate::model::request::strong::Condition;
 use crate::model::settings::Settings;
 use crate::model::time::Mono;
 use crate::model::timers::earliest;
@@ -51,9 +45,6 @@ use crate::raft::groups::Groups;
 use crate::raft::{Group, ReadId};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
-
-/// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
-const TURN_BYTES: u64 = 16 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Shards {
@@ -72,13 +63,6 @@ pub(super) struct Shards {
     now: Mono,
     /// Whether something that has gathered can proceed when this turn ends.
     awaits_turn_end: bool,
-}
-
-/// A command for the log of a shard, with the operation that it belongs to.
-pub(super) struct Proposal {
-    pub(super) shard: ShardId,
-    pub(super) correlation: CorrelationId,
-    pub(super) command: Bytes,
 }
 
 impl Shards {
@@ -167,12 +151,6 @@ impl Shards {
         replica.set_leader(leader, env.me.node, env.now.mono) && leader.is_some()
     }
 
-    pub(super) fn queue_write(&mut self, shard: ShardId, correlation: CorrelationId) {
-        let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.proposals.push(correlation);
-        self.gather(shard);
-    }
-
     pub(super) fn queue_read(&mut self, shard: ShardId, correlation: CorrelationId) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
         replica.reads.push(correlation);
@@ -204,40 +182,6 @@ impl Shards {
     /// Returns whether something has waited for that.
     pub(super) fn end_turn(&mut self) -> bool {
         core::mem::take(&mut self.awaits_turn_end)
-    }
-
-    /// Returns the commands to append to the logs in this turn. `change_of` gives the change that an operation
-    /// makes, and its size.
-    pub(super) fn next_proposals(
-        &mut self,
-        env: &Env<'_>,
-        change_of: impl Fn(CorrelationId) -> Option<(Change, u64)>,
-    ) -> Vec<Proposal> {
-        let mut proposals = Vec::new();
-        let mut bytes = 0;
-        for shard in &self.gathered {
-            invariant!(self.replicas.contains_key(shard), "a removed shard has no queued work");
-            let Some(replica) = self.replicas.get_mut(shard) else { continue };
-            let (stamp, keeps_history) = (replica.stamp(env.now), !is_out_of_space(env, *shard));
-            while bytes < TURN_BYTES
-                && let Some(correlation) = replica.proposals.pop()
-            {
-                let Some((change, size)) = change_of(correlation) else { continue };
-                bytes += size;
-                let work_limit = match &change {
-                    Change::Write { operations, .. }
-                        if operations.iter().all(|it| it.condition == Condition::Any) =>
-                    {
-                        WorkLimit::of(env.settings).at_least_usual()
-                    }
-                    _ => WorkLimit::of(env.settings),
-                };
-                let command = Command { stamp, keeps_history, change }
-                    .encode_with(Some(first_portion(env)), work_limit);
-                proposals.push(Proposal { shard: *shard, correlation, command });
-            }
-        }
-        proposals
     }
 
     /// Starts a read round for each shard with waiting reads.

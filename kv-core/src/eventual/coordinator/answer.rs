@@ -1,53 +1,14 @@
-//! The last step of an operation: a write counts its confirmations, and the outcome goes to whoever waits for it.
+//! The last step of an operation: the outcome goes to whoever waits for it.
 
 use super::Steps;
-use super::operation::{Operation, Phase, Read, State, find};
+use super::operation::{Operation, Phase, State};
 use crate::eventual::{Outcome, deliver, deliver_by};
 use crate::model::error::RequestError;
-use crate::model::id::{LogPosition, NodeId};
+use crate::model::id::LogPosition;
 use crate::model::message::CorrelationId;
-use crate::model::message::eventual::Refusal;
 use crate::requests::Origin;
 
 impl Steps<'_, '_> {
-    /// Handles the answer of a replica that was asked to store an object.
-    pub(crate) fn on_stored(
-        &mut self,
-        from: NodeId,
-        correlation: CorrelationId,
-        refused: Option<Refusal>,
-    ) {
-        if refused.is_none() {
-            self.unconfirmed.confirm(correlation, from);
-        }
-        let Some((_, state)) = find(self.open, correlation) else { return };
-        match (state, refused) {
-            (State::Write(write), None) => {
-                write.acknowledge(from);
-                self.check_write(correlation);
-            }
-            (State::Write(write), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
-                write.refuse(from);
-                self.check_write(correlation);
-            }
-            (State::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
-                repair.confirm(from);
-                self.check_repair(correlation);
-            }
-            // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
-            _ => {}
-        }
-    }
-
-    /// Answers a write that has its quorums, or can no longer get them.
-    pub(super) fn check_write(&mut self, correlation: CorrelationId) {
-        if let Some((_, State::Write(write))) = find(self.open, correlation)
-            && let Some(result) = write.outcome()
-        {
-            self.finish(correlation, result);
-        }
-    }
-
     /// Answers a request that was not started.
     pub(super) fn refuse(&mut self, origin: Origin, error: RequestError) {
         match origin {

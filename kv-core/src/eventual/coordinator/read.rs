@@ -6,8 +6,6 @@
 //! second of two consecutive reads never returns less than the first, as long as 2R > N. Later answers
 //! of those that were [asked](super::hedging) are compared as well,
 //! and those replicas are repaired without anybody waiting.
-//!
-//! A [restore](crate::eventual::replica::damaged_keys) is a read, too, whose result is written instead of returned.
 
 use alloc::boxed::Box;
 use core::mem;
@@ -21,19 +19,16 @@ use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
 use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, record_of, values_of};
 use crate::eventual::objects::load;
-use crate::eventual::replica::answers::{Sender, fit};
-use crate::eventual::replica::changes::Failure;
+use crate::eventual::replica::answers::fit;
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, NodeId};
+use crate::model::id::NodeId;
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
-use crate::model::request::ReplyLimit;
-use crate::model::request::eventual::{EventualReply, EventualRequest, QuorumOptions, Record};
+use crate::model::request::eventual::{EventualReply, Record};
 use crate::model::version::{Clock, Context, Object};
 use crate::primitives::hash;
 use crate::primitives::injected_bugs::{Bug, is_injected};
-use crate::requests::Origin;
 
 impl Steps<'_, '_> {
     pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {
@@ -187,7 +182,7 @@ impl Steps<'_, '_> {
     }
 
     /// Continues once enough readers have answered: with the answer, a repair, or the write that follows.
-    fn check_read(&mut self, correlation: CorrelationId) {
+    pub(super) fn check_read(&mut self, correlation: CorrelationId) {
         let Some((call, state)) = find(self.open, correlation) else { return };
         let State::Read(read) = state else { return };
         if !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
@@ -293,84 +288,6 @@ impl Steps<'_, '_> {
             if let Phase::Repairing(repair) = &mut read.phase {
                 repair.confirm(node);
             }
-        }
-    }
-
-    /// Starts to restore a key that this node should hold but cannot read, unless that is in progress.
-    pub(crate) fn restore(&mut self, key: &Bytes) {
-        if !self.replica.restores.may_begin(key) {
-            return;
-        }
-        let request = EventualRequest::Get { key: key.clone(), options: QuorumOptions::default() };
-        let Ok((call, _)) = Call::new(self.env, Origin::Nobody, &request, None, ReplyLimit::ANY)
-        else {
-            return;
-        };
-        self.replica.rebuild_tree(call.plan.partition);
-        let correlation = self.replica.new_correlation();
-        self.replica.restores.begin(key.clone(), correlation);
-        self.start_read(correlation, call, Purpose::Restore);
-    }
-
-    /// Merges objects into the local copies, all or none. Restores a copy that cannot be read.
-    pub(crate) fn store_or_restore(
-        &mut self,
-        objects: &[(Bytes, Object)],
-    ) -> Result<LogPosition, Refusal> {
-        self.replica.store_merged(self.env, objects).map_err(|Failure { error, unreadable }| {
-            if let Some(key) = unreadable {
-                self.restore(&key);
-            }
-            error
-        })
-    }
-
-    /// Returns the local copy to another coordinator. If it cannot be read, that one waits until it is restored.
-    pub(crate) fn fetch_or_restore(
-        &mut self,
-        sender: Sender,
-        key: &Bytes,
-        limit_and_digest: (Option<ReplyLimit>, Option<u64>),
-    ) {
-        if self.replica.on_fetch(self.env, sender, key, limit_and_digest).is_err() {
-            self.restore(key);
-            if !self.replica.restores.wait(key, sender) {
-                self.replica.refuse_fetch(self.env, sender, key, Refusal::Unreadable);
-            }
-        }
-    }
-
-    /// Writes the merged answers of all other replicas.
-    fn end_restore(&mut self, correlation: CorrelationId, merged: &Object) {
-        let Some(operation) = self.open.remove(&correlation) else { return };
-        let Plan { key, partition, .. } = operation.call.plan;
-        let Some(waiting) = self.replica.restores.end(&key, correlation) else { return };
-        let stored = match load(self.env, partition, &key) {
-            Ok(_) => self.store_or_restore(&[(key.clone(), merged.clone())]),
-            Err(_) => self.replica.replace_damaged(self.env, partition, &key, merged),
-        };
-        if stored.is_err() {
-            return; // The disk is full. The next request for the key starts again.
-        }
-        for sender in waiting {
-            self.fetch_or_restore(sender, &key, (Some(ReplyLimit::ANY), None));
-        }
-        self.resume_reads(&key);
-    }
-
-    /// Continues the reads of this node that lack its own copy of a key.
-    fn resume_reads(&mut self, key: &Bytes) {
-        let lacks_own_copy = |operation: &Operation| {
-            operation.call.plan.key == *key
-                && matches!(operation.state, State::Read(Read { phase: Phase::Asking, .. }))
-                && !operation.is_restore()
-                && operation.call.readers.awaits(self.replica.id())
-        };
-        for correlation in self.open.select(|operation| lacks_own_copy(operation)) {
-            let Some((call, _)) = find(self.open, correlation) else { continue };
-            let Ok(found) = load(self.env, call.plan.partition, key) else { return };
-            call.add_own_copy(self.replica, found);
-            self.check_read(correlation);
         }
     }
 }

@@ -6,7 +6,8 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::operation::Call;
+use super::Steps;
+use super::operation::{Call, Phase, Read, State, find};
 use super::plan::{Plan, QuorumSizes};
 use super::stand_ins::{Quorum, StandIns};
 use crate::eventual::replica::changes::Written;
@@ -14,7 +15,7 @@ use crate::eventual::{Env, Outcome};
 use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{Epoch, NodeId};
 use crate::model::message::CorrelationId;
-use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Receipt};
 use crate::model::settings::{Setting, Settings};
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -83,13 +84,13 @@ impl Write {
     }
 
     /// Counts the confirmation of a node, once.
-    pub(super) fn acknowledge(&mut self, node: NodeId) {
+    fn acknowledge(&mut self, node: NodeId) {
         if !self.receipt.acknowledged.contains(&node) || is_injected(Bug::DuplicateReplyCounts) {
             self.receipt.acknowledged.push(node);
         }
     }
 
-    pub(super) fn refuse(&mut self, node: NodeId) {
+    fn refuse(&mut self, node: NodeId) {
         self.refused.insert(node);
     }
 
@@ -113,7 +114,7 @@ impl Write {
     }
 
     /// The answer, once the write has its quorums or can no longer get them.
-    pub(super) fn outcome(&self) -> Option<Outcome> {
+    fn outcome(&self) -> Option<Outcome> {
         if !self.quorums.iter().all(|quorum| is_met(quorum, &self.receipt.acknowledged)) {
             let is_lost = |it: &Quorum| it.count(|node| !self.refused.contains(node)) < it.need;
             return self.quorums.iter().any(is_lost).then(|| Err(Unknown::ReplicasRefused.into()));
@@ -126,6 +127,46 @@ impl Write {
             siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),
             receipt: Box::new(Receipt { needed, ..self.receipt.clone() }),
         }))
+    }
+}
+
+impl Steps<'_, '_> {
+    /// Handles the answer of a replica that was asked to store an object.
+    pub(crate) fn on_stored(
+        &mut self,
+        from: NodeId,
+        correlation: CorrelationId,
+        refused: Option<Refusal>,
+    ) {
+        if refused.is_none() {
+            self.unconfirmed.confirm(correlation, from);
+        }
+        let Some((_, state)) = find(self.open, correlation) else { return };
+        match (state, refused) {
+            (State::Write(write), None) => {
+                write.acknowledge(from);
+                self.check_write(correlation);
+            }
+            (State::Write(write), Some(Refusal::Full | Refusal::Busy | Refusal::Unreadable)) => {
+                write.refuse(from);
+                self.check_write(correlation);
+            }
+            (State::Read(Read { phase: Phase::Repairing(repair), .. }), None) => {
+                repair.confirm(from);
+                self.check_repair(correlation);
+            }
+            // A replica that refuses the epoch also sends its layout, and that leads to another attempt.
+            _ => {}
+        }
+    }
+
+    /// Answers a write that has its quorums, or can no longer get them.
+    pub(super) fn check_write(&mut self, correlation: CorrelationId) {
+        if let Some((_, State::Write(write))) = find(self.open, correlation)
+            && let Some(result) = write.outcome()
+        {
+            self.finish(correlation, result);
+        }
     }
 }
 

@@ -11,8 +11,8 @@ use crate::model::message::raft::EntryId;
 use crate::raft::{Group, ProposeError};
 use crate::strong::Env;
 use crate::strong::full_disk::SpaceGuard;
-use crate::strong::shard::proposals::NotProposed;
-use crate::strong::shard::{Proposal, Shards};
+use crate::strong::shard::Shards;
+use crate::strong::shard::proposals::{NotProposed, Proposal};
 
 impl Operations {
     /// Appends the writes of this turn.

@@ -3,10 +3,22 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::model::id::{Index, NodeId, Term};
+use bytes::Bytes;
+
+use super::Shards;
+use crate::model::id::{Index, NodeId, ShardId, Term};
 use crate::model::message::CorrelationId;
 use crate::model::message::raft::EntryId;
+use crate::model::request::strong::Condition;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
+use crate::strong::Env;
+use crate::strong::command::{Change, Command, first_portion};
+use crate::strong::full_disk::is_out_of_space;
+use crate::strong::state::WorkLimit;
+
+/// The approximate size of the writes that enter the logs in one turn. They are written as one batch.
+const TURN_BYTES: u64 = 16 << 20;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Proposals {
@@ -28,12 +40,61 @@ pub(crate) enum NotProposed {
     Busy,
 }
 
+/// A command for the log of a shard, with the operation that it belongs to.
+pub(crate) struct Proposal {
+    pub(crate) shard: ShardId,
+    pub(crate) correlation: CorrelationId,
+    pub(crate) command: Bytes,
+}
+
+impl Shards {
+    pub(crate) fn queue_write(&mut self, shard: ShardId, correlation: CorrelationId) {
+        let Some(replica) = self.replicas.get_mut(&shard) else { return };
+        replica.proposals.push(correlation);
+        self.gather(shard);
+    }
+
+    /// Returns the commands to append to the logs in this turn. `change_of` gives the change that an operation
+    /// makes, and its size.
+    pub(crate) fn next_proposals(
+        &mut self,
+        env: &Env<'_>,
+        change_of: impl Fn(CorrelationId) -> Option<(Change, u64)>,
+    ) -> Vec<Proposal> {
+        let mut proposals = Vec::new();
+        let mut bytes = 0;
+        for shard in &self.gathered {
+            invariant!(self.replicas.contains_key(shard), "a removed shard has no queued work");
+            let Some(replica) = self.replicas.get_mut(shard) else { continue };
+            let (stamp, keeps_history) = (replica.stamp(env.now), !is_out_of_space(env, *shard));
+            while bytes < TURN_BYTES
+                && let Some(correlation) = replica.proposals.pop()
+            {
+                let Some((change, size)) = change_of(correlation) else { continue };
+                bytes += size;
+                let work_limit = match &change {
+                    Change::Write { operations, .. }
+                        if operations.iter().all(|it| it.condition == Condition::Any) =>
+                    {
+                        WorkLimit::of(env.settings).at_least_usual()
+                    }
+                    _ => WorkLimit::of(env.settings),
+                };
+                let command = Command { stamp, keeps_history, change }
+                    .encode_with(Some(first_portion(env)), work_limit);
+                proposals.push(Proposal { shard: *shard, correlation, command });
+            }
+        }
+        proposals
+    }
+}
+
 impl Proposals {
-    pub(super) fn push(&mut self, correlation: CorrelationId) {
+    fn push(&mut self, correlation: CorrelationId) {
         self.queued.push_back(correlation);
     }
 
-    pub(super) fn pop(&mut self) -> Option<CorrelationId> {
+    fn pop(&mut self) -> Option<CorrelationId> {
         self.queued.pop_front()
     }
 
