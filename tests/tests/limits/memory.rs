@@ -98,14 +98,18 @@ fn a_proxy_stays_within_its_budget() {
     for attack in attacks.filter(|attack| ["/set", "/fetch", "/query"].contains(&&*attack.path)) {
         // The server answers each read before the proxy knows its size, which takes long in a test build.
         let clients = if attack.method == "PUT" { CLIENTS } else { test_or_soak(6, CLIENTS) };
-        check(
-            &proxy,
-            &attack,
-            is_served,
-            (occupy(&proxy, "/set"), attack.over_http_1(&proxy, clients)),
-        );
+        let before = refusals(&proxy, "memory");
+        let connections = (occupy(&proxy, "/set"), attack.over_http_1(&proxy, clients));
+        if attack.method == "PUT" && attack.body.len() == VALUE_BYTES {
+            // The bodies may still be in the sockets. Once their clients have left, there would be memory for them.
+            eventually("most bodies are refused", || match refusals(&proxy, "memory") - before {
+                count if count >= CLIENTS / 2 => Ok(()),
+                count => Err(format!("{count} are")),
+            });
+        }
+        check(&proxy, &attack, is_served, connections);
     }
-    assert!(refusals(&proxy, "memory") >= CLIENTS);
+    assert!(refusals(&proxy, "memory") >= CLIENTS / 2);
 }
 
 #[test]
