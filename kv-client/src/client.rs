@@ -276,10 +276,12 @@ fn check_health(node: &Node) -> Result<()> {
     node.call(&Request::get(MEMBERSHIP).wait(HEALTH_WAIT)).map(drop)
 }
 
-/// One failure for two nodes. Missed changes matter more than a node that is down.
+/// One failure for two nodes. Missed changes matter most, and a node that is down least.
 fn combine(one: Error, other: Error) -> Error {
-    let (main, rest) =
-        if other.kind() == ErrorKind::Compacted { (other, one) } else { (one, other) };
+    let weight = |it: &Error| {
+        (it.kind() == ErrorKind::Compacted, !matches!(it.code(), "no_connection" | "no_response"))
+    };
+    let (main, rest) = if weight(&one) < weight(&other) { (other, one) } else { (one, other) };
     main.also(&rest.to_string())
 }
 
@@ -289,8 +291,9 @@ mod tests {
 
     #[test]
     fn a_failure_of_several_nodes_is_told_once() {
-        let failure = |message| Error::new(ErrorKind::Unavailable, "", message);
-        let all = ["c is down", "no quorum", "no quorum"].map(failure).into_iter().reduce(combine);
-        assert_eq!(all.unwrap().to_string(), "c is down; no quorum");
+        let failure = |(code, message)| Error::new(ErrorKind::Unavailable, code, message);
+        let all = [("no_connection", "c is down"), ("", "no quorum"), ("", "no quorum")];
+        let all = all.map(failure).into_iter().reduce(combine);
+        assert_eq!(all.unwrap().to_string(), "no quorum; c is down");
     }
 }

@@ -68,7 +68,7 @@ class Driver:
         then = [Step.delete(source), Step.put(target, value), Step.get(target)]
         when = [Compare.value(source, value), Compare.absent(target)]
         outcome = self.strong.transact(when=when, then=then, otherwise=[Step.get_prefix(source)])
-        return [outcome.succeeded, pairs(outcome.results[-1].records)]
+        return [bool(outcome), pairs(outcome.results[-1].records)]
 
     def lease(self, key, seconds):
         self.granted = self.strong.lease(key, int(seconds))

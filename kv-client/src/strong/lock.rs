@@ -102,6 +102,7 @@ impl Lock {
     ) -> Result<Option<Self>> {
         let began = Instant::now();
         loop {
+            let mut is_late = false;
             if strong.get(key)?.values.is_empty() {
                 let lease = strong.lease(key, lifetime)?;
                 let claim = Step::put_with_lease(key, lease.id(), &lease);
@@ -117,11 +118,11 @@ impl Lock {
                     Err(it) if !matches!(it.kind(), ErrorKind::NotFound | ErrorKind::Unknown) => {
                         return Err(it);
                     }
-                    _ => {}
+                    result => is_late = result.is_err(),
                 }
             }
             if wait <= began.elapsed() {
-                return Ok(None);
+                return if is_late { Err(late(key)) } else { Ok(None) };
             }
             thread::sleep(POLL);
         }
@@ -152,6 +153,15 @@ impl Lock {
             Error::new(ErrorKind::Conflict, "lock_lost", message)
         })
     }
+}
+
+/// The lock was free, but its lease has ended before the claim, or the claim got no answer.
+fn late(key: &[u8]) -> Error {
+    let message = format!(
+        "the lock {} was not taken in time. Try again, with a longer lifetime if it is short",
+        key.escape_ascii()
+    );
+    Error::new(ErrorKind::Unavailable, "lock_late", message)
 }
 
 impl Drop for Lock {

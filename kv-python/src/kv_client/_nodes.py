@@ -14,6 +14,7 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
+from urllib.request import getproxies, proxy_bypass
 
 import httpx
 
@@ -92,8 +93,9 @@ class Nodes:
             else:
                 self._preferred = (index % count, True)
                 return response
-        # Missed changes matter more than a node that is down.
-        main = next((it for it in failures if isinstance(it, Compacted)), failures[-1])
+        # Missed changes matter most, and a node that is down least.
+        silent = ("no_connection", "no_response")
+        main = max(reversed(failures), key=lambda it: (isinstance(it, Compacted), it.code not in silent))
         raise type(main)("; ".join(dict.fromkeys(map(str, failures))), main.code, main.fields)
 
     def _send(self, url: str, request: Request, is_stream: bool = False) -> httpx.Response:
@@ -165,4 +167,7 @@ def _not_sent(url: str, error: Exception) -> Error:
     if type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError):
         advice = "Give the certificate of its authority as ca_file, or use http:// if the node has no TLS"
         return Denied(f"no trusted connection to {url}: {error}; nothing was sent. {advice}", "untrusted")
-    return Unavailable(f"{url} is not responding ({error}); nothing was sent", "no_connection")
+    target = httpx.URL(url)
+    proxies = {} if proxy_bypass(target.host) else getproxies()
+    way = " through the proxy that the environment names" if {target.scheme, "all"} & proxies.keys() else ""
+    return Unavailable(f"{url} is not responding{way} ({error}); nothing was sent", "no_connection")

@@ -99,8 +99,8 @@ def seconds(span: Span) -> float:
 
 
 def millis(span: Span) -> int:
-    if seconds(span) <= 0:
-        raise ValueError(f"a lifetime must be positive, not {span}")
+    if not 0 < seconds(span) < float("inf"):
+        raise ValueError(f"a lifetime must be positive and finite, not {span}")
     return max(1, round(seconds(span) * 1000))
 
 

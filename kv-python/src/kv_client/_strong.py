@@ -152,19 +152,23 @@ class Strong:
         """
         deadline = time.monotonic() + seconds(wait)
         while True:
+            failure: Error = Conflict(f"another client holds the lock {key!r}; try again later", "lock_held")
             # Leaving this block revokes the lease, and so also a claim with an unknown outcome.
             with ExitStack() as stack:
                 if not self.get(key).values:
                     lease, claim = self.lease(key, lifetime), None
                     stack.enter_context(lease._kept_alive(seconds(lifetime)))
-                    with suppress(NotFound, Unknown):
+                    try:
                         step = Step.put(key, lease.id, lease=lease.id)
                         claim = self.transact(when=[Compare.absent(key)], then=[step])
+                    except (NotFound, Unknown):
+                        advice = "Try again, with a longer lifetime if it is short"
+                        failure = Unavailable(f"the lock {key!r} was not taken in time. {advice}", "lock_late")
                     if claim and claim.succeeded:
                         yield Lock(self, key, claim.revision)
                         return
             if deadline <= time.monotonic():
-                raise Conflict(f"another client holds the lock {key!r}; try again later", "lock_held")
+                raise failure
             time.sleep(POLL)
 
 

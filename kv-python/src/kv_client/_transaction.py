@@ -86,6 +86,9 @@ class Outcome:
     revision: int
     results: list[StepResult]
 
+    def __bool__(self) -> bool:
+        return self.succeeded
+
 
 def _pair(key: Data, value: Data) -> dict[str, str]:
     return {"key": encoded(key), "value_base64": b64encode(as_bytes(value)).decode()}
