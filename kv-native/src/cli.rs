@@ -391,17 +391,15 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Sandbox(sandbox) => sandbox.run(),
         Command::Node(args) => run_node::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
-        Command::Get { key, stale, revision } => {
-            client::get(&key, stale, revision).map_err(key.refused("read"))
-        }
+        Command::Get { key, stale, revision } => client::get(&key, stale, revision),
         Command::Put { key, value, options } => {
-            client::put(&key, value.as_deref(), &options).map_err(key.refused("write"))
+            client::put(&key, value.as_deref(), &options).map_err(|it| key.name_conflict(it))
         }
         Command::Delete { key, options: DeleteArgs { prefix: true, all, .. } } => {
             client::delete_prefix(&key, all)
         }
         Command::Delete { key, options } => {
-            client::delete(&key, options.if_match).map_err(key.refused("write"))
+            client::delete(&key, options.if_match).map_err(|it| key.name_conflict(it))
         }
         Command::Export(args) => client::export(&args),
         Command::Import(args) => client::import(&args),

@@ -1,6 +1,5 @@
 //! The parts of which sentences are made: names, lists, counts and times.
 
-use kv_core::model::Keyspace;
 use kv_core::model::message::raft::Membership;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::ActionRefused;
@@ -101,14 +100,6 @@ pub(crate) fn pairs(text: &str) -> Result<Vec<(&str, &str)>, ActionRefused> {
     text.split_whitespace()
         .map(|word| word.split_once('=').ok_or_else(|| not_a_pair(word)))
         .collect()
-}
-
-pub(crate) fn keyspace_name(keyspace: Keyspace) -> &'static str {
-    match keyspace {
-        Keyspace::Eventual => "eventual",
-        Keyspace::Causal => "causal",
-        Keyspace::Strong => "strong",
-    }
 }
 
 /// What a sentence calls a client: "the phone", but "Ann".

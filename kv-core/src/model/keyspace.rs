@@ -12,3 +12,15 @@ pub enum Keyspace {
     /// The causally consistent keyspace.
     Causal,
 }
+
+impl Keyspace {
+    /// As in paths and options.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Eventual => "eventual",
+            Self::Strong => "strong",
+            Self::Causal => "causal",
+        }
+    }
+}

@@ -8,7 +8,7 @@ mod caller_permissions;
 pub mod causal;
 pub mod eventual;
 pub mod export;
-mod permission;
+pub(crate) mod permission;
 mod size;
 pub mod strong;
 

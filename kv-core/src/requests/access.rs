@@ -17,6 +17,7 @@ use crate::model::auth::{Auth, Caller};
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::RequestId;
 use crate::model::request::admin::{AdminRequest, Certainty};
+use crate::model::request::permission::Lack;
 use crate::model::request::{Permissions, Reply, Request};
 use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono, Now};
@@ -167,7 +168,7 @@ impl Access {
     fn answer(&self, id: RequestId, Read { caller, request }: &Read, reply: Reply) -> Output {
         let checked = self
             .permissions(caller)
-            .check_rights(|rights| request.as_ref().is_some_and(|it| it.is_allowed_by(rights)));
+            .check_rights(|rights| request.as_ref().ok_or(Lack::Role)?.check_rights(rights));
         Output::Reply { id, result: checked.map(|()| reply) }
     }
 

@@ -51,13 +51,14 @@ fn every_keyspace_lists_and_deletes_a_tree() {
         run(node, keyspace, "get a/c").says(4, keyspace).says(4, "a/c");
         run(node, keyspace, "del --prefix  --all").says(0, "deleted 1 key from");
     }
+    run(node, "causal", "watch").says(2, "kv watch is not supported in the causal keyspace");
     import(node, "strong", &lines_of(["{t}a", "{t}b", "u"])).ok();
     run(node, "strong", "del --prefix {t}").says(0, "deleted 2 keys from strong, atomically");
 }
 
 #[test]
 #[ignore = "slow"]
-fn an_export_keeps_binary_keys_lifetimes_and_siblings() {
+fn exports_and_backups_keep_binary_keys_lifetimes_and_siblings() {
     let (from, to) = (NodeProcess::single(&[]), NodeProcess::single(&[]));
     let folder = tempfile::tempdir().unwrap();
     for (file, command) in
@@ -94,6 +95,13 @@ fn an_export_keeps_binary_keys_lifetimes_and_siblings() {
         "{cart}"
     );
     assert!(lasts_an_hour(&export(&to, "strong")[1]));
+
+    let (backup, restored) = (folder.path().join("backup"), NodeProcess::single(&[]));
+    to.kv(&["backup", backup.to_str().unwrap()]).ok();
+    restored.kv(&["restore", backup.to_str().unwrap()]).ok();
+    let cart = &export(&restored, "eventual")[1];
+    assert!(cart["siblings"].as_array().unwrap().len() == 2 && cart["concurrent_delete"] == true);
+    run(&restored, "eventual", "scan").says(0, "a concurrent write has deleted cart");
 
     let context = folder.path().join("merger").display().to_string();
     run(&to, "eventual", &format!("get cart --context {context}")).says(6, "has deleted this key");

@@ -321,7 +321,7 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         grep -oE 'of 3 members|^world|the backup is intact' printed | uniq
         . cluster/client.env
         for host in 1 2 3; do healthy kv status --addr https://10.77.0.$host:7101; done
-        KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'needs --write for eventual/hello'
+        KV_TOKEN_FILE=app.token kv put hello there 2>&1 | grep -o 'app may not write the key .hello. in eventual'
         (unset KV_TOKEN_FILE; kv get hello 2>&1 | grep -o 'requires a token')
         kv status --addr 10.77.0.2:7101 2>&1 | grep -o 'Write https://'
         kv status --addr https://127.0.0.2:7101 2>&1 | grep -o 'kv init --also'
@@ -346,8 +346,12 @@ fn three_hosts_get_a_secure_cluster_with_backups_from_one_page() {
         ),
         &[],
     );
-    let expected =
-        ["of 3 members", "world", "the backup is intact", "needs --write for eventual/hello"];
+    let expected = [
+        "of 3 members",
+        "world",
+        "the backup is intact",
+        r#"app may not write the key "hello" in eventual"#,
+    ];
     assert_eq!(
         output,
         [

@@ -1,6 +1,8 @@
 //! Ranges of keys.
 
+use alloc::string::String;
 use alloc::vec::Vec;
+use core::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,21 @@ pub struct KeyRange {
     pub from: Bytes,
     /// The end of the range, exclusive. `None` if there is no upper limit.
     pub to: Option<Bytes>,
+}
+
+impl fmt::Display for KeyRange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let from = String::from_utf8_lossy(&self.from);
+        match &self.to {
+            _ if *self == Self::ALL => f.write_str("all keys"),
+            _ if self.only_key().is_some() => write!(f, "the key {from:?}"),
+            _ if *self == Self::of_prefix(&self.from) => {
+                write!(f, "the keys that begin with {from:?}")
+            }
+            Some(to) => write!(f, "the keys from {from:?} to {:?}", String::from_utf8_lossy(to)),
+            None => write!(f, "the keys from {from:?} on"),
+        }
+    }
 }
 
 impl KeyRange {

@@ -28,12 +28,21 @@ pub enum Denied {
     KeyOfLease,
     #[error("the token for {user} is no longer valid; log in again with kv auth login")]
     TokenEnded { user: Box<str> },
+    /// Only the node that a client asks checks rights, so no other one has to decode this.
+    #[error(
+        "{what}; nothing was changed. An administrator can assign a role with kv auth user, or \
+         create one with kv auth role"
+    )]
+    NoGrant { what: Box<str> },
 }
 
 impl Denied {
     pub(super) fn code(&self) -> Code {
         match self {
-            Self::NoRole { .. } | Self::TokenForOthers | Self::KeyOfLease => Code::PermissionDenied,
+            Self::NoRole { .. }
+            | Self::NoGrant { .. }
+            | Self::TokenForOthers
+            | Self::KeyOfLease => Code::PermissionDenied,
             Self::TokenEnded { .. } => Code::TokenEnded,
         }
     }

@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::Request;
+use super::permission::{Lack, require};
 use super::strong::Scope;
 use crate::model::Keyspace;
 use crate::model::auth::{Auth, Caller, Grant, Identity, Rights};
@@ -31,7 +32,7 @@ impl<'a> Permissions<'a> {
     ///
     /// If the caller's token has ended, or none of its roles allows the request.
     pub fn check(&self, request: &Request) -> Result<(), RequestError> {
-        self.check_rights(|rights| request.is_allowed_by(rights))
+        self.check_rights(|rights| request.check_rights(rights))
     }
 
     /// Checks that the caller may see the state of the cluster.
@@ -40,7 +41,7 @@ impl<'a> Permissions<'a> {
     ///
     /// If the caller's token has ended, or none of its roles allows this.
     pub fn check_view(&self) -> Result<(), RequestError> {
-        self.check_rights(|rights| rights.views())
+        self.check_rights(|rights| require(rights.views()))
     }
 
     /// Checks that the caller may change settings, members, users and roles.
@@ -49,7 +50,7 @@ impl<'a> Permissions<'a> {
     ///
     /// If the caller's token has ended, or none of its roles allows this.
     pub fn check_administrator(&self) -> Result<(), RequestError> {
-        self.check_rights(|rights| rights.administers())
+        self.check_rights(|rights| require(rights.administers()))
     }
 
     /// Checks that the caller's token is that of an administrator, even while the cluster needs no tokens: a token made
@@ -86,7 +87,7 @@ impl<'a> Permissions<'a> {
     /// Refuses callers whose token has ended, or whose rights do not suffice.
     pub(crate) fn check_rights(
         &self,
-        suffice: impl Fn(&Rights<'_>) -> bool,
+        check: impl Fn(&Rights<'_>) -> Result<(), Lack>,
     ) -> Result<(), RequestError> {
         if let (Caller::User(user), Some(auth)) = (self.caller, &self.auth)
             && (auth.enabled || user.is_required)
@@ -95,12 +96,11 @@ impl<'a> Permissions<'a> {
             return Err(Denied::TokenEnded { user: (*user.name).into() }.into());
         }
         let rights = self.rights();
-        match rights.administers() || suffice(&rights) {
-            true => Ok(()),
-            false => {
-                Err(Denied::NoRole { user: self.user().map(|it| Box::from(&*it.name)) }.into())
-            }
+        if rights.administers() {
+            return Ok(());
         }
+        check(&rights)
+            .map_err(|lack| lack.denied(self.user().map(|it| Box::from(&*it.name))).into())
     }
 
     fn rights(&self) -> Rights<'_> {

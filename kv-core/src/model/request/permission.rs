@@ -12,23 +12,57 @@
 //! | change settings, members, shards, leaders, the revision, users or roles | administer the cluster |
 //! | make a backup | administer the cluster |
 
+use alloc::boxed::Box;
+use alloc::format;
+
 use super::Request;
 use super::admin::{AdminRequest, Certainty};
 use super::causal::{Access, CausalRequest};
-use super::strong::{Action, Condition, LeaseAction, StrongRequest, WriteOperation};
+use super::strong::{Action, Condition, LeaseAction, StrongRequest};
 use crate::model::Keyspace;
-use crate::model::auth::{KeyRange, Rights};
+use crate::model::auth::{Grant, KeyRange, Rights};
+use crate::model::error::Denied;
 use crate::model::request::eventual::EventualRequest;
 
+/// What a caller lacks.
+#[derive(Debug)]
+pub(crate) enum Lack {
+    /// The right to read or write some keys.
+    Grant(Grant),
+    /// The right to write any key of `strong`, which sessions and leases need.
+    StrongWrite,
+    /// Another right.
+    Role,
+}
+
+impl Lack {
+    /// The refusal for this user; `None` for a client without a token.
+    pub(super) fn denied(self, user: Option<Box<str>>) -> Denied {
+        let right = match self {
+            Self::Grant(Grant { keyspace, keys, read, write }) => {
+                let verb = match (read, write) {
+                    (true, true) => "read and write",
+                    (true, false) => "read",
+                    (false, _) => "write",
+                };
+                format!("{verb} {keys} in {}", keyspace.name())
+            }
+            Self::StrongWrite => "write any key in strong".into(),
+            Self::Role => return Denied::NoRole { user },
+        };
+        let user = user.as_deref().unwrap_or("a client without a token");
+        Denied::NoGrant { what: format!("{user} may not {right}").into() }
+    }
+}
+
 impl Request {
-    /// Whether these rights allow the request.
-    #[must_use]
-    pub fn is_allowed_by(&self, rights: &Rights<'_>) -> bool {
+    /// Checks that these rights allow the request.
+    pub(crate) fn check_rights(&self, rights: &Rights<'_>) -> Result<(), Lack> {
         match self {
-            Self::Eventual(request) => is_eventual_allowed(request, rights),
-            Self::Admin(_) | Self::Export(_) => rights.administers(),
-            Self::Strong { request, .. } => is_strong_allowed(request, rights),
-            Self::Causal { request, .. } => is_causal_allowed(request, rights),
+            Self::Eventual(request) => check_eventual(request, rights),
+            Self::Admin(_) | Self::Export(_) => require(rights.administers()),
+            Self::Strong { request, .. } => check_strong(request, rights),
+            Self::Causal { request, .. } => check_causal(request, rights),
         }
     }
 
@@ -74,87 +108,102 @@ impl Request {
     }
 }
 
-fn is_eventual_allowed(request: &EventualRequest, rights: &Rights<'_>) -> bool {
-    let eventual = Keyspace::Eventual;
+/// Checks a right that is not about particular keys.
+pub(super) fn require(is_allowed: bool) -> Result<(), Lack> {
+    is_allowed.then_some(()).ok_or(Lack::Role)
+}
+
+/// The rights of a caller in one keyspace.
+struct Keys<'a>(&'a Rights<'a>, Keyspace);
+
+impl Keys<'_> {
+    fn read(&self, keys: KeyRange) -> Result<(), Lack> {
+        self.access(keys, true, false)
+    }
+
+    fn write(&self, keys: KeyRange) -> Result<(), Lack> {
+        self.access(keys, false, true)
+    }
+
+    fn access(&self, keys: KeyRange, reads: bool, writes: bool) -> Result<(), Lack> {
+        let Self(rights, keyspace) = *self;
+        let read = reads && !rights.reads(keyspace, &keys);
+        let write = writes && !rights.writes(keyspace, &keys);
+        if read || write { Err(Lack::Grant(Grant { keyspace, keys, read, write })) } else { Ok(()) }
+    }
+}
+
+fn check_eventual(request: &EventualRequest, rights: &Rights<'_>) -> Result<(), Lack> {
+    let keys = Keys(rights, Keyspace::Eventual);
     match request {
-        EventualRequest::Get { key, .. } => rights.reads(eventual, &KeyRange::of_key(key)),
+        EventualRequest::Get { key, .. } => keys.read(KeyRange::of_key(key)),
         EventualRequest::Put { key, .. } | EventualRequest::Delete { key, .. } => {
-            rights.writes(eventual, &KeyRange::of_key(key))
+            keys.write(KeyRange::of_key(key))
         }
         EventualRequest::Batch { writes, .. } => {
-            writes.iter().all(|write| rights.writes(eventual, &KeyRange::of_key(&write.key)))
+            writes.iter().try_for_each(|write| keys.write(KeyRange::of_key(&write.key)))
         }
-        EventualRequest::Watch(request) => {
-            rights.reads(eventual, &KeyRange::of_prefix(&request.prefix))
-        }
-        EventualRequest::Scan(request) => {
-            rights.reads(eventual, &KeyRange::of_prefix(&request.prefix))
-        }
+        EventualRequest::Watch(request) => keys.read(KeyRange::of_prefix(&request.prefix)),
+        EventualRequest::Scan(request) => keys.read(KeyRange::of_prefix(&request.prefix)),
     }
 }
 
-fn is_causal_allowed(request: &CausalRequest, rights: &Rights<'_>) -> bool {
-    let causal = Keyspace::Causal;
+fn check_causal(request: &CausalRequest, rights: &Rights<'_>) -> Result<(), Lack> {
+    let keys = Keys(rights, Keyspace::Causal);
     match request {
-        CausalRequest::Key { key, access: Access::Get, .. } => {
-            rights.reads(causal, &KeyRange::of_key(key))
-        }
-        CausalRequest::Key { key, .. } => rights.writes(causal, &KeyRange::of_key(key)),
+        CausalRequest::Key { key, access: Access::Get, .. } => keys.read(KeyRange::of_key(key)),
+        CausalRequest::Key { key, .. } => keys.write(KeyRange::of_key(key)),
         CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _) => {
-            rights.reads(causal, &KeyRange::of_prefix(&scan.prefix))
+            keys.read(KeyRange::of_prefix(&scan.prefix))
         }
         CausalRequest::Reshard(_) | CausalRequest::Change(_) | CausalRequest::Pin { .. } => {
-            rights.administers()
+            require(rights.administers())
         }
     }
 }
 
-fn is_strong_allowed(request: &StrongRequest, rights: &Rights<'_>) -> bool {
+fn check_strong(request: &StrongRequest, rights: &Rights<'_>) -> Result<(), Lack> {
+    let keys = Keys(rights, Keyspace::Strong);
     let reads = |keys: &KeyRange| rights.reads(Keyspace::Strong, keys);
     let writes = |keys: &KeyRange| rights.writes(Keyspace::Strong, keys);
     let uses_leases = || rights.writes_something(Keyspace::Strong);
     match request {
-        StrongRequest::Get { key, .. } => reads(&KeyRange::of_key(key)),
-        StrongRequest::Write { operations, .. } => {
-            operations.iter().all(|operation| is_operation_allowed(operation, rights))
-        }
+        StrongRequest::Get { key, .. } => keys.read(KeyRange::of_key(key)),
+        StrongRequest::Write { operations, .. } => operations.iter().try_for_each(|it| {
+            let is_written = !matches!(it.action, Action::Check);
+            let is_read = !is_written || it.condition != Condition::Any;
+            keys.access(KeyRange::of_key(&it.key), is_read, is_written)
+        }),
         StrongRequest::Transact { transaction, scope, .. } => {
-            transaction.ranges().all(|(keys, is_read, is_written)| {
-                (!is_read || reads(&keys)) && (!is_written || writes(&keys))
-            }) && (transaction.leases().next().is_none() || scope.all(writes))
+            for (range, is_read, is_written) in transaction.ranges() {
+                keys.access(range, is_read, is_written)?;
+            }
+            require(transaction.leases().next().is_none() || scope.all(writes))
         }
-        StrongRequest::Scan { prefix, .. } => reads(&KeyRange::of_prefix(prefix)),
-        StrongRequest::Range { range, .. } => reads(&range.keys),
-        StrongRequest::Watch { keys, .. } | StrongRequest::ChangesOf { keys, .. } => reads(keys),
+        StrongRequest::Scan { prefix, .. } => keys.read(KeyRange::of_prefix(prefix)),
+        StrongRequest::Range { range, .. } => keys.read(range.keys.clone()),
+        StrongRequest::Watch { keys: range, .. } | StrongRequest::ChangesOf { keys: range, .. } => {
+            keys.read(range.clone())
+        }
         StrongRequest::Lease { action: LeaseAction::Inspect { keys: true }, scope, .. } => {
-            rights.uses(Keyspace::Strong) && scope.all(reads)
+            require(rights.uses(Keyspace::Strong) && scope.all(reads))
         }
         StrongRequest::Lease {
             action: LeaseAction::Renew | LeaseAction::Revoke, scope, ..
-        } => uses_leases() && scope.all(writes),
+        } => require(uses_leases() && scope.all(writes)),
         StrongRequest::Lease { action: LeaseAction::Inspect { .. }, .. } => {
-            rights.uses(Keyspace::Strong)
+            require(rights.uses(Keyspace::Strong))
         }
         StrongRequest::OpenSession { .. }
         | StrongRequest::Lease { .. }
-        | StrongRequest::Leases { .. } => uses_leases(),
-        StrongRequest::Compact { .. } => writes(&KeyRange::ALL),
+        | StrongRequest::Leases { .. } => uses_leases().then_some(()).ok_or(Lack::StrongWrite),
+        StrongRequest::Compact { .. } => keys.write(KeyRange::ALL),
         StrongRequest::Advance { .. }
         | StrongRequest::MoveLeader { .. }
         | StrongRequest::Deletion { .. }
-        | StrongRequest::Pin { .. } => rights.administers(),
-        StrongRequest::Leader { .. } => rights.views(),
+        | StrongRequest::Pin { .. } => require(rights.administers()),
+        StrongRequest::Leader { .. } => require(rights.views()),
     }
-}
-
-fn is_operation_allowed(operation: &WriteOperation, rights: &Rights<'_>) -> bool {
-    let keys = KeyRange::of_key(&operation.key);
-    let (reads, writes) = match operation.action {
-        Action::Check => (true, false),
-        Action::Put { .. } | Action::Delete => (operation.condition != Condition::Any, true),
-    };
-    (!reads || rights.reads(Keyspace::Strong, &keys))
-        && (!writes || rights.writes(Keyspace::Strong, &keys))
 }
 
 #[cfg(test)]
@@ -165,13 +214,13 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::model::auth::{AuthChange, Grant};
+    use crate::model::auth::AuthChange;
     use crate::model::id::{NodeId, ShardId};
     use crate::model::request::eventual::{Basis, QuorumOptions, ScanRequest};
-    use crate::model::request::strong::Freshness;
+    use crate::model::request::strong::{Freshness, WriteOperation};
 
     /// One request of each kind, for the key `app/1` or the prefix `app/`. A new kind fails to compile in
-    /// [`Request::is_allowed_by`]. Add it here too.
+    /// [`Request::check_rights`]. Add it here too.
     fn requests() -> Vec<(&'static str, Request)> {
         let (key, prefix) = (Bytes::from("app/1"), Bytes::from("app/"));
         let (options, shard) = (QuorumOptions::default(), ShardId(0));
@@ -284,10 +333,26 @@ mod tests {
         ] {
             let found: Vec<&str> = requests()
                 .iter()
-                .filter(|(_, request)| request.is_allowed_by(&rights))
+                .filter(|(_, request)| request.check_rights(&rights).is_ok())
                 .map(|(name, _)| *name)
                 .collect();
             assert_eq!(found, allowed, "{role}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_right_that_is_lacking() {
+        for (kind, start) in [
+            ("put", r#"ann may not write the key "app/1" in eventual;"#),
+            ("scan", r#"ann may not read the keys that begin with "app/" in eventual;"#),
+            ("strong put if absent", r#"ann may not read and write the key "app/1" in strong;"#),
+            ("strong session", "ann may not write any key in strong;"),
+            ("strong leader", "ann has no role that allows this;"),
+        ] {
+            let (_, request) = requests().into_iter().find(|(name, _)| *name == kind).unwrap();
+            let denied =
+                request.check_rights(&Rights::none()).unwrap_err().denied(Some("ann".into()));
+            assert!(format!("{denied}").starts_with(start), "{denied}");
         }
     }
 }

@@ -23,7 +23,7 @@ macro_rules! groups {
 
 groups! {
     Key { Path "key": text(), "1 to 1024 bytes, or up to `key_bytes_max` in `strong`; may contain slashes."; }
-    Timeout { Query "timeout_ms": at_least(1), "How long to wait for other nodes."; }
+    Timeout { Query "timeout_ms": at_least(1), "How long to wait for other nodes; never more than ten minutes."; }
     Receipt { Query "receipt": flag(), "Describe in `KV-Receipt` how the request was carried out."; }
     Ttl { Query "ttl_ms": at_least(1), "The lifetime of the value; unlimited if omitted."; }
     Scan {

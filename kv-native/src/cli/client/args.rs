@@ -1,6 +1,6 @@
 //! The options of the client commands.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ pub(crate) struct KeyArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = one_of(&[Eventual, Causal, Strong]))]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
     pub(crate) keyspace: KeyspaceName,
     /// Number of replicas that must answer a read, or have a write on disk (eventual only)
     #[arg(long, value_name = "NODES", value_parser = value_parser!(u32).range(1..))]
@@ -101,7 +101,7 @@ pub(crate) struct PrefixArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = one_of(&[Eventual, Causal, Strong]))]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
     pub(crate) keyspace: KeyspaceName,
     /// Read from the replicas that can be reached; values may be stale, and keys may be missing
     #[arg(long)]
@@ -117,7 +117,7 @@ pub(crate) struct ImportArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = one_of(&[Eventual, Causal, Strong]))]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
     pub(crate) keyspace: KeyspaceName,
     /// File with one record per line; `-` for standard input
     #[arg(default_value = "-")]
@@ -160,8 +160,8 @@ pub(crate) struct ScanArgs {
 pub(crate) struct WatchArgs {
     #[command(flatten)]
     pub(crate) at: AtArgs,
-    /// Keyspace to watch
-    #[arg(long, env = "KV_KEYSPACE", value_parser = one_of(&[Eventual, Strong]), default_value = "eventual")]
+    /// Keyspace to watch: eventual or strong
+    #[arg(long, env = "KV_KEYSPACE", hide_possible_values = true, value_parser = keyspaces(), default_value = "eventual")]
     pub(crate) keyspace: KeyspaceName,
     /// Continue after the event with this id; only new changes if omitted
     #[arg(long, value_name = "ID")]
@@ -175,26 +175,15 @@ pub(crate) struct WatchArgs {
 }
 
 impl KeyArgs {
-    /// Adds the key to a failed condition, and the right that a command needs to its refusal for lack of a role.
-    pub(crate) fn refused(&self, right: &str) -> impl Fn(Exit) -> Exit {
-        move |exit| match exit.kind() {
-            Kind::Conflict if right == "write" => {
+    /// Adds the key to the failed condition of a write.
+    pub(crate) fn name_conflict(&self, exit: Exit) -> Exit {
+        match exit.kind() {
+            Kind::Conflict => {
                 exit.during(&format!("writing {}/{}", self.keyspace.name(), self.key.display()))
             }
-            _ => name_right(exit, right, self.keyspace, &self.key),
+            _ => exit,
         }
     }
-}
-
-/// If a command is refused for lack of a role, adds the right that it needs for a key or a prefix.
-pub(super) fn name_right(exit: Exit, right: &str, keyspace: KeyspaceName, keys: &OsStr) -> Exit {
-    if exit.kind() != Kind::Denied || !exit.message().contains("has no role") {
-        return exit;
-    }
-    let (keyspace, keys) = (keyspace.name(), keys.display());
-    exit.advise(&format!(
-        "This needs --{right} for {keyspace}/{keys}; --keyspace chooses another keyspace"
-    ))
 }
 
 impl AtArgs {
@@ -269,9 +258,10 @@ pub(super) fn check_options(
     Ok(())
 }
 
-/// Parses the name of one of these keyspaces.
-fn one_of(keyspaces: &'static [KeyspaceName]) -> impl TypedValueParser<Value = KeyspaceName> {
-    PossibleValuesParser::new(keyspaces.iter().map(|keyspace| keyspace.name())).try_map(|name| {
-        keyspaces.iter().copied().find(|keyspace| keyspace.name() == name).ok_or("unknown keyspace")
+/// Parses the name of a keyspace.
+fn keyspaces() -> impl TypedValueParser<Value = KeyspaceName> {
+    const ALL: [KeyspaceName; 3] = [Eventual, Causal, Strong];
+    PossibleValuesParser::new(ALL.map(KeyspaceName::name)).try_map(|name| {
+        ALL.into_iter().find(|keyspace| keyspace.name() == name).ok_or("unknown keyspace")
     })
 }

@@ -11,13 +11,13 @@ use kv_client::http::{Method, Request, encoded};
 use kv_client::{Client, ErrorKind, Outcome, Record, Scan, Step, Transaction};
 use serde_json::json;
 
-use super::args::{ImportArgs, KeyArgs, PrefixArgs, name_right};
+use super::args::{ImportArgs, KeyArgs, PrefixArgs};
 use super::loader::{keys, load};
 use super::record::{AsJson, parse};
 use super::scan::{each_page, first_page};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
 use crate::api::v1::bodies::leases::LeaseState;
-use crate::cli::{Exit, confirm, is_json, json_line, output, styled, tell};
+use crate::cli::{Exit, Kind, confirm, is_json, json_line, output, styled, tell};
 
 /// Some editors begin a file with it.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -38,7 +38,12 @@ pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
             bar.inc(page.len() as u64);
             output(page.iter().map(|it| json_line(&AsJson(it))).collect::<String>().as_bytes())
         })
-        .map_err(|exit| name_right(exit, "read", args.keyspace, &args.prefix))?;
+        .map_err(|exit| match exit.kind() {
+            Kind::Unavailable if !args.stale && !exit.is_unanswered() => {
+                exit.advise("With --stale, the nodes that can be reached are enough")
+            }
+            _ => exit,
+        })?;
         bar.finish_and_clear();
         tell(&format!("exported {} from {}", keys(bar.position()), args.keyspace.name()));
         Ok(())

@@ -11,7 +11,7 @@ use super::args::{PrefixArgs, ScanArgs, check_options};
 use super::context_file;
 use super::record::{AsJson, bytes_as, lines, printed};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
-use crate::cli::{Exit, is_json, json_line, output, report};
+use crate::cli::{Exit, is_json, json_line, output, report, warn};
 
 /// The most keys that are asked for at once.
 const PAGE_KEYS: u32 = 1_000;
@@ -88,7 +88,12 @@ fn print_records(args: &ScanArgs, scan: Scan) -> Result<(), Exit> {
         _ if args.count => String::new(),
         _ if args.keys_only => key_line(&record.key),
         _ if is_json() => json_line(&AsJson(record)),
-        _ => lines(record).collect(),
+        _ => {
+            if record.concurrent_delete {
+                warn(&format!("a concurrent write has deleted {}", printed(&record.key)));
+            }
+            lines(record).collect()
+        }
     };
     let print = |page: Vec<Record>| output(page.iter().map(text).collect::<String>().as_bytes());
     let count = each_page(scan, args.limit, print)?;

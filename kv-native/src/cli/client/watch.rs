@@ -4,12 +4,14 @@ use kv_client::http::{Request, encoded};
 use kv_client::{Event, Record, Watch};
 use serde_json::json;
 
-use super::args::{WatchArgs, name_right};
+use super::args::{WatchArgs, check_options};
 use super::record::{AsJson, lines, printed};
+use crate::api::v1::bodies::auth::KeyspaceName::{Eventual, Strong};
 use crate::cli::{Exit, Kind, report, tell};
 
 /// Runs `kv watch`. It ends when no node can continue, and then prints the id from which to do so later.
 pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
+    check_options(args.keyspace, &[("kv watch", true, &[Eventual, Strong])])?;
     let request = Request::get(format!("/v1/{}/watch", args.keyspace.name()))
         .option("prefix", Some(encoded(args.prefix.as_encoded_bytes())))
         .option("current", args.current.then_some(true));
@@ -21,7 +23,6 @@ pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
         id = Some(watch.position().to_owned());
         ended
     });
-    let ended = ended.map_err(|exit| name_right(exit, "read", args.keyspace, &args.prefix));
     ended.map_err(|exit| match (exit.kind(), id) {
         (Kind::Usage | Kind::Missed, _) | (_, None) => exit,
         (_, Some(id)) => exit.also(&format!("continue with --after {id}")).with("after", id),

@@ -14,7 +14,6 @@ use crate::view::diagram::{Diagram, Focus};
 use crate::view::inspection::{Inspected, Inspection, inspect};
 use crate::view::picture::picture;
 use crate::view::twin::Twins;
-use crate::words::keyspace_name;
 
 /// The most points of a chart.
 const SAMPLES_MAX: usize = 120;
@@ -57,7 +56,7 @@ impl Tape {
                 .map_or_else(Vec::new, |it| merged(it.twin.meter.samples(), SAMPLES_MAX)),
             sliders: self.player.sliders(),
             faults: FAULTS.iter().map(|it| [it.name, it.label, it.help]).collect(),
-            keyspace: keyspace_name(sight.cluster.setup.keyspace),
+            keyspace: sight.cluster.setup.keyspace.name(),
             key: sight.cluster.setup.keys.first().cloned().unwrap_or_default(),
             branches: self.branches.iter().map(|branch| (branch.from, branch.length)).collect(),
             branch: self.branch,

@@ -8,7 +8,6 @@ use kv_sim::{Action, ActionRefused, ClientOperation, NetworkConfig, Run, TimedAc
 
 use crate::run::clients::CLIENTS_MAX;
 use crate::run::rules;
-use crate::words::keyspace_name;
 
 const CLIENTS: [&str; CLIENTS_MAX] = ["phone", "laptop", "tablet", "watch"];
 /// The clients of the page have numbers from this one on.
@@ -102,6 +101,6 @@ fn wait(until: Mono) -> String {
 
 /// The command that shows the key of a request.
 fn show(operation: &ClientOperation) -> String {
-    let keyspace = keyspace_name(operation.keyspace());
+    let keyspace = operation.keyspace().name();
     format!("show {keyspace} {}", quoted(operation.key()))
 }

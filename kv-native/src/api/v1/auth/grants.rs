@@ -29,11 +29,7 @@ impl KeyGrant {
                 );
             }
         };
-        let keyspace = match self.keyspace {
-            KeyspaceName::Eventual => Keyspace::Eventual,
-            KeyspaceName::Strong => Keyspace::Strong,
-            KeyspaceName::Causal => Keyspace::Causal,
-        };
+        let keyspace = self.keyspace.into();
         Ok(Grant { keyspace, keys, read: self.read, write: self.write })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kv_core::model::Keyspace;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -88,10 +89,16 @@ pub(crate) enum KeyspaceName {
 impl KeyspaceName {
     /// The name as it is written in paths and options.
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Eventual => "eventual",
-            Self::Strong => "strong",
-            Self::Causal => "causal",
+        Keyspace::from(self).name()
+    }
+}
+
+impl From<KeyspaceName> for Keyspace {
+    fn from(name: KeyspaceName) -> Self {
+        match name {
+            KeyspaceName::Eventual => Self::Eventual,
+            KeyspaceName::Strong => Self::Strong,
+            KeyspaceName::Causal => Self::Causal,
         }
     }
 }
