@@ -168,7 +168,7 @@ test('the console respects roles, and works below a path in 150 kB', async ({ pa
   await page.getByLabel('User').fill('viewer');
   await page.getByLabel('Password').fill(password);
   await button(page, 'Log in').click();
-  await expect(field(page, 'Keys').getByRole('alert')).toContainText('has no role');
+  await expect(field(page, 'Keys').getByRole('alert')).toContainText('may not read all keys');
   await expect(page.getByText('private')).toHaveCount(0);
   await button(page, 'Settings').click();
   await field(page, 'read_quorum').press('ArrowLeft');
