@@ -102,14 +102,15 @@ fn a_proxy_stays_within_its_budget() {
         let connections = (occupy(&proxy, "/set"), attack.over_http_1(&proxy, clients));
         if attack.method == "PUT" && attack.body.len() == VALUE_BYTES {
             // The bodies may still be in the sockets. Once their clients have left, there would be memory for them.
-            eventually("most bodies are refused", || match refusals(&proxy, "memory") - before {
-                count if count >= CLIENTS / 2 => Ok(()),
+            // A soak has not used up the memory first, so some fit.
+            eventually("the bodies are refused", || match refusals(&proxy, "memory") - before {
+                count if count >= test_or_soak(CLIENTS, CLIENTS / 2) => Ok(()),
                 count => Err(format!("{count} are")),
             });
         }
         check(&proxy, &attack, is_served, connections);
     }
-    assert!(refusals(&proxy, "memory") >= CLIENTS / 2);
+    assert!(refusals(&proxy, "memory") >= CLIENTS);
 }
 
 #[test]
