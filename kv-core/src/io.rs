@@ -162,6 +162,12 @@ pub enum Input {
     },
     /// Several messages that have arrived together. See [`Input::of_messages`].
     Frame(Frame),
+    /// The machine of a member has answered a dial: nothing listens at its address. Without this input, the groups that
+    /// it has led wait for their election timeouts.
+    DialRefused {
+        /// The member.
+        peer: NodeId,
+    },
 }
 
 /// Messages of reads and writes of `eventual`, in the order of their arrival.

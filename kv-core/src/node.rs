@@ -184,7 +184,9 @@ impl Node {
                     it.on_unsent(env, envelope.to, envelope.message)
                 });
             }
-            Input::Unreachable { peer } if self.cluster.linked().contains_key(&peer) => {}
+            Input::Unreachable { peer } | Input::DialRefused { peer }
+                if self.cluster.linked().contains_key(&peer) => {}
+            Input::DialRefused { peer } => self.groups.lose_leader(now.mono, peer),
             Input::Unreachable { peer } => self.requests.users_mut().give_up(peer),
         }
         self.follow_links(now, disk);

@@ -56,6 +56,7 @@ mod quorum;
 mod snapshot;
 mod snapshot_calls;
 mod step;
+mod succession;
 mod view;
 
 use alloc::collections::VecDeque;
@@ -237,6 +238,7 @@ impl Group {
             has_conflict: false,
             abstains: false,
             retreat: leadership_transfer::Retreat::default(),
+            succession: None,
             leader_commit: Index(0),
             catch_up: CatchUp::default(),
             state_at: opened.at,

@@ -193,6 +193,10 @@ impl Testbed {
                         self.transmit(link, lane, envelope, hash);
                     }
                 }
+                if self.machines[usize::from(link.1)].is_killed {
+                    let (links, peer) = self.network.end(link.0, link.1);
+                    links.on_dial_refused(peer);
+                }
                 self.report_links(link.0, listener);
             }
             Scheduled::WakeEnds { node, other } => {

@@ -26,6 +26,7 @@
 //! | `drift n1 fast=1000`, `drift n1 slow=1000` (parts per million), `jump n1 ahead=1h`, `jump n1 back=5s`, `leap n1 2s` (only its timers) | faults of clocks |
 //! | `fill n1 free=100`, `exhaust n1`, `free n1`, `slow n1 200ms`, `failsync n1`, `failwrite n1` | faults of disks |
 //! | `kill n1` | ends the process without a loss of power |
+//! | `refuse n1 n2` | closes the link of n1 to n2, and refuses its next dial |
 //! | `stop n1` | tells n1 that it is going to be stopped; it runs until `crash n1` |
 //! | `bandwidth 4096 queue=1024` | limits each link, in bytes per second; `0` removes the limit |
 //! | `vary`, `mixed on`, `mixed off` | lets the seed choose zones, weights and limits; starts or stops the mixed clients |

@@ -37,6 +37,7 @@
 mod backup;
 mod capacity;
 mod client;
+mod failover;
 mod fixed_rate;
 mod import;
 mod latency;
@@ -111,6 +112,10 @@ async fn measure(plan: &Plan, options: &Options) -> Result<()> {
 async fn compare(how: &Comparison, plan: &Plan, options: &Options) -> Result<()> {
     if plan.systems.is_empty() {
         return Ok(());
+    }
+    if how.failover {
+        anyhow::ensure!(options.via() == Via::Etcd, "--failover needs strong and the API of etcd");
+        return failover::run(plan, options).await;
     }
     if let Some(folder) = &how.plots {
         return latency::curves(plan, options, folder).await;

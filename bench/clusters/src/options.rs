@@ -149,6 +149,9 @@ pub(crate) struct Comparison {
     /// Add this much time to each round trip between nodes
     #[arg(long, value_name = "MS", conflicts_with_all = ["plots", "tail"])]
     pub(crate) round_trip: Option<u64>,
+    /// Measure the time from kill -9 of the leader to the next put; only for strong
+    #[arg(long, conflicts_with_all = ["mixes", "slow_reads", "plots", "tail"])]
+    pub(crate) failover: bool,
     /// Measure latency against throughput, and draw it into this folder
     #[arg(long, value_name = "FOLDER")]
     pub(crate) plots: Option<PathBuf>,
@@ -210,6 +213,7 @@ impl Options {
             Benchmark::Backup => backup::DATA,
             _ if self.comparison().slow_reads => slow_reads::DATA,
             _ if self.comparison().mixes => mixes::DATA,
+            _ if self.comparison().failover => Data { keys: 1_000, ..Data::USUAL },
             _ if self.comparison().round_trip.is_some() => Data { keys: 10_000, ..Data::USUAL },
             _ => Data::USUAL,
         }

@@ -152,6 +152,11 @@ impl Cluster {
         self.launch(System::Kv, program)
     }
 
+    /// Kills the node at this index of the addresses.
+    pub(crate) fn kill(&mut self, node: usize) {
+        self.children[node].signal(Signal::KILL);
+    }
+
     /// Kills the nodes, and keeps their data.
     pub(crate) fn stop(&mut self) {
         self.children.clear();

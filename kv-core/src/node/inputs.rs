@@ -83,6 +83,7 @@ pub(super) fn cause_of(input: &Input) -> Cause {
         Input::Link { peer, .. } => Cause::Link(peer.node),
         Input::Congested { peer, .. }
         | Input::Crowded { peer, .. }
+        | Input::DialRefused { peer }
         | Input::Unreachable { peer } => Cause::Link(*peer),
         Input::Unsent(envelope) => Cause::Link(envelope.to),
         Input::Synced { upto, .. } => Cause::Synced(*upto),

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::leadership_transfer::Retreat;
 use super::log::Log;
 use super::snapshot::Incoming;
+use super::succession::Succession;
 use super::{Limits, RaftEvent, ReadError, ReadId};
 use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
 use crate::model::message::raft::{
@@ -69,6 +70,7 @@ pub(super) struct Core {
     /// Whether the owner does not want this replica to become leader.
     pub(super) abstains: bool,
     pub(super) retreat: Retreat,
+    pub(super) succession: Option<Succession>,
     /// The commit index that a leader has last reported.
     pub(super) leader_commit: Index,
     pub(super) catch_up: CatchUp<Index>,

@@ -1,7 +1,8 @@
 //! Elections: when a replica campaigns, and who gets its vote.
 //!
 //! A replica that was cut off cannot depose a healthy leader: the leader and everybody who heard from it recently
-//! ignore requests for votes, unless the leader itself ordered the election.
+//! ignore requests for votes, unless the leader itself ordered the election. A leader whose process has ended is
+//! [replaced at once](super::succession).
 
 use super::candidate::{Candidate, VoteKind};
 use super::core::{After, Core};
@@ -56,8 +57,11 @@ impl Group {
         if let Role::Leader(leader) = &mut self.role {
             leader.wake(&self.core, now); // The sender misses its heartbeats.
         }
-        let granted =
-            !has_leader && self.core.term <= term && may_vote(&self.core, from, term, last);
+        let is_outranked = self.core.term < term && self.knows_better_successor(now, from, last);
+        let granted = !has_leader
+            && !is_outranked
+            && self.core.term <= term
+            && may_vote(&self.core, from, term, last);
         let reply_in = if granted { term } else { self.core.term };
         let body = RaftBody::PreVoteReply { granted };
         self.core.send_in(reply_in, from, After::State, body);

@@ -98,9 +98,18 @@ impl Groups {
 
     /// Reports that a node may be down, to the groups that it leads. See [`Group::doubt_leader`].
     pub fn doubt_leader(&mut self, now: Mono, node: NodeId) {
+        self.with_leader(node, |group| group.doubt_leader(now));
+    }
+
+    /// Reports that the process of a node has probably ended, to the groups that it leads.
+    pub fn lose_leader(&mut self, now: Mono, node: NodeId) {
+        self.with_leader(node, |group| group.lose_leader(now));
+    }
+
+    fn with_leader(&mut self, node: NodeId, tell: impl Fn(&mut Group)) {
         for (id, group) in self.groups.iter_mut() {
             if group.leader().is_some_and(|leader| leader.node == node) {
-                group.doubt_leader(now);
+                tell(group);
                 self.touched.insert(*id);
             }
         }

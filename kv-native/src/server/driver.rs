@@ -285,9 +285,12 @@ impl Driver {
                 let now = self.clock.mono();
                 self.change_links(|links| links.on_closed_as_unused(now, connection));
             }
-            Control::DialFailed(peer) => {
-                self.first_dials.failed(peer);
-                self.change_links(|links| links.on_dial_failed(peer));
+            Control::DialFailed { member, is_refused } => {
+                self.first_dials.failed(member);
+                self.change_links(|links| links.on_dial_failed(member));
+                if is_refused {
+                    self.change_links(|links| links.on_dial_refused(member));
+                }
             }
             Control::Unlink(peer) => self.change_links(|links| links.take_down(peer)),
             Control::NameTaken if self.node.layout().is_none() => {

@@ -44,6 +44,7 @@ impl fmt::Display for Action {
             Self::Resume { node } => format!("resume {}", name(*node)),
             Self::Wipe { node } => format!("wipe {}", name(*node)),
             Self::Cut { from, to } => format!("cut {} {}", name(*from), name(*to)),
+            Self::RefuseDial { node, other } => format!("refuse {} {}", name(*node), name(*other)),
             Self::Silence { from, to } => format!("silence {} {}", name(*from), name(*to)),
             Self::Reconnect { from, to } => format!("reconnect {} {}", name(*from), name(*to)),
             Self::Partition { groups } => format!("partition {}", sides(groups).join(" ")),
@@ -257,6 +258,9 @@ fn other_command(
     Ok(match (name, arguments, pairs) {
         ("fill", [node], [("free", free)]) => {
             Action::Fill { node: node_of(node)?, free: number(free)? }
+        }
+        ("refuse", [node, other], []) => {
+            Action::RefuseDial { node: node_of(node)?, other: node_of(other)? }
         }
         ("silence", [from, to], []) => Action::Silence { from: node_of(from)?, to: node_of(to)? },
         ("vary", [], []) => Action::Vary,
@@ -609,6 +613,7 @@ mod tests {
             Action::Shorten { node: 1, file: FileId::log(2), offset: 9, zeros: true },
             Action::Misread { node: 0 },
             Action::Kill { node: 0 },
+            Action::RefuseDial { node: 0, other: 1 },
             Action::FailWrite { node: 0 },
             Action::LowerLimits(64),
             Action::TimeOut { node: 0, group: GroupId(1) },

@@ -31,6 +31,7 @@ mod rollback;
 mod safe_to_stop;
 mod sequential_model;
 mod status;
+mod succession;
 mod time;
 mod upgrade;
 mod watches;
@@ -75,6 +76,8 @@ pub const DRILLS: &[Drill] = &[
     drill("watches", "watch across elections", watches::elections),
     drill("progress", "hung disk", progress::hung_disk),
     drill("progress", "lost zone", progress::lost_zone),
+    drill("progress", "killed leader", succession::killed_leader),
+    drill("progress", "false hints", succession::false_hints),
     drill("progress", "one-way link", progress::one_way_link),
     drill("progress", "silent reader", progress::silent_reader),
     drill("progress", "rolling restart", progress::rolling_restart),

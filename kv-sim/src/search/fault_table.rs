@@ -59,6 +59,7 @@ pub(super) const FAULTS: &[Fault] = &[
     aimed::AT_MOMENT,
     disk_full_slow::HUNG,
     network::CONGESTION,
+    aimed::REFUSED_DIALS,
 ];
 
 pub(super) struct Fault {

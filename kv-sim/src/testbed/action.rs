@@ -145,6 +145,8 @@ pub enum Action {
     Bugs(Bugs),
     /// Restarts all running nodes with their built-in limits divided by this number, so that little data reaches them.
     LowerLimits(u32),
+    /// A node loses its link to another one, and its next dial is refused, as if that process had ended. It need not have.
+    RefuseDial { node: u16, other: u16 },
 }
 
 impl Action {
@@ -189,6 +191,7 @@ impl Action {
             | Self::Drift { node, .. }
             | Self::Jump { node, .. }
             | Self::TimeOut { node, .. }
+            | Self::RefuseDial { node, .. }
             | Self::Remove { node, .. }
             | Self::Reshard { node, .. }
             | Self::AddReplica { node, .. }

@@ -275,6 +275,14 @@ impl Testbed {
         self.begin_listening(from, to);
     }
 
+    pub(crate) fn refuse_dial(&mut self, node: u16, other: u16, listener: &mut dyn Listener) {
+        self.network.close(self.now, node, other);
+        let (links, peer) = self.network.end(node, other);
+        links.on_dial_refused(peer);
+        self.report_links(node, listener);
+        self.connect(node);
+    }
+
     pub(crate) fn make_dormant_if_unused(&mut self, one: u16, other: u16) {
         let is_cut = self.is_cut(one, other) || self.is_cut(other, one);
         if !is_cut && !self.is_paused(one) && !self.is_paused(other) {

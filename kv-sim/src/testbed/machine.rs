@@ -34,6 +34,8 @@ pub(crate) struct Machine {
     pub(crate) address: String,
     /// Whether a firewall drops the connections that others open.
     pub(crate) has_firewall: bool,
+    /// Whether the machine runs without its node, and so refuses dials.
+    pub(crate) is_killed: bool,
     /// What its node has found at the addresses of others. Only drills look at that, so others leave it `None`.
     pub(crate) address_check: Option<AddressCheck>,
     pub(crate) placement: Placement,
@@ -90,6 +92,7 @@ impl Machine {
             address: format!("{name}:7000"),
             name,
             has_firewall: false,
+            is_killed: false,
             address_check: None,
             placement: Placement::default(),
             scale: Scale::Full,
@@ -126,6 +129,7 @@ impl Machine {
     /// Starts the node from its disk. `nodes` lists the names of all nodes of the cluster. Returns whether the
     /// node has found its folder outdated.
     pub(crate) fn start(&mut self, config: &SimConfig, nodes: Vec<String>, now: Now) -> bool {
+        self.is_killed = false;
         self.disk.set_slow_reads(self.has_slow_reads);
         let boot = Boot {
             name: self.name.clone(),
@@ -199,6 +203,7 @@ impl Machine {
     /// Ends the process. The given jobs were in progress, so the disk first gets a random part of their effects.
     pub(crate) fn crash<'a>(&mut self, ending: Ending, jobs: impl Iterator<Item = &'a Job>) {
         self.state = State::Down;
+        self.is_killed = ending == Ending::Kill;
         self.timer = None;
         self.paused = false;
         for job in jobs {

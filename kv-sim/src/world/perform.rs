@@ -39,6 +39,7 @@ impl World {
             Action::Resume { node } => testbed.resume(node, listeners),
             Action::Wipe { node } => self.wipe(node),
             Action::Cut { from, to } => testbed.links_mut().cut(now, from, to),
+            Action::RefuseDial { node, other } => testbed.refuse_dial(node, other, listeners),
             Action::Silence { from, to } => testbed.silence(from, to),
             Action::Reconnect { from, to } => testbed.reconnect(from, to),
             Action::Partition { groups } => testbed.partition(groups),

@@ -24,6 +24,8 @@ pub(super) fn check(testbed: &Testbed, action: &Action) -> Result<(), ActionRefu
         | Action::Silence { from, to }
         | Action::Reconnect { from, to }
         | Action::Link { from, to, .. } => check_link(testbed, *from, *to, action),
+        Action::RefuseDial { node, other } => check_link(testbed, *node, *other, action)
+            .and_then(|()| check_node(testbed, *node, action)),
         Action::Partition { groups } if groups.len() != usize::from(nodes) => refuse(format!(
             "a partition must name a group for each of the {nodes} nodes, not for {}",
             groups.len()
@@ -75,6 +77,9 @@ fn check_node(testbed: &Testbed, node: u16, action: &Action) -> Result<(), Actio
         }
         Action::TimeOut { .. } if !is_up || is_paused => {
             format!("{name} is not running, so no timer can run out")
+        }
+        Action::RefuseDial { .. } if !is_up || is_paused => {
+            format!("{name} is not running, so it dials nobody")
         }
         Action::Jump { by, .. } if is_too_far(by) => {
             format!("the clock of {name} can be at most a day off")

@@ -27,10 +27,20 @@ struct Done {
 
 #[derive(Clone, PartialEq, Message)]
 struct Header {
+    #[prost(uint64, tag = "2")]
+    member_id: u64,
     #[prost(int64, tag = "3")]
     revision: i64,
     #[prost(uint64, tag = "4")]
     raft_term: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct StatusResponse {
+    #[prost(message, optional, tag = "1")]
+    header: Option<Header>,
+    #[prost(uint64, tag = "4")]
+    leader: u64,
 }
 
 /// A read, or a delete. Reads are linearizable by default.
@@ -122,6 +132,12 @@ impl Client {
         let request = PutRequest { key, value };
         let done: Done = self.0.call("/etcdserverpb.KV/Put", request).await?;
         Ok(done.header.unwrap_or_default().raft_term)
+    }
+
+    /// Whether the node is the leader.
+    pub(crate) async fn leads(&mut self) -> Result<bool> {
+        let status: StatusResponse = self.0.call("/etcdserverpb.Maintenance/Status", ()).await?;
+        Ok(status.header.is_some_and(|header| header.member_id == status.leader))
     }
 
     /// Reads a key. The value of an absent one is empty.

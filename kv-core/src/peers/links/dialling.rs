@@ -3,7 +3,7 @@
 //! An address that does not answer is dialled again after a pause that doubles up to [`PAUSE_MAX`]. The
 //! pauses have jitter, so that nodes that started together do not keep dialling at the same moments.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -21,6 +21,8 @@ pub const LINKED_WITHIN: Micros = Micros::from_millis(800);
 const FIRST_PAUSE: Micros = Micros::from_millis(20);
 /// The same pause if the other node is about to dial, too, so that the dials rarely cross.
 const YIELDING_PAUSE: Micros = Micros::from_millis(250);
+/// The same for a link that was lost. If the other process has ended, an election waits for this dial.
+const LOST_LINK_PAUSE: Micros = Micros::from_millis(60);
 /// The pause after the first failed dial.
 const PAUSE_MIN: Micros = Micros::from_millis(100);
 /// The longest pause between two dials.
@@ -66,6 +68,8 @@ pub struct Dialler {
     targets: BTreeMap<String, Redial>,
     /// The number of other members, from the first round of dials on.
     members: Option<u64>,
+    /// The nodes that were linked at the last call.
+    linked: BTreeSet<NodeId>,
     rng: Rng,
 }
 
@@ -73,7 +77,8 @@ impl Dialler {
     /// The dials of a node that has just started.
     #[must_use]
     pub fn new(own: NodeId, seeds: Vec<String>, entropy: u64) -> Self {
-        Self { own, seeds, targets: BTreeMap::new(), members: None, rng: Rng::new(entropy) }
+        let (targets, members, linked) = Default::default();
+        Self { own, seeds, targets, members, linked, rng: Rng::new(entropy) }
     }
 
     /// The addresses to dial now, each with the node expected there, if that is known. Call it whenever the peers have
@@ -81,6 +86,7 @@ impl Dialler {
     pub fn take_due(&mut self, now: Mono, peers: Peers<'_>) -> BTreeMap<String, Option<NodeId>> {
         let is_starting = self.members.replace(peers.members.len() as u64).is_none();
         let mut wanted = self.wanted(peers);
+        let had_link = core::mem::replace(&mut self.linked, peers.linked.keys().copied().collect());
         self.targets.retain(|address, target| {
             wanted.contains_key(address) || self.seeds.contains(address) || target.is_recent(now)
         });
@@ -89,6 +95,7 @@ impl Dialler {
                 // Messages wait for this dial.
                 Some(node) if peers.waking.contains(&node) => Micros(0),
                 // Two running nodes learn of each other, or of a lost link, at the same moment.
+                Some(node) if node < self.own && had_link.contains(&node) => LOST_LINK_PAUSE,
                 Some(node) if !is_starting && node < self.own => YIELDING_PAUSE,
                 _ => FIRST_PAUSE,
             };

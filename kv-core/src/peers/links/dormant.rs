@@ -137,6 +137,11 @@ impl<W: Wire> Links<W> {
         self.inputs.push_back(Input::Unreachable { peer });
     }
 
+    /// Tells the node that a dial has failed because nothing listens at the member's address.
+    pub fn on_dial_refused(&mut self, peer: NodeId) {
+        self.inputs.push_back(Input::DialRefused { peer });
+    }
+
     /// The peers of the dormant links that need a connection.
     pub fn waking(&self) -> impl Iterator<Item = NodeId> {
         self.dormant.values().filter(|link| link.needed.is_some()).map(|link| link.peer.node)

@@ -24,8 +24,8 @@ pub(crate) enum Control {
     Disconnected(ConnectionId),
     /// The peer has closed a connection because it was unused.
     Unused(ConnectionId),
-    /// This member could not be dialled.
-    DialFailed(NodeId),
+    /// This member could not be dialled. The dial is refused if nothing listens at the address.
+    DialFailed { member: NodeId, is_refused: bool },
     /// The link to this node is useless and must be taken down.
     Unlink(NodeId),
     /// This node was refused a link, because another machine has its name.

@@ -44,6 +44,8 @@ pub(crate) enum DialError {
     NoSuchName(String),
     /// No answer.
     Unreachable(String),
+    /// The machine answers that nothing listens at the address.
+    NotListening(String),
     /// There is an answer, but not from a node that this one can link to.
     Refused(String),
     /// The address is that of this node.
@@ -65,10 +67,11 @@ impl Transport {
         expected: Option<NodeId>,
     ) -> Result<Hello, DialError> {
         let result = self.dial_once(trust, address, expected).await;
-        if result.is_err() {
+        if let Err(error) = &result {
             self.counters.dials_failed.fetch_add(1, Ordering::Relaxed);
             if let Some(member) = expected {
-                self.handle.control(Control::DialFailed(member));
+                let is_refused = matches!(error, DialError::NotListening(_));
+                self.handle.control(Control::DialFailed { member, is_refused });
             }
         }
         result
@@ -153,8 +156,13 @@ impl Transport {
                 "this cluster has users, so its nodes need the cluster secret; start this node with --secret-file".into(),
             ));
         }
-        let unreachable =
-            |error| DialError::Unreachable(format!("{address} cannot be reached: {error}"));
+        let unreachable = |error: io::Error| {
+            let message = format!("{address} cannot be reached: {error}");
+            match error.kind() {
+                io::ErrorKind::ConnectionRefused => DialError::NotListening(message),
+                _ => DialError::Unreachable(message),
+            }
+        };
         let stream = match self.relay {
             None => {
                 let connected = timeout(tcp_wait, TcpStream::connect(found)).await;
@@ -271,13 +279,22 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
         let (outcome, refusal) = match &result {
             Ok(hello) => (DialOutcome::Answered(hello.node), None),
             Err(DialError::NoSuchName(reason)) => (DialOutcome::Unreachable, Some(reason.as_str())),
-            Err(DialError::Unreachable(_)) => (DialOutcome::Unreachable, None),
+            Err(DialError::Unreachable(_) | DialError::NotListening(_)) => {
+                (DialOutcome::Unreachable, None)
+            }
             Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
             Err(DialError::Myself) => (DialOutcome::Myself, None),
         };
         lock(&transport.refusals).on_dialled(Instant::now(), &address, refusal);
         match (result, dialler.on_ended(clock.mono(), &address, outcome)) {
-            (Err(DialError::Unreachable(reason) | DialError::NoSuchName(reason)), true) => {
+            (
+                Err(
+                    DialError::Unreachable(reason)
+                    | DialError::NotListening(reason)
+                    | DialError::NoSuchName(reason),
+                ),
+                true,
+            ) => {
                 info!("{reason}; still trying")
             }
             (Err(DialError::Refused(reason)), true) => warn!("{reason}; still trying"),
@@ -329,9 +346,10 @@ fn frame(message: Message) -> Frame {
 impl fmt::Display for DialError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoSuchName(reason) | Self::Unreachable(reason) | Self::Refused(reason) => {
-                f.write_str(reason)
-            }
+            Self::NoSuchName(reason)
+            | Self::Unreachable(reason)
+            | Self::NotListening(reason)
+            | Self::Refused(reason) => f.write_str(reason),
             Self::Myself => f.write_str("this is the address of the node itself"),
         }
     }

@@ -7,7 +7,7 @@ use kv_core::model::time::Micros;
 use kv_core::raft::{RaftEvent, RaftRole};
 
 use super::Chance::OneIn;
-use super::{Fault, Round, TALLIED};
+use super::{Fault, Round, TALLIED, actions};
 use crate::search::agenda::{Ambush, Moment};
 use crate::search::shape::one_of;
 use crate::testbed::action::Action;
@@ -72,14 +72,36 @@ pub(super) const LEADER: Fault = Fault {
     counts: &[(AT_LEADER, TALLIED)],
 };
 
-fn isolate_leader(round: &mut Round<'_>) -> Option<Action> {
-    let (world, first) = (round.world, round.node);
+/// Some nodes get the hint that the process of a leader has ended, at slightly different times. It is false.
+pub(super) const REFUSED_DIALS: Fault = Fault {
+    kind: "cut",
+    occurs_in: |shape| shape.is_varied && shape.config.nodes > 1,
+    draws: &[(OneIn(48), |round| {
+        let Some(other) = any_leader(round) else { return vec![] };
+        let Round { world, rng, memory, .. } = round;
+        for node in 0..world.nodes() {
+            if rng.below(4) > 0 {
+                let at = world.now() + Micros(rng.between(1, 20_000));
+                memory.agenda.plan(at, &[Action::RefuseDial { node, other }]);
+            }
+        }
+        vec![]
+    })],
+    end: None,
+    counts: &[("refused dial", actions!(Action::RefuseDial { .. }))],
+};
+
+fn any_leader(&Round { world, node: first, .. }: &Round<'_>) -> Option<u16> {
     let leads = |node: &u16| {
         world.view(*node).is_some_and(|it| it.groups.iter().any(|it| it.role == RaftRole::Leader))
     };
-    let leader = (first..world.nodes()).chain(0..first).find(leads)?;
+    (first..world.nodes()).chain(0..first).find(leads)
+}
+
+fn isolate_leader(round: &mut Round<'_>) -> Option<Action> {
+    let leader = any_leader(round)?;
     round.memory.agenda.tally(AT_LEADER);
     Some(Action::Partition {
-        groups: (0..world.nodes()).map(|it| u8::from(it == leader)).collect(),
+        groups: (0..round.world.nodes()).map(|it| u8::from(it == leader)).collect(),
     })
 }

@@ -150,7 +150,7 @@ impl Network {
     }
 
     /// Lets a node close its connection to another one. What is under way on it is lost.
-    pub(super) fn close(&mut self, now: Mono, node: u16, other: u16) {
+    pub(crate) fn close(&mut self, now: Mono, node: u16, other: u16) {
         let (closed, pair) = (self.known(node, other), (node.min(other), node.max(other)));
         let (links, peer) = self.end(node, other);
         links.take_down(peer);

@@ -1,0 +1,61 @@
+//! A leader whose process has ended is replaced before any election timeout, and one that still runs is not.
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::id::{GroupId, ShardId, Term};
+use kv_core::model::time::Micros;
+
+use super::cluster::Cluster;
+use super::keyspace::{key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// A leader ends with or without writes under way. The others learn of it at once, or one after the other.
+pub(super) fn killed_leader(cluster: &mut Cluster) -> Verdict {
+    let (group, old) = steady_leader(cluster)?;
+    for number in 0..cluster.rng.below(2) * 20 {
+        cluster.send(old, put(Keyspace::Strong, key(number), Bytes::new()));
+        cluster.run_for(Micros(cluster.span(0, 1).0 / 10));
+    }
+    if cluster.rng.below(2) == 0 {
+        cluster.act(Action::Kill { node: old })?;
+    } else {
+        cluster.act(Action::Crash { node: old })?;
+        cluster.run_for(cluster.span(0, 1));
+        for node in cluster.running() {
+            let pause = Micros(cluster.rng.below(20_000));
+            cluster.run_for(pause);
+            cluster.act(Action::RefuseDial { node, other: old })?;
+        }
+    }
+    cluster.wait(cluster.span(150, 8), "a successor leads", |it| it.leader(group).is_ok())
+}
+
+/// The link between a leader and one follower breaks again and again, and each time a dial is refused.
+pub(super) fn false_hints(cluster: &mut Cluster) -> Verdict {
+    let (group, leader) = steady_leader(cluster)?;
+    let before = term(cluster, leader, group);
+    let layout = cluster.layout()?;
+    let follower =
+        layout.holders(ShardId(0)).map(|it| cluster.index_of(it)).find(|it| *it != leader);
+    let node = follower.ok_or("the leader is alone")?;
+    for _ in 0..12 {
+        cluster.act(Action::RefuseDial { node, other: leader })?;
+        let pause = Micros(cluster.rng.below(cluster.span(600, 4).0));
+        cluster.run_for(pause);
+    }
+    cluster.run_for(cluster.span(3_000, 10));
+    require!(term(cluster, leader, group) == before, "n{} has deposed its leader", node + 1);
+    Ok(())
+}
+
+/// A group and its leader, once the leaders are spread over the members.
+fn steady_leader(cluster: &mut Cluster) -> Verdict<(GroupId, u16)> {
+    cluster.run_for(cluster.span(12_000, 20));
+    let group = ShardId(0).group();
+    Ok((group, cluster.leader(group)?))
+}
+
+fn term(cluster: &Cluster, node: u16, group: GroupId) -> Option<Term> {
+    Some(cluster.world.view(node)?.groups.into_iter().find(|it| it.group == group)?.term)
+}
