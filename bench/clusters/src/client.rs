@@ -143,6 +143,23 @@ impl Clients {
         }
     }
 
+    /// Reads the first key with a prefix, which must exist.
+    pub(crate) async fn read_first(&mut self, prefix: &str) -> Result<()> {
+        match self.next_client() {
+            Client::Etcd(client) => client.read_first(prefix).await,
+            Client::Http(client) => client.read_first(prefix).await,
+            _ => anyhow::bail!("this client cannot scan"),
+        }
+    }
+
+    pub(crate) async fn delete(&mut self, key: &str) -> Result<()> {
+        match self.next_client() {
+            Client::Etcd(client) => client.delete(key, "").await.map(drop),
+            Client::Http(client) => client.delete(key).await,
+            _ => anyhow::bail!("this client cannot delete"),
+        }
+    }
+
     /// Reads a key, which must exist.
     pub(crate) async fn read(&mut self, key: &str) -> Result<()> {
         let bytes = match self.next_client() {

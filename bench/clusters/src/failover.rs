@@ -1,6 +1,5 @@
 //! The time from `kill -9` of the leader until a put at another node succeeds.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -9,39 +8,16 @@ use tokio::time::{interval, sleep, timeout};
 use tonic::transport::Channel;
 
 use crate::client::{channels, etcd};
-use crate::measure::median;
-use crate::rounds::{self, Side};
-use crate::servers::System;
-use crate::table::Limit;
-use crate::{Options, Plan};
+use crate::rounds::Side;
 
 /// How long a cluster runs before the kill. Links that have only just come up are dialled again sooner.
 const SETTLE: Duration = Duration::from_secs(6);
 /// How often a put begins. None waits for the one before, which may have gone to the dead leader.
 const PUT_EVERY: Duration = Duration::from_millis(5);
 const FAILOVER_MAX: Duration = Duration::from_secs(30);
-/// The goal, relative to etcd.
-const GOAL: Limit = Limit::AtMost(0.2);
 
-/// Kills the leader of a new cluster of each system in each round.
-pub(crate) async fn run(plan: &Plan, options: &Options) -> Result<()> {
-    let mut millis = BTreeMap::<System, Vec<f64>>::new();
-    for _ in 0..plan.rounds {
-        for &system in &plan.systems {
-            let took = measure(rounds::start(system, options).await?).await?;
-            millis.entry(system).or_default().push(took.as_secs_f64() * 1e3);
-        }
-    }
-    for (system, all) in &millis {
-        println!("{:<8} median {:.0} ms of {all:.0?}", system.name(), median(all.clone()));
-    }
-    if let [Some(kv), Some(etcd)] = [System::Kv, System::Etcd].map(|it| millis.remove(&it)) {
-        println!("failover, kv/etcd {}", GOAL.verdict(median(kv) / median(etcd)));
-    }
-    Ok(())
-}
-
-async fn measure(mut side: Side) -> Result<Duration> {
+/// Kills the leader of a cluster, and returns the time until the next put in milliseconds.
+pub(crate) async fn millis(mut side: Side) -> Result<f64> {
     sleep(SETTLE).await;
     let (nodes, mut leader) = (channels(&side.cluster.addresses).await?, None);
     for (index, node) in nodes.iter().enumerate() {
@@ -53,7 +29,7 @@ async fn measure(mut side: Side) -> Result<Duration> {
     side.cluster.kill(leader);
     let put = timeout(FAILOVER_MAX, first_put(&nodes[(leader + 1) % nodes.len()]));
     put.await.context("no put has succeeded")?;
-    Ok(began.elapsed())
+    Ok(began.elapsed().as_secs_f64() * 1e3)
 }
 
 async fn first_put(node: &Channel) {

@@ -2,8 +2,7 @@
 //! Redis, and `cargo xtask bench strong` its strong keyspace with etcd.
 //!
 //! Three nodes of each system run on this machine. They store their data on the same filesystem, and sync
-//! every write. The same clients measure all systems in turns, so that other programs on the machine affect
-//! all of them. The results are ratios between the medians over all rounds.
+//! every write. The same clients measure all systems, and the results are ratios.
 //!
 //! | system | a write is confirmed once it is on the disks of | a read |
 //! | --- | --- | --- |
@@ -12,9 +11,10 @@
 //! | etcd | two of three replicas | is linearizable |
 //! | Redis | the primary and a replica | asks only the primary |
 //!
-//! Each measurement of one system is followed by the same measurement of the others. Before each of them, the
-//! benchmark checks how many syncs per second the disk can do. If this rate changes by more than a factor of
-//! two, the comparison does not count.
+//! The main comparison lasts ten minutes for each system. With `--short`, the systems take turns in rounds of
+//! seconds instead, so that other programs on the machine affect all of them. Before each turn, the benchmark checks
+//! how many syncs per second the disk can do. If this rate changes by more than a factor of two, the comparison does
+//! not count.
 //!
 //! kv and etcd use the same election timeout.
 //!
@@ -24,11 +24,11 @@
 //! | `servers.rs` | starts and stops the nodes |
 //! | `client.rs` | clients for etcd over gRPC, for Redis, and for kv over HTTP or gRPC |
 //! | `load.rs` | runs many clients and measures them |
-//! | `fixed_rate.rs` | runs clients on a schedule |
 //! | `mixes.rs` | chooses keys as YCSB does |
 //! | `slow_reads.rs` | delays the reads of files |
-//! | `latency.rs`, `plot.rs` | measure latency at fixed rates, and draw it |
-//! | `rounds.rs` | runs the measurements of all systems in turns |
+//! | `lasting.rs`, `timeline.rs`, `plot.rs` | run the main comparison, record it over time, and draw it |
+//! | `failover.rs`, `queue.rs` | measure its last two rows |
+//! | `rounds.rs` | runs the short measurements of all systems in turns |
 //! | `table.rs` | shows medians and ratios, and compares them with goals |
 //!
 //! Clients and servers share the processors. All clients run in one thread. Their processor time is shown,
@@ -38,9 +38,8 @@ mod backup;
 mod capacity;
 mod client;
 mod failover;
-mod fixed_rate;
 mod import;
-mod latency;
+mod lasting;
 mod load;
 mod measure;
 mod mixes;
@@ -48,15 +47,16 @@ mod options;
 mod overload;
 mod plot;
 mod proxy;
+mod queue;
 mod rounds;
 mod scaling;
 mod search;
 mod servers;
 mod slow_reads;
 mod table;
+mod timeline;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -113,15 +113,8 @@ async fn compare(how: &Comparison, plan: &Plan, options: &Options) -> Result<()>
     if plan.systems.is_empty() {
         return Ok(());
     }
-    if how.failover {
-        anyhow::ensure!(options.via() == Via::Etcd, "--failover needs strong and the API of etcd");
-        return failover::run(plan, options).await;
-    }
-    if let Some(folder) = &how.plots {
-        return latency::curves(plan, options, folder).await;
-    }
-    if let Some(seconds) = how.tail {
-        return latency::tail(plan, options, Duration::from_secs(seconds)).await;
+    if options.is_lasting() {
+        return lasting::run(plan, options, how.plots.as_deref()).await;
     }
     let results = rounds::run(plan, options).await?;
     print!("{}", table::text(plan, &results));

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -41,6 +42,19 @@ pub(crate) fn peak_mib(process: u32) -> Result<f64> {
 /// The bytes that all programs have sent over the loopback interface so far, with the headers of TCP and IP.
 pub(crate) fn loopback_bytes() -> Result<f64> {
     number_after("/proc/net/dev", "lo:")
+}
+
+/// The bytes that the device of a folder has written so far, for all programs. What processes report themselves counts
+/// a page again each time that it is changed.
+pub(crate) fn device_bytes(folder: &Path) -> Result<f64> {
+    const SECTOR_BYTES: f64 = 512.0;
+    let device = fs::metadata(folder)?.dev();
+    let (major, minor) = ((device >> 8) & 0xfff, (device & 0xff) | ((device >> 12) & 0xf_ff00));
+    let path = format!("/sys/dev/block/{major}:{minor}/stat");
+    let text = fs::read_to_string(&path)
+        .with_context(|| format!("cannot read {path}; choose a --folder on a block device"))?;
+    let sectors = text.split_whitespace().nth(6).and_then(|it| it.parse::<f64>().ok());
+    Ok(SECTOR_BYTES * sectors.with_context(|| format!("{path} has no written sectors"))?)
 }
 
 /// The number of established TCP connections to these ports.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 
 use crate::load::{Data, OperationMix};
 use crate::servers::System;
@@ -69,9 +69,9 @@ pub(crate) struct Options {
     /// Take a fraction of the time, with less precise results
     #[arg(long, global = true)]
     pub(crate) quick: bool,
-    /// For overload, backup, --mixes and --slow-reads: the memory budget of kv's processes
-    #[arg(long, global = true, value_name = "MIB", default_value_t = 256)]
-    pub(crate) memory: u32,
+    /// The memory budget of kv's processes [default: their own; 256 for overload, backup, --mixes and --slow-reads]
+    #[arg(long, global = true, value_name = "MIB")]
+    pub(crate) memory: Option<u32>,
     /// How clients connect to the strong keyspace [default: etcd]
     #[arg(long, global = true, value_enum)]
     pub(crate) via: Option<Via>,
@@ -87,16 +87,16 @@ pub(crate) struct Options {
     /// Number of rounds [default: 7, or 3 with --quick]
     #[arg(long, global = true)]
     pub(crate) rounds: Option<usize>,
-    /// Duration of each measurement in seconds [default: 4, or 1 with --quick]
+    /// Duration of each measurement in seconds [default: 600, or 60 with --quick; 4 and 1 in rounds]
     #[arg(long, global = true)]
     pub(crate) seconds: Option<f64>,
 }
 
 #[derive(Clone, Subcommand)]
 pub(crate) enum Benchmark {
-    /// The eventual keyspace, compared with etcd and Redis (20 minutes)
+    /// The eventual keyspace, compared with etcd and Redis (40 minutes)
     Eventual(Comparison),
-    /// The strong keyspace, compared with etcd (10 minutes)
+    /// The strong keyspace, compared with etcd (30 minutes)
     Strong(Comparison),
     /// The causal keyspace alone, or beside --baseline
     Causal {
@@ -136,28 +136,26 @@ pub(crate) enum Benchmark {
 
 /// How a keyspace is compared with other systems.
 #[derive(Args, Clone, Default)]
+#[command(group = ArgGroup::new("in_rounds").multiple(true))]
 pub(crate) struct Comparison {
+    /// Measure reads and puts of small values in rounds of seconds; the next four options do so, too
+    #[arg(long, group = "in_rounds")]
+    pub(crate) short: bool,
     /// Use YCSB's mixes A, B, C and E, with more data than the smallest memory budget
-    #[arg(long, conflicts_with_all = ["plots", "tail"])]
+    #[arg(long, group = "in_rounds")]
     pub(crate) mixes: bool,
     /// Add 5 ms to each read of a file, with ten times as much data as the cache holds; only for kv
-    #[arg(long, conflicts_with_all = ["mixes", "plots", "tail"])]
+    #[arg(long, group = "in_rounds", conflicts_with = "mixes")]
     pub(crate) slow_reads: bool,
     /// Also measure nine nodes of kv, with as many clients per node
-    #[arg(long, conflicts_with_all = ["plots", "tail"])]
+    #[arg(long, group = "in_rounds")]
     pub(crate) nine_nodes: bool,
     /// Add this much time to each round trip between nodes
-    #[arg(long, value_name = "MS", conflicts_with_all = ["plots", "tail"])]
+    #[arg(long, group = "in_rounds", value_name = "MS")]
     pub(crate) round_trip: Option<u64>,
-    /// Measure the time from kill -9 of the leader to the next put; only for strong
-    #[arg(long, conflicts_with_all = ["mixes", "slow_reads", "plots", "tail"])]
-    pub(crate) failover: bool,
-    /// Measure latency against throughput, and draw it into this folder
-    #[arg(long, value_name = "FOLDER")]
+    /// Draw rate and latency over time into this folder
+    #[arg(long, value_name = "FOLDER", conflicts_with = "in_rounds")]
     pub(crate) plots: Option<PathBuf>,
-    /// Measure the latency of puts at half of etcd's peak rate, for this long on each system
-    #[arg(long, value_name = "SECONDS")]
-    pub(crate) tail: Option<u64>,
 }
 
 /// The planned measurements.
@@ -190,6 +188,17 @@ impl Options {
         }
     }
 
+    /// Whether this is the main comparison, and not one in rounds.
+    pub(crate) fn is_lasting(&self) -> bool {
+        matches!(&self.benchmark, Benchmark::Eventual(it) | Benchmark::Strong(it)
+            if !(it.short || it.mixes || it.slow_reads || it.nine_nodes || it.round_trip.is_some()))
+    }
+
+    /// The memory budget of kv's processes in MiB, for the benchmarks that need a small one.
+    pub(crate) fn small_memory(&self) -> u32 {
+        self.memory.unwrap_or(256)
+    }
+
     /// The program of a system's nodes.
     pub(crate) fn program(&self, system: System) -> &Path {
         match system {
@@ -213,7 +222,7 @@ impl Options {
             Benchmark::Backup => backup::DATA,
             _ if self.comparison().slow_reads => slow_reads::DATA,
             _ if self.comparison().mixes => mixes::DATA,
-            _ if self.comparison().failover => Data { keys: 1_000, ..Data::USUAL },
+            _ if self.is_lasting() => Data { keys: 0, ..Data::USUAL },
             _ if self.comparison().round_trip.is_some() => Data { keys: 10_000, ..Data::USUAL },
             _ => Data::USUAL,
         }
@@ -257,6 +266,8 @@ impl Options {
         systems.retain(|system| self.is_installed(*system));
         let (clients, rounds, seconds) =
             if self.quick { (vec![1, 64], 3, 1.0) } else { (vec![1, 16, 64, 256], 7, 4.0) };
+        let lasting_seconds = if self.quick { 60.0 } else { 600.0 };
+        let seconds = if self.is_lasting() { lasting_seconds } else { seconds };
         let clients = if has_slow_reads { vec![64, 512] } else { clients };
         Plan {
             systems,

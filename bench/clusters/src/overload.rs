@@ -55,7 +55,7 @@ struct Results {
 
 /// Runs the measurements, and prints the results as they come.
 pub(crate) async fn run(targets: &[Target], size: Option<usize>, options: &Options) -> Result<()> {
-    let budget = options.memory;
+    let budget = options.small_memory();
     println!("kv's processes have a memory budget of {budget} MiB.\n");
     let mut missed = Vec::new();
     for (bytes, least) in

@@ -1,4 +1,4 @@
-//! Draws latency against throughput as an SVG file.
+//! Draws measurements over time as an SVG file.
 
 use std::path::Path;
 
@@ -7,61 +7,54 @@ use plotters::prelude::*;
 
 use crate::servers::System;
 
-/// The results of one system, in the order of the rates that were asked for.
-pub(crate) struct Curve {
-    pub(crate) system: System,
-    pub(crate) points: Vec<Point>,
+/// One chart.
+pub(crate) struct Panel {
+    pub(crate) title: &'static str,
+    pub(crate) unit: &'static str,
+    /// The points of each system: a minute, and the value then.
+    pub(crate) curves: Vec<(System, Vec<(f64, f64)>)>,
 }
 
-/// The rate that a system has reached, and its latencies in milliseconds.
-#[derive(Clone, Copy)]
-pub(crate) struct Point {
-    pub(crate) per_second: f64,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-}
+const FONT: (&str, u32) = ("sans-serif", 16);
+const PANEL_PIXELS: (u32, u32) = (330, 290);
 
-const FONT: (&str, u32) = ("sans-serif", 17);
-
-/// Draws the medians and the 99th percentiles side by side, with the same axes.
-pub(crate) fn draw(path: &Path, title: &str, curves: &[Curve]) -> Result<()> {
-    let picture = SVGBackend::new(path, (880, 340)).into_drawing_area();
+/// Draws the panels side by side. The first one has the legend.
+pub(crate) fn draw(path: &Path, panels: &[Panel]) -> Result<()> {
+    let size = (PANEL_PIXELS.0 * panels.len() as u32, PANEL_PIXELS.1);
+    let picture = SVGBackend::new(path, size).into_drawing_area();
     picture.fill(&WHITE)?;
-    let points = || curves.iter().flat_map(|curve| &curve.points);
-    let fastest = points().map(|it| it.per_second / 1e3).fold(1.0, f64::max);
-    let slowest = points().map(|it| it.p99).fold(10.0, f64::max);
-    let panels: [(&str, fn(&Point) -> f64); 2] =
-        [("median", |it| it.p50), ("99th percentile", |it| it.p99)];
-    for (area, (name, pick)) in picture.split_evenly((1, 2)).iter().zip(panels) {
+    let areas = picture.split_evenly((1, panels.len()));
+    for (number, (area, Panel { title, unit, curves })) in areas.iter().zip(panels).enumerate() {
+        let points = curves.iter().flat_map(|(_, points)| points);
+        let (end, top) = points.fold((0.0, 0.0), |most, it| (it.0.max(most.0), it.1.max(most.1)));
         let mut chart = ChartBuilder::on(area)
-            .caption(format!("{title}, {name}"), (FONT.0, 20))
+            .caption(*title, (FONT.0, 20))
             .margin(12)
-            .x_label_area_size(44)
-            .y_label_area_size(58)
-            .build_cartesian_2d(0.0..fastest * 1.05, (0.5..slowest * 1.3).log_scale())?;
+            .x_label_area_size(42)
+            .y_label_area_size(62)
+            .build_cartesian_2d(0.0..end, 0.0..top * 1.1)?;
         chart
             .configure_mesh()
             .light_line_style(TRANSPARENT)
             .bold_line_style(BLACK.mix(0.1))
             .label_style(FONT)
             .x_labels(6)
-            .x_label_formatter(&|it| format!("{it:.0}"))
+            .y_labels(6)
+            .x_label_formatter(&|it| format!("{it}"))
             .y_label_formatter(&|it| format!("{it:.0}"))
-            .x_desc("thousands per second")
-            .y_desc("milliseconds")
+            .x_desc("minutes")
+            .y_desc(*unit)
             .draw()?;
-        for Curve { system, points } in curves {
-            let style = colour(*system).filled().stroke_width(2);
-            let line =
-                LineSeries::new(points.iter().map(|it| (it.per_second / 1e3, pick(it))), style);
+        for (system, points) in curves {
+            let style = colour(*system).stroke_width(2);
             let sample = move |(x, y)| PathElement::new([(x, y), (x + 18, y)], style);
-            chart.draw_series(line.point_size(3))?.label(system.name()).legend(sample);
+            let line = LineSeries::new(points.iter().copied(), style);
+            chart.draw_series(line)?.label(system.name()).legend(sample);
         }
-        chart
-            .configure_series_labels()
-            .position(SeriesLabelPosition::UpperLeft)
-            .label_font(FONT)
-            .draw()?;
+        if number == 0 {
+            let position = SeriesLabelPosition::LowerLeft;
+            chart.configure_series_labels().position(position).label_font(FONT).draw()?;
+        }
     }
     Ok(picture.present()?)
 }

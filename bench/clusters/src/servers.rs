@@ -81,7 +81,7 @@ impl Cluster {
         cluster.addresses = free_addresses(system.nodes())?;
         cluster.slow_reads =
             how.slow_reads.then(|| SlowReads::build(&cluster.folder)).transpose()?;
-        cluster.budget = has_budget.then_some(options.memory);
+        cluster.budget = has_budget.then_some(options.small_memory()).or(options.memory);
         cluster.round_trip = how.round_trip.map(Duration::from_millis);
         cluster.launch(system, options.program(system))
     }
@@ -132,7 +132,7 @@ impl Cluster {
     pub(crate) fn restore(system: System, backup: &Path, options: &Options) -> Result<Self> {
         let mut node = Self::prepare(options.folder.join("restored"))?;
         node.addresses.truncate(1);
-        node.budget = Some(options.memory);
+        node.budget = Some(options.small_memory());
         let commands = if system == System::Etcd {
             let mut unpack = Command::new(options.etcd.with_file_name("etcdutl"));
             unpack.args(["snapshot", "restore"]).arg(backup).arg("--data-dir").arg(node.path("1"));

@@ -211,7 +211,7 @@ fn median(results: &Results, row: Row, system: System, pick: Pick) -> Option<f64
     Some(f64::midpoint(upper, numbers[(numbers.len() - 1) / 2]))
 }
 
-fn number(number: Option<f64>) -> String {
+pub(crate) fn number(number: Option<f64>) -> String {
     match number {
         None => "-".to_owned(),
         Some(number) if number >= 100.0 => format!("{number:.0}"),

@@ -13,10 +13,10 @@ use crate::{bench, shell, workspace};
 
 /// The arguments of each run of the benchmark: all keyspaces, both protocols, and more data than memory.
 const TRAINING: [&str; 5] = [
-    "eventual --clients=1,64",
+    "eventual --short --clients=1,64",
     "eventual --clients=64 --mixes --operation=mix-e",
-    "strong --clients=1,64",
-    "strong --clients=64 --via=http --operation=put",
+    "strong --short --clients=1,64",
+    "strong --short --clients=64 --via=http --operation=put",
     "proxy",
 ];
 

@@ -192,7 +192,15 @@ impl Client {
         Ok(())
     }
 
-    /// Deletes a range, and returns the revision afterwards.
+    /// Reads the first key with a prefix, which must exist.
+    pub(crate) async fn read_first(&mut self, prefix: &str) -> Result<()> {
+        let range_end = [prefix.as_bytes(), &[u8::MAX]].concat().into();
+        let page = self.range(RangeRequest { range_end, limit: 1, ..range_of(prefix) }).await?;
+        anyhow::ensure!(!page.kvs.is_empty(), "no key begins with {prefix}");
+        Ok(())
+    }
+
+    /// Deletes a range, or one key if `to` is empty. Returns the revision afterwards.
     pub(crate) async fn delete(&mut self, from: &str, to: &str) -> Result<i64> {
         let request = RangeRequest { range_end: range_of(to).key, ..range_of(from) };
         let done: Done = self.0.call("/etcdserverpb.KV/DeleteRange", request).await?;

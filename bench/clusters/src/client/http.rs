@@ -103,6 +103,26 @@ impl Client {
         self.text_of(&path).await.map(drop)
     }
 
+    /// Reads pages of the keys with a prefix until one has a key.
+    pub(crate) async fn read_first(&mut self, prefix: &str) -> Result<()> {
+        let first = format!("/v1/{}/keys?prefix={prefix}&limit=1", self.keyspace.name());
+        let mut page = self.text_of(&first).await?;
+        while !page.contains("\"key\":") {
+            let empty: serde_json::Value = serde_json::from_str(&page)?;
+            let cursor = empty["next"].as_str().context("the prefix has no key")?;
+            page = self.text_of(&format!("{first}&cursor={cursor}")).await?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn delete(&mut self, key: &str) -> Result<()> {
+        self.request.clear();
+        let (keyspace, host) = (self.keyspace.name(), &self.host);
+        write!(self.request, "DELETE /v1/{keyspace}/keys/{key} HTTP/1.1\r\nhost: {host}\r\n")?;
+        self.end_head()?;
+        self.call().await.map(drop)
+    }
+
     /// Reads a key, whatever the client has seen before. The value of an absent one is empty.
     pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
         self.context.clear();

@@ -1,0 +1,153 @@
+//! Runs clients for minutes, and keeps their latencies apart for each period of that time.
+//!
+//! At a fixed rate, a latency is counted from the time at which its operation was due. So a stall counts for every
+//! operation that it delays, not only for those that were open when it began ("coordinated omission"). Timers wake
+//! about a millisecond late, which adds to the latencies of all systems alike.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::Result;
+use hdrhistogram::Histogram;
+use tokio::task::LocalSet;
+use tokio::time::{Instant, sleep_until};
+
+use crate::client::Connector;
+use crate::load::{self, Load};
+
+/// When clients begin their operations.
+#[derive(Clone, Copy)]
+pub(crate) enum Pace {
+    /// Each as soon as its last one has ended.
+    Peak,
+    /// This many per second, however slowly the cluster answers.
+    Fixed(f64),
+}
+
+/// The operations of a measurement, by the period in which they were due.
+pub(crate) struct Timeline {
+    period: Duration,
+    periods: Vec<Operations>,
+}
+
+/// The operations of some time.
+#[derive(Clone)]
+pub(crate) struct Operations {
+    time: Duration,
+    failed: u64,
+    micros: Histogram<u64>,
+}
+
+impl Operations {
+    pub(crate) fn succeeded(&self) -> u64 {
+        self.micros.len() - self.failed
+    }
+
+    pub(crate) fn failed(&self) -> u64 {
+        self.failed
+    }
+
+    pub(crate) fn per_second(&self) -> f64 {
+        self.succeeded() as f64 / self.time.as_secs_f64()
+    }
+
+    /// A quantile of the latencies in milliseconds. Failed operations count with the time until they failed.
+    pub(crate) fn at(&self, quantile: f64) -> f64 {
+        self.micros.value_at_quantile(quantile) as f64 / 1e3
+    }
+}
+
+impl Timeline {
+    /// Runs a load. Its time is rounded up to whole periods.
+    pub(crate) async fn measure(
+        connector: &Connector,
+        load: Load,
+        pace: Pace,
+        period: Duration,
+    ) -> Result<Self> {
+        let mut clients = Vec::new();
+        for mut worker in load.workers(connector).await? {
+            clients.push(async move || worker.work().await);
+        }
+        Self::run(clients, pace, period, load.time.div_duration_f64(period).ceil() as usize).await
+    }
+
+    /// Gives each operation that is due to the next client that is free.
+    async fn run(
+        clients: Vec<impl AsyncFnMut() -> Result<()> + 'static>,
+        pace: Pace,
+        period: Duration,
+        count: usize,
+    ) -> Result<Self> {
+        let empty = Operations { time: period, failed: 0, micros: load::latencies()? };
+        let (periods, next) =
+            (Rc::new(RefCell::new(vec![empty; count])), Rc::new(Cell::new(0_u32)));
+        let (tasks, start) = (LocalSet::new(), Instant::now());
+        for mut operate in clients {
+            let (periods, next) = (Rc::clone(&periods), Rc::clone(&next));
+            tasks.spawn_local(async move {
+                loop {
+                    let due = match pace {
+                        Pace::Peak => start.elapsed(),
+                        Pace::Fixed(rate) => {
+                            Duration::from_secs_f64(f64::from(next.replace(next.get() + 1)) / rate)
+                        }
+                    };
+                    let number = due.div_duration_f64(period) as usize;
+                    if count <= number {
+                        return;
+                    }
+                    if start.elapsed() < due {
+                        sleep_until(start + due).await;
+                    }
+                    let has_failed = operate().await.is_err();
+                    let operations = &mut periods.borrow_mut()[number];
+                    operations.micros.saturating_record((start + due).elapsed().as_micros() as u64);
+                    operations.failed += u64::from(has_failed);
+                }
+            });
+        }
+        tasks.await;
+        Ok(Self { period, periods: periods.take() })
+    }
+
+    /// A value for each period, with the minute in which that ends.
+    pub(crate) fn curve(&self, value: impl Fn(&Operations) -> f64) -> Vec<(f64, f64)> {
+        let minute = |number: u32| (self.period * number).as_secs_f64() / 60.0;
+        (1..).zip(&self.periods).map(|(number, it)| (minute(number), value(it))).collect()
+    }
+
+    /// The operations of the last periods, or of all if there are fewer.
+    pub(crate) fn last(&self, periods: usize) -> Operations {
+        let mut newest_first = self.periods.iter().rev().take(periods);
+        let newest = newest_first.next().expect("a measurement has at least one period").clone();
+        newest_first.fold(newest, |sum, it| Operations {
+            time: sum.time + it.time,
+            failed: sum.failed + it.failed,
+            micros: sum.micros + &it.micros,
+        })
+    }
+
+    pub(crate) fn all(&self) -> Operations {
+        self.last(usize::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn one_stall_counts_for_all_operations_that_it_delays() {
+        let mut stall = Duration::from_millis(200);
+        let client = async move || {
+            std::thread::sleep(std::mem::take(&mut stall));
+            Ok(())
+        };
+        let period = Duration::from_millis(50);
+        let timeline = Timeline::run(vec![client], Pace::Fixed(1_000.0), period, 2).await.unwrap();
+        assert_eq!([timeline.last(1).succeeded(), timeline.all().succeeded()], [50, 100]);
+        assert!(100.0 <= timeline.all().at(0.0));
+    }
+}
