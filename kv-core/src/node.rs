@@ -359,7 +359,9 @@ impl Node {
         }
         if let Some(failure) = self.store.failure().cloned() {
             self.halt(Halt::Disk, failure.to_string(), None);
-        } else if self.watchdog.wants_sync(now.mono, &self.store) && self.halted.is_none() {
+        } else if self.watchdog.wants_sync(now.mono, &self.store, &self.settings)
+            && self.halted.is_none()
+        {
             self.watchdog.sync(now.mono, self.store.end(), &self.settings, &mut self.out);
         }
     }

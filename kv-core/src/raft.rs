@@ -56,6 +56,7 @@ mod quorum;
 mod snapshot;
 mod snapshot_calls;
 mod step;
+mod stored_log;
 mod succession;
 mod view;
 
@@ -234,6 +235,7 @@ impl Group {
             has_installed_chunks: opened.installed.is_some(),
             awaits_snapshot: false,
             unwritten: Unwritten::default(),
+            stored: stored_log::StoredLog::default(),
             stuck: false,
             has_conflict: false,
             abstains: false,
@@ -488,6 +490,7 @@ impl Group {
         );
         let entry = self.core.log.get(self.core.applied.next())?.clone();
         self.core.applied = entry.id.index;
+        self.core.stored.on_applied(entry.bytes());
         self.core.release_reads();
         Some(entry)
     }

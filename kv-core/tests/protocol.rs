@@ -3,6 +3,7 @@
 //! Each test controls the network by hand ([`net`]): it decides which messages are held back, and when a node
 //! loses power or its disk.
 
+mod background_work;
 mod basics;
 mod batch;
 mod boundary;

@@ -12,5 +12,6 @@ mod history;
 mod image;
 mod log_damage;
 mod model;
+mod removals;
 mod roots;
 mod write_path;

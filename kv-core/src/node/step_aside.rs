@@ -38,6 +38,9 @@ const PROBE: Micros = Micros::from_millis(1_500);
 /// The least time between two such syncs while their times are needed.
 const PROBE_MIN: Micros = Micros::from_millis(100);
 
+/// Under the greatest back pressure, the log is synced this many times in an election timeout.
+const PRESSED_SYNCS: u64 = 32;
+
 /// What keeps a node from working as usual, if anything.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Watchdog {
@@ -49,6 +52,8 @@ pub(super) struct Watchdog {
     is_running: bool,
     /// When a sync is due even without a write.
     probe_timer: Timer,
+    /// When the sync that back pressure has delayed is due.
+    pace_timer: Timer,
     is_full: bool,
     /// Since when the store has been behind, if it is.
     behind_since: Option<Mono>,
@@ -145,10 +150,20 @@ impl Watchdog {
         }
     }
 
-    /// Whether something is not durable yet, or it is time to try the disk.
-    pub(super) fn wants_sync(&mut self, now: Mono, store: &Store) -> bool {
-        store.durable() < store.end()
-            || self.probe_timer.take_due(now) && !is_injected(Bug::IdleDiskNotProbed)
+    /// Whether it is time to make the log durable, or to try the disk. Every write waits for a sync, so a pause
+    /// between syncs slows down writers without refusing any. It grows with the [pressure](Store::pressure).
+    pub(super) fn wants_sync(&mut self, now: Mono, store: &Store, settings: &Settings) -> bool {
+        self.pace_timer.stop();
+        if store.end() <= store.durable() {
+            return self.probe_timer.take_due(now) && !is_injected(Bug::IdleDiskNotProbed);
+        }
+        let longest = settings.span(Setting::ElectionTimeoutMs).0 / PRESSED_SYNCS;
+        let due = self.sync_began + Micros(longest * store.pressure() / 100);
+        if now < due {
+            self.probe_timer.stop();
+            self.pace_timer.set(due);
+        }
+        due <= now
     }
 
     /// Lets an idle node try its disk soon.
@@ -208,7 +223,8 @@ impl Watchdog {
 
     pub(super) fn next_deadline(&self) -> Option<Mono> {
         let Self { stall_timer, give_up_timer, ask_timer, probe_timer, read_timer, .. } = self;
-        timers::next(&[stall_timer, give_up_timer, ask_timer, probe_timer, read_timer])
+        let pace_timer = &self.pace_timer;
+        timers::next(&[stall_timer, give_up_timer, ask_timer, probe_timer, read_timer, pace_timer])
     }
 
     /// Returns whether it is time to ask the members that have not released this node.

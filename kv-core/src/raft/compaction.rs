@@ -43,7 +43,7 @@ impl Group {
         let is_in_log = core.log.base().index < upto && upto <= core.applicable().min(core.applied);
         if is_in_log && names_members {
             core.log.compact(upto);
-            core.unwritten.base = true;
+            core.unwritten.base |= core.stored.trimmed() < upto;
             if core.incoming.as_ref().is_some_and(|incoming| incoming.ends_by(upto)) {
                 core.forget_incoming();
             }

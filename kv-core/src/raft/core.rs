@@ -12,6 +12,7 @@ use bytes::Bytes;
 use super::leadership_transfer::Retreat;
 use super::log::Log;
 use super::snapshot::Incoming;
+use super::stored_log::StoredLog;
 use super::succession::Succession;
 use super::{Limits, RaftEvent, ReadError, ReadId};
 use crate::model::id::{Era, GroupId, Index, LogPosition, Replica, Term};
@@ -62,6 +63,7 @@ pub(super) struct Core {
     /// arrives.
     pub(super) awaits_snapshot: bool,
     pub(super) unwritten: Unwritten,
+    pub(super) stored: StoredLog,
     /// Whether the owner's last write failed. The replica ignores messages and proposals until a write
     /// succeeds.
     pub(super) stuck: bool,
@@ -304,6 +306,9 @@ impl Core {
     pub(super) fn written(&mut self, at: LogPosition) {
         if self.unwritten.state {
             self.state_at = at;
+        }
+        if self.unwritten.base {
+            self.stored = StoredLog::default();
         }
         self.log_at = at;
         self.log.written(at);

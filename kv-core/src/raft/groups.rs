@@ -259,6 +259,14 @@ impl Groups {
         entry
     }
 
+    /// Completes the unlogged batch that applies the entries of a group up to `upto`. Now and then, this removes
+    /// them from the store, so that they need not be written to a table.
+    pub fn trim_stored_log(&mut self, group: GroupId, upto: Index, batch: &mut Batch) {
+        if let Some(group) = self.groups.get_mut(&group) {
+            super::stored_log::trim(&mut group.core, upto, batch);
+        }
+    }
+
     /// How many entries a group has handed out that its state machine has yet to apply.
     #[must_use]
     pub fn unapplied(&self, group: GroupId) -> u64 {

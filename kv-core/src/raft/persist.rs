@@ -241,7 +241,12 @@ impl Group {
             batch.put_record(key(core.group, STATE), &Ballot { term: core.term, vote: core.vote });
         }
         if unwritten.base {
-            write_base(core, batch);
+            let base = core.log.base().index;
+            write_base(core, base, batch);
+            // The new base may be before entries that were trimmed.
+            let trimmed = |entry: &&Entry| entry.id.index <= core.stored.trimmed();
+            let entries = core.log.from(base.next()).take_while(trimmed);
+            entries.for_each(|entry| write_entry(core.group, entry, batch));
         }
         if unwritten.cut {
             let first = unwritten.entries.unwrap_or_else(|| core.log.last().index.next());
@@ -249,12 +254,7 @@ impl Group {
         }
         if let Some(first) = unwritten.entries {
             batch.reserve(core.log.from(first).map(Entry::bytes).sum::<u64>() as usize);
-            for entry in core.log.from(first) {
-                batch.put_record(
-                    entry_key(core.group, entry.id.index),
-                    &LogEntry { term: entry.id.term, payload: Cow::Borrowed(&entry.payload) },
-                );
-            }
+            core.log.from(first).for_each(|entry| write_entry(core.group, entry, batch));
         }
         if unwritten.forget || unwritten.incoming.is_some() {
             batch.remove_range(key(core.group, CHUNK), key(core.group, CHUNK + 1));
@@ -352,8 +352,14 @@ fn chunk_key(group: GroupId, number: u32) -> [u8; 14] {
     chunk
 }
 
-fn write_base(core: &Core, batch: &mut Batch) {
-    let base = core.log.base();
+fn write_entry(group: GroupId, Entry { id, payload }: &Entry, batch: &mut Batch) {
+    let entry = LogEntry { term: id.term, payload: Cow::Borrowed(payload) };
+    batch.put_record(entry_key(group, id.index), &entry);
+}
+
+/// Lets the stored log begin after an entry.
+pub(super) fn write_base(core: &Core, index: Index, batch: &mut Batch) {
+    let base = EntryId { index, term: core.log.term(index).expect("it is the base or an entry") };
     let (at, membership) = core.log.membership_at(base.index);
     let membership = Membership::clone(membership);
     batch.put_record(

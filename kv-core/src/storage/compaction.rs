@@ -4,7 +4,8 @@
 //! Compaction is leveled, as in LevelDB (the idea is from O'Neil et al., "The Log-Structured Merge-Tree",
 //! 1996). Level 0 contains flushed memtables, which may overlap. The tables of each deeper level do not
 //! overlap, and each level may be ten times as large as the one above. [`pick()`] chooses the next
-//! compaction.
+//! compaction. Its tables end where those of the next level begin, so that the following compaction rewrites no table
+//! for the sake of a few keys (as with `level_compaction_dynamic_file_size` in `RocksDB`).
 //!
 //! Of each key, the newest version is kept, and the newest one that each snapshot shows. Removals of keys
 //! and ranges are kept until they reach the deepest level that has any of their keys, because no older
@@ -15,6 +16,7 @@ mod retention;
 
 pub(super) use picker::{Pick, covered, level_target, pick};
 
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -34,6 +36,9 @@ use super::table::writer::TableWriter;
 use crate::model::id::FileId;
 use crate::storage::disk::{DiskError, JobDisk};
 
+/// A table ends at a boundary only if it has its usual size divided by this.
+pub(super) const SMALLEST_TABLE: u64 = 4;
+
 /// A compaction: the tables to merge, and everything that determines the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Compaction {
@@ -47,6 +52,8 @@ pub struct Compaction {
     pub(super) tables: (u64, u64),
     /// The size in bytes at which the next table begins.
     pub(super) table_bytes: u64,
+    /// The first keys of the tables of the next level, ascending. A table may end early at one of these.
+    pub(super) boundaries: Vec<Bytes>,
     pub(super) form: TableForm,
     /// The serial numbers of all snapshots that are still held, ascending.
     pub(super) snapshots: Vec<u64>,
@@ -59,6 +66,8 @@ struct Outputs {
     /// The last reserved table number.
     last: u64,
     table_bytes: u64,
+    /// Those that the keys have not reached yet.
+    boundaries: VecDeque<Bytes>,
     writer: Option<TableWriter>,
     /// The first key that the current table may contain.
     start: Bytes,
@@ -123,6 +132,7 @@ impl Compaction {
             kept_ranges.drop_upto(self.snapshots.first().copied().unwrap_or(u64::MAX));
         }
         let mut outputs = Outputs::new(self.form, self.tables, self.table_bytes, kept_ranges);
+        outputs.boundaries.extend(self.boundaries.iter().cloned());
         let retain = Retain::new(self.snapshots.clone(), ranges.clone(), self.last);
         let mut merge = Merge::new(sources, Direction::Forward);
         match self.merge(&mut merge, retain, &ranges, &mut outputs, disk) {
@@ -200,8 +210,18 @@ fn join(lost: &mut Vec<Suspect>, suspect: Suspect) {
 impl Outputs {
     fn new(form: TableForm, tables: (u64, u64), table_bytes: u64, ranges: Ranges) -> Self {
         let (next, last) = (tables.0, tables.0 + tables.1 - 1);
-        let (writer, done) = (None, Vec::new());
-        Self { form, next, last, table_bytes, writer, start: Bytes::new(), ranges, done }
+        let (boundaries, writer, done) = (VecDeque::new(), None, Vec::new());
+        Self {
+            form,
+            next,
+            last,
+            table_bytes,
+            boundaries,
+            writer,
+            start: Bytes::new(),
+            ranges,
+            done,
+        }
     }
 
     fn add(
@@ -209,11 +229,13 @@ impl Outputs {
         version: super::memtable::Version<'_>,
         disk: &mut dyn JobDisk,
     ) -> Result<(), DiskError> {
+        let mut enough = self.table_bytes;
+        while self.boundaries.pop_front_if(|first| first.as_ref() <= version.key).is_some() {
+            enough = self.table_bytes / SMALLEST_TABLE;
+        }
         let full = self.writer.as_ref().is_some_and(|writer| {
             // All versions of a key must be in the same table, or two tables of a level would overlap.
-            writer.bytes() >= self.table_bytes
-                && self.next <= self.last
-                && !writer.ends_with(version.key)
+            writer.bytes() >= enough && self.next <= self.last && !writer.ends_with(version.key)
         });
         if full {
             let boundary = Bytes::copy_from_slice(version.key);

@@ -5,7 +5,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::batch::{Change, Changes};
+use super::batch::Changes;
 use super::log_reader::{Item, RawBatch, Reader};
 use super::log_record::{self, BLOCK, FORMAT, SegmentStart};
 use super::log_writer::Segment;
@@ -413,23 +413,9 @@ struct Replay {
     lost: Vec<(u64, u64)>,
 }
 
-/// Applies the changes of a batch to a memtable. Each change gets its own serial number.
-pub(super) fn apply(
-    changes: Changes<'_>,
-    memtable: &mut Memtable,
-    serial: &mut u64,
-    snapshots: &[u64],
-) {
-    for change in changes {
-        *serial += 1;
-        match change {
-            Change::Put { key, value } => memtable.insert(key, *serial, Some(value)),
-            Change::Remove { key } => memtable.insert(key, *serial, None),
-            Change::RemoveRange { start, end } => {
-                memtable.remove_range(start, end, *serial, snapshots);
-            }
-        }
-    }
+/// Applies the changes of a batch to a memtable, where neither snapshots nor tables are known.
+pub(super) fn apply(changes: Changes<'_>, memtable: &mut Memtable, serial: &mut u64) {
+    memtable.apply(changes, serial, &[], |_| true);
 }
 
 struct Broken {
@@ -538,7 +524,7 @@ impl Replay {
             self.last_change_seq = batch.seq;
         }
         if self.flushed_seq < batch.seq {
-            apply(changes, &mut self.memtable, &mut self.serial, &[]);
+            apply(changes, &mut self.memtable, &mut self.serial);
         }
     }
 

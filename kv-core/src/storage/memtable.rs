@@ -7,7 +7,7 @@
 //!
 //! `Clone` shares chunks and leaves until one of the clones changes them.
 //!
-//! Left out: deleting versions. Replaced versions stay in memory until the flush.
+//! A version takes the slot of the one before it, unless a snapshot shows that. Its bytes stay until the flush.
 
 mod arena;
 
@@ -19,6 +19,7 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
 use self::arena::{Arena, Place};
+use super::batch::{Change, Changes};
 use super::range_tombstones::Ranges;
 use crate::primitives::invariant;
 
@@ -34,6 +35,8 @@ pub struct Memtable {
     /// The memory that the removed ranges use, in bytes.
     range_bytes: u64,
     entries: u64,
+    /// The number of versions in the arena, including those that have lost their slots.
+    added: u64,
     oldest: u64,
     newest: u64,
 }
@@ -77,24 +80,89 @@ const LEAF: usize = 128;
 const OVERHEAD: u64 = 48;
 
 impl Memtable {
+    /// Applies the changes of a batch. Each gets the next `serial`. `snapshots` are the serial numbers of all snapshots
+    /// that are still held, ascending. `may_be_older` says whether another memtable or a table may have a key.
+    pub(super) fn apply(
+        &mut self,
+        changes: Changes<'_>,
+        serial: &mut u64,
+        snapshots: &[u64],
+        may_be_older: impl Fn(&[u8]) -> bool,
+    ) {
+        let pinned = snapshots.last().copied().unwrap_or(0);
+        for change in changes {
+            *serial += 1;
+            match change {
+                Change::Put { key, value } => self.insert(key, *serial, Some(value), pinned),
+                Change::Remove { key } => self.remove(key, *serial, pinned, || may_be_older(key)),
+                Change::RemoveRange { start, end } => {
+                    self.remove_range(start, end, *serial, snapshots);
+                }
+            }
+        }
+    }
+
     /// Adds a version of a key; without a value it is a removal. Each serial number must be greater than
-    /// the one before.
-    pub(super) fn insert(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>) {
+    /// the one before. `pinned` is that of the newest snapshot, or 0.
+    pub(super) fn insert(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>, pinned: u64) {
         let place = self.arena.add(key, serial, value);
-        self.add_slot(key, serial, place);
+        self.add_slot(key, serial, place, pinned);
     }
 
     /// Like [`Self::insert`], but keeps the value instead of a copy.
-    pub(super) fn insert_shared(&mut self, key: &[u8], serial: u64, value: Bytes) {
+    pub(super) fn insert_shared(&mut self, key: &[u8], serial: u64, value: Bytes, pinned: u64) {
         let place = self.arena.add_shared(key, serial, value);
-        self.add_slot(key, serial, place);
+        self.add_slot(key, serial, place, pinned);
     }
 
-    fn add_slot(&mut self, key: &[u8], serial: u64, place: Place) {
+    /// Removes a key. If it has come and gone within this memtable, not even a removal stays.
+    fn remove(
+        &mut self,
+        key: &[u8],
+        serial: u64,
+        pinned: u64,
+        may_be_older: impl FnOnce() -> bool,
+    ) {
+        let at = self.seek(key, serial);
+        let is_only_version = self.is_replaceable(at, key, pinned)
+            && self.at(self.next(at)).is_none_or(|next| next.key != key);
+        if !is_only_version || may_be_older() {
+            return self.insert(key, serial, None, pinned);
+        }
         self.count(serial);
-        self.entries += 1;
+        self.entries -= 1;
+        let slots = Arc::make_mut(&mut self.leaves[at.leaf]);
+        slots.remove(at.slot);
+        if let Some(first) = slots.first() {
+            self.firsts[at.leaf] = *first;
+        } else {
+            self.leaves.remove(at.leaf);
+            self.firsts.remove(at.leaf);
+        }
+    }
+
+    /// Whether the version after a position has this key, and no snapshot shows it.
+    fn is_replaceable(&self, at: Cursor, key: &[u8], pinned: u64) -> bool {
+        let slot = self.leaves.get(at.leaf).and_then(|slots| slots.get(at.slot));
+        slot.filter(|slot| slot.head == Head::of(key)).is_some_and(|slot| {
+            let (other, serial) = self.arena.key(slot.place);
+            other == key && pinned < serial
+        })
+    }
+
+    fn add_slot(&mut self, key: &[u8], serial: u64, place: Place, pinned: u64) {
+        self.count(serial);
+        self.added += 1;
         let slot = Slot { head: Head::of(key), place };
-        let Cursor { leaf, slot: at } = self.search(key, serial);
+        let position @ Cursor { leaf, slot: at } = self.search(key, serial);
+        let next = self.normal(position);
+        if self.is_replaceable(next, key, pinned) {
+            let slots = Arc::make_mut(&mut self.leaves[next.leaf]);
+            slots[next.slot] = slot;
+            self.firsts[next.leaf] = slots[0];
+            return;
+        }
+        self.entries += 1;
         if self.leaves.is_empty() {
             self.leaves.push(Arc::default());
             self.firsts.push(slot);
@@ -121,8 +189,7 @@ impl Memtable {
         }
     }
 
-    /// Removes all keys from `start` up to but not including `end`. `snapshots` are the serial numbers of all
-    /// snapshots that are still held, ascending.
+    /// Removes all keys from `start` up to but not including `end`.
     pub(super) fn remove_range(
         &mut self,
         start: &[u8],
@@ -191,7 +258,7 @@ impl Memtable {
 
     /// The memory use in bytes. It is computed so that it is the same on every machine.
     pub(super) fn bytes(&self) -> u64 {
-        self.arena.bytes() + self.entries * OVERHEAD + self.range_bytes
+        self.arena.bytes() + self.added * OVERHEAD + self.range_bytes
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -336,7 +403,7 @@ mod tests {
             let key: Vec<u8> = (0..length).map(letter).collect();
             let value =
                 (rng.below(4) > 0).then(|| alloc::vec![serial as u8; rng.below(9) as usize]);
-            table.insert(&key, serial, value.as_deref());
+            table.insert(&key, serial, value.as_deref(), serial - 1);
             model.insert((key, core::cmp::Reverse(serial)), value);
         }
         (table, model)
@@ -379,14 +446,32 @@ mod tests {
     }
 
     #[test]
+    fn only_versions_that_somebody_can_see_keep_their_slots() {
+        let mut table = Memtable::default();
+        for serial in 1..=500 {
+            table.insert(b"hot", serial, Some(b"value"), if serial <= 100 { 0 } else { 100 });
+        }
+        let serials = [100, 500].map(|upto| table.get(b"hot", upto).map(|it| it.serial));
+        assert_eq!((table.entries(), serials), (2, [Some(100), Some(500)]));
+        for (serial, key, is_older) in [(501, b"new", false), (503, b"old", true)] {
+            table.insert(key, serial, Some(b"value"), 100);
+            table.remove(key, serial + 1, 100, || is_older);
+        }
+        table.remove(b"hot", 505, 100, || false);
+        let found = [b"new", b"old", b"hot"].map(|key| table.get(key, 505).map(|it| it.value));
+        assert_eq!(found, [None, Some(None), Some(None)]);
+        table.check_invariants(0, 505);
+    }
+
+    #[test]
     fn ascending_keys_fill_their_leaves_and_clones_are_independent() {
         let mut table = Memtable::default();
         for number in 0..1_000_u64 {
-            table.insert(&number.to_be_bytes(), number + 1, Some(b"value"));
+            table.insert(&number.to_be_bytes(), number + 1, Some(b"value"), 0);
         }
         assert_eq!(table.leaves.len(), 1_000_usize.div_ceil(LEAF));
         let before = table.clone();
-        table.insert(&5_u64.to_be_bytes(), 2_000, None);
+        table.insert(&5_u64.to_be_bytes(), 2_000, None, 1_000);
         assert_eq!(before.entries() + 1, table.entries());
         let old = before.get(&5_u64.to_be_bytes(), u64::MAX);
         assert_eq!(old.and_then(|version| version.value), Some(&b"value"[..]));

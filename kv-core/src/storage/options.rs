@@ -24,6 +24,8 @@ pub struct StoreOptions {
     pub compressed_from: u64,
     /// Size of the block cache.
     pub cache_bytes: u64,
+    /// A scan jumps over more than this many removed keys, if an earlier one has passed them.
+    pub jump_keys: u64,
     /// Size of the reserve file, whose space is used for deletes and to write tables when the disk is full.
     ///
     /// It must exceed a segment and a memtable together, because flushes free the log only in whole segments.
@@ -56,6 +58,7 @@ impl StoreOptions {
         filter_bits: 10,
         compressed_from: 2,
         cache_bytes: 64 * Self::MIB,
+        jump_keys: 64,
         reserve_bytes: 96 * Self::MIB,
     };
 
@@ -85,6 +88,7 @@ impl StoreOptions {
         filter_bits: 10,
         compressed_from: 2,
         cache_bytes: 64 * Self::KIB,
+        jump_keys: 1,
         reserve_bytes: 256 * Self::KIB,
     };
 

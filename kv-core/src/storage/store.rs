@@ -7,6 +7,7 @@
 
 mod blocked_jobs;
 mod disk_reserve;
+mod gaps;
 mod offline;
 mod opening;
 mod orphan_files;
@@ -26,16 +27,18 @@ pub use write_stalls::{LEVEL_0_MAX, MEMTABLES_HARD_LIMIT};
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::RefCell;
 
 use bytes::Bytes;
 
+use self::gaps::Gaps;
 pub(crate) use self::opening::Opening;
 use self::read::{Counts, Tables};
 use self::scheduler::Work;
 use self::sweep_schedule::Reclaim;
-use super::batch::{Batch, Key};
+use super::batch::{Batch, Change, Key};
 use super::cache::Cache;
-use super::log_recovery::{self, OpenError, Recovery};
+use super::log_recovery::{OpenError, Recovery};
 use super::log_writer::{Log, StoreError};
 use super::memtable::Memtable;
 use super::options::StoreOptions;
@@ -51,6 +54,10 @@ pub struct Store {
     options: StoreOptions,
     log: Log,
     active: Arc<Memtable>,
+    /// The size at which it is frozen.
+    active_bytes_max: u64,
+    /// That size for the first memtable, and for each one after an early flush. See [`Self::stagger_flushes`].
+    first_bytes_max: u64,
     /// Memtables that are being written to tables, oldest first.
     frozen: VecDeque<Frozen>,
     tables: Tables,
@@ -64,6 +71,9 @@ pub struct Store {
     /// Whether the last part of an unlogged batch is still to come.
     has_open_batch: bool,
     cache: Cache,
+    /// Only scans within an [attempt](Self::attempt) use and add gaps, so that an observer changes nothing.
+    gaps: RefCell<Gaps>,
+    is_in_attempt: bool,
     prefetcher: Prefetcher,
     counts: Counts,
     work: Work,
@@ -231,10 +241,12 @@ impl Store {
         }
         self.has_open_batch = true;
         self.insert(part);
+        let pinned = self.snapshots.last().copied().unwrap_or(0);
         for (key, value) in shared {
+            self.gaps.get_mut().on_put(&key);
             self.serial += 1;
             self.count_added(key.len() + value.len());
-            Arc::make_mut(&mut self.active).insert_shared(&key, self.serial, value);
+            Arc::make_mut(&mut self.active).insert_shared(&key, self.serial, value, pinned);
         }
         Ok(())
     }
@@ -242,7 +254,19 @@ impl Store {
     /// Whether the memtable is due to be flushed, so that an open batch should end.
     #[must_use]
     pub fn is_memtable_full(&self) -> bool {
-        self.options.memtable_bytes <= self.active.bytes()
+        self.active_bytes_max <= self.active.bytes()
+    }
+
+    /// Makes the first memtable smaller by an amount that depends on the node's `rank` among the members. Replicas get
+    /// the same writes, so they would otherwise all flush and compact at the same moment, and a quorum could not hide that.
+    pub fn stagger_flushes(&mut self, rank: u64) {
+        // Multiples of the golden ratio spread any run of numbers evenly (Knuth, TAOCP 6.4).
+        let fraction = rank.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56;
+        let bytes = self.options.memtable_bytes;
+        let first = bytes - bytes * 3 / 4 * fraction / 256;
+        if core::mem::replace(&mut self.first_bytes_max, first) != first {
+            self.active_bytes_max = first;
+        }
     }
 
     /// The position in another log up to which its changes are in tables and survive a crash. Later entries
@@ -359,6 +383,8 @@ impl Store {
             options,
             log,
             active: Arc::new(memtable),
+            active_bytes_max: options.memtable_bytes,
+            first_bytes_max: options.memtable_bytes,
             frozen: VecDeque::new(),
             work,
             reclaim: Reclaim::new(has_tables),
@@ -368,6 +394,8 @@ impl Store {
             snapshots: Vec::new(),
             has_open_batch: false,
             cache: Cache::new(options.cache_bytes),
+            gaps: RefCell::new(Gaps::new(&options)),
+            is_in_attempt: false,
             prefetcher: Prefetcher::new(&options),
             counts: Counts::default(),
             reserved: true,
@@ -409,8 +437,20 @@ impl Store {
     }
 
     fn insert(&mut self, batch: &Batch) {
-        let active = Arc::make_mut(&mut self.active);
-        log_recovery::apply(batch.changes(), active, &mut self.serial, &self.snapshots);
+        let Self { active, frozen, tables, serial, snapshots, gaps, .. } = self;
+        let may_be_older = |key: &[u8]| {
+            frozen.iter().any(|frozen| frozen.memtable.get(key, u64::MAX).is_some())
+                || tables.may_contain(key)
+        };
+        Arc::make_mut(active).apply(batch.changes(), serial, snapshots, may_be_older);
+        let gaps = gaps.get_mut();
+        if !gaps.is_empty() {
+            for change in batch.changes() {
+                if let Change::Put { key, .. } = change {
+                    gaps.on_put(key);
+                }
+            }
+        }
         self.count_added(batch.payload().len());
     }
 
@@ -432,6 +472,12 @@ impl Store {
             seq: self.log.last_seq,
             serial: self.serial,
             stream_positions: core::mem::take(&mut self.stream_positions),
+        };
+        // Replicas flush early for the same reasons, which would bring them into step.
+        self.active_bytes_max = if self.is_memtable_full() {
+            self.options.memtable_bytes
+        } else {
+            self.first_bytes_max
         };
         let memtable = core::mem::take(&mut self.active);
         let (end, state) = (self.log.end, FlushState::Waiting);

@@ -147,14 +147,14 @@ fn apply(
     store: &mut Store,
     disk: &dyn Disk,
 ) -> Result<(), ReadFault> {
-    state.apply(entry, None, store, disk).map(|_| state.end_batch(store)).map_err(|error| {
-        match error {
+    state.apply(entry, None, store, disk).map(|_| state.end_batch(store, |_, _| {})).map_err(
+        |error| match error {
             NotApplied::Unreadable(fault) => fault,
             NotApplied::Refused(_) | NotApplied::Waiting | NotApplied::Paused => {
                 ReadFault::Undecodable("the log of a shard")
             }
-        }
-    })
+        },
+    )
 }
 
 /// Replaces the state by a snapshot that was received, but is not in tables yet.

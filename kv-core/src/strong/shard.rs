@@ -240,7 +240,7 @@ impl Shards {
     /// Must follow the entries that were applied, before anything else uses the store.
     pub(super) fn end_batch(&mut self, env: &mut Env<'_>, shard: ShardId) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        replica.end_batch(env.store);
+        replica.end_batch(env);
         self.review_ticks(env, shard);
     }
 

@@ -288,11 +288,17 @@ impl State {
         self.commit(draft, store).map(|applied| Applied { answer, is_near_limit, ..applied })
     }
 
-    /// Writes the position of the shard, once for all entries since the last call.
-    pub(super) fn end_batch(&mut self, store: &mut Store) {
+    /// Writes the position of the shard, once for all entries since the last call. `complete` gets the last of them, and
+    /// may add to the batch.
+    pub(super) fn end_batch(
+        &mut self,
+        store: &mut Store,
+        complete: impl FnOnce(Index, &mut Batch),
+    ) {
         let Some((info, freed)) = self.unwritten.take() else { return };
         let mut batch = Batch::default();
         batch.put_record(store_key::kind(self.shard, store_key::INFO), &info);
+        complete(info.applied, &mut batch);
         let ended = store.apply_unlogged(&batch, self.stream, info.applied.0);
         ended.expect("only the first part of a batch can be refused");
         store.note_dead(freed);

@@ -68,3 +68,30 @@ fn waiting_memtables_are_limited_by_their_size() {
     });
     assert_eq!(refused, Some((2, StoreError::Busy)));
 }
+
+#[test]
+fn the_pressure_rises_step_by_step_before_the_store_is_behind() {
+    for compactions_hang in [true, false] {
+        let mut disk = MemoryDisk::default();
+        let (mut store, _) = Store::open(SMALL, &mut disk).unwrap();
+        let mut pressures = vec![store.pressure()];
+        for number in 0..10_000_u64 {
+            store.apply(&batch(number.to_be_bytes(), [7; 50]), &mut disk).unwrap();
+            disk.sync_log(store.end()).unwrap();
+            store.synced(store.end());
+            // Otherwise, the flushes hang.
+            while compactions_hang && let Some((id, job)) = store.next_job() {
+                if !matches!(job, Job::Compact(_)) {
+                    store.job_done(id, job.run(&mut disk), &mut disk);
+                }
+            }
+            pressures.push(store.pressure());
+            if store.is_behind() {
+                break;
+            }
+        }
+        pressures.dedup();
+        assert!(pressures.is_sorted_by(|a, b| a < b && *b <= a + 15), "{pressures:?}");
+        assert_eq!((pressures[0], pressures.last()), (0, Some(&100)));
+    }
+}

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use kv_core::model::id::{JobId, LogPosition};
 use kv_core::primitives::rng::Rng;
-use kv_core::storage::disk::DiskError;
 use kv_core::storage::disk::memory::MemoryDisk;
+use kv_core::storage::disk::{Disk, DiskError};
 use kv_core::storage::{
     Batch, Direction, Job, JobResult, Outcome, Scan, Store, StoreError, StoreOptions, Unreadable,
 };
@@ -21,6 +21,7 @@ pub(crate) const SMALL: StoreOptions = StoreOptions {
     filter_bits: 10,
     compressed_from: 2,
     cache_bytes: 4_000,
+    jump_keys: 1,
     reserve_bytes: 2_000,
 };
 
@@ -243,7 +244,7 @@ pub(crate) fn contents_of(store: &Store, disk: &MemoryDisk) -> Result<Contents, 
 pub(crate) type Entry = (Vec<u8>, Vec<u8>);
 
 /// Reads all entries of a scan in order.
-pub(crate) fn entries(mut scan: Scan<'_>, disk: &MemoryDisk) -> Result<Vec<Entry>, Unreadable> {
+pub(crate) fn entries(mut scan: Scan<'_>, disk: &dyn Disk) -> Result<Vec<Entry>, Unreadable> {
     let mut entries = Vec::new();
     while let Some(item) = scan.next(disk)? {
         entries.push((item.key.to_vec(), item.value.to_vec()));

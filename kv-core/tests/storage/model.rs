@@ -1,9 +1,12 @@
 //! Compares the store with a map, over long random histories with snapshots and restarts, and with jobs in
 //! any order.
 
+use std::task::Poll;
+
 use kv_core::model::id::LogPosition;
 use kv_core::primitives::rng::Rng;
-use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions};
+use kv_core::storage::disk::Disk;
+use kv_core::storage::{Batch, Direction, Snapshot, Store, StoreError, StoreOptions, Waits};
 
 use super::history::{Change, Contents, History, SMALL, Step, any_step, entries};
 
@@ -35,7 +38,7 @@ fn compare_with_map(seeds: u64) -> (usize, u32, u32) {
             segment_bytes: rng.between(1, 5_000),
             memtable_bytes: rng.between(300, 3_000),
             block_bytes: rng.between(1, 600),
-            cache_bytes: rng.between(0, 5_000),
+            cache_bytes: rng.between(0, 5_000) << (4 * ((seed + 1) % 2)),
             compressed_from: rng.below(4),
             filter_bits: rng.below(12),
             ..SMALL
@@ -110,11 +113,14 @@ fn assert_reads_like(
     }
     let end = (rng.below(4) > 0).then(|| format!("{letter}{:02}", rng.below(42)).into_bytes());
     let direction = [Direction::Forward, Direction::Backward][rng.below(2) as usize];
-    let scan = match snapshot {
-        Some(snapshot) => store.scan_at(snapshot, &key, end.as_deref(), direction),
-        None => store.scan(&key, end.as_deref(), direction),
+    let scan = |store: &mut Store, disk: &dyn Disk| match snapshot {
+        Some(snapshot) => entries(store.scan_at(snapshot, &key, end.as_deref(), direction), disk),
+        None => entries(store.scan(&key, end.as_deref(), direction), disk),
     };
-    let scanned = entries(scan, disk).unwrap();
+    // As in a node, so that the scan jumps over the removed keys that earlier ones have passed.
+    let Poll::Ready(Ok(scanned)) = store.attempt(&mut Waits::default(), disk, scan) else {
+        panic!("{context}: the scan has failed, or waits");
+    };
     let within = |at: &Vec<u8>| key <= *at && end.as_ref().is_none_or(|end| at < end);
     let expected = contents.iter().filter(|(at, _)| within(at));
     let mut expected: Vec<_> = expected.map(|(key, value)| (key.clone(), value.clone())).collect();

@@ -35,13 +35,16 @@ use slow_reads::SlowReads;
 #[derive(Debug)]
 pub struct FileDisk {
     folder: Arc<Folder>,
-    /// Whether it syncs a file after every [`STEP_BYTES`] that it appends.
-    syncs_in_steps: bool,
+    /// Whether it writes and frees files in steps.
+    works_in_steps: bool,
     slow_reads: Arc<SlowReads>,
 }
 
-/// A sync of the log waits behind at most this many bytes of a compaction, as with `bytes_per_sync` in `RocksDB`.
-const STEP_BYTES: u64 = 2 << 20;
+/// A sync of the log waits behind at most this many bytes of a table, as with `bytes_per_sync` in `RocksDB`.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// A removed file is freed in steps of this many bytes. If the file system discards them, a sync waits for that, too.
+const FREED_BYTES: u64 = 4 << 20;
 
 impl FileDisk {
     /// Opens a data folder, creating it if necessary, and keeps every other process out.
@@ -68,7 +71,7 @@ impl FileDisk {
     }
 
     fn of(folder: Arc<Folder>) -> Self {
-        Self { folder, syncs_in_steps: false, slow_reads: Arc::default() }
+        Self { folder, works_in_steps: false, slow_reads: Arc::default() }
     }
 
     /// Opens a data folder for reading. Nothing in it is changed, and no node can open it meanwhile.
@@ -80,16 +83,16 @@ impl FileDisk {
         Ok(Self::of(Arc::new(Folder::open_to_read(path)?)))
     }
 
-    /// Another handle to the same files, for jobs.
+    /// Another handle to the same files.
     #[must_use]
     pub fn another(&self) -> Self {
         Self::of(Arc::clone(&self.folder))
     }
 
-    /// Another handle, for long jobs. It gives its writes to the device in small steps.
+    /// Another handle, for jobs. It gives its work to the device in small steps, between which the log can be synced.
     #[must_use]
-    pub fn for_long_jobs(&self) -> Self {
-        Self { syncs_in_steps: true, ..self.another() }
+    pub fn for_jobs(&self) -> Self {
+        Self { works_in_steps: true, ..self.another() }
     }
 
     /// Another handle, for prefetches. While its reads are often slow, no bytes count as cached for this one either.
@@ -129,7 +132,7 @@ impl Disk for FileDisk {
         let file = self.folder.file(file)?;
         let before = file.len();
         file.write(before, bytes)?;
-        if self.syncs_in_steps && before / STEP_BYTES < file.len() / STEP_BYTES {
+        if self.works_in_steps && before / STEP_BYTES < file.len() / STEP_BYTES {
             file.sync()?;
         }
         Ok(())
@@ -162,7 +165,11 @@ impl Disk for FileDisk {
     }
 
     fn remove(&mut self, file: FileId) -> Result<(), DiskError> {
-        self.folder.remove(file)
+        let removed = self.folder.remove(file)?.and_then(Arc::into_inner);
+        if let Some(file) = removed.filter(|_| self.works_in_steps) {
+            file.free_in_steps(FREED_BYTES);
+        }
+        Ok(())
     }
 
     fn list(&self) -> Result<Vec<FileId>, DiskError> {
@@ -305,15 +312,31 @@ mod tests {
     }
 
     #[test]
-    fn a_long_job_syncs_in_steps() {
+    fn a_job_syncs_in_steps() {
         let (_parent, path, disk) = disk();
-        let (mut disk, table) = (disk.for_long_jobs(), FileId::table(1));
+        let (mut disk, table) = (disk.for_jobs(), FileId::table(1));
         disk.create(table, 0).unwrap();
         WAITED.take();
         disk.append(table, &vec![0; STEP_BYTES as usize - 1]).unwrap();
         assert_waited_for(&[]);
         disk.append(table, b"more").unwrap();
         assert_waited_for(&[&path.join(table.name())]);
+    }
+
+    #[test]
+    fn a_job_frees_a_removed_file_unless_it_has_another_name() {
+        let (parent, path, disk) = disk();
+        let (mut disk, table, link) =
+            (disk.for_jobs(), FileId::table(1), parent.path().join("link"));
+        for (is_linked, left) in [(false, 0), (true, 2 * FREED_BYTES)] {
+            disk.create(table, 2 * FREED_BYTES).unwrap();
+            let open = fs::File::open(path.join(table.name())).unwrap();
+            if is_linked {
+                fs::hard_link(path.join(table.name()), &link).unwrap();
+            }
+            disk.remove(table).unwrap();
+            assert_eq!(open.metadata().unwrap().len(), left);
+        }
     }
 
     /// A crash of the machine cannot be tested here, so this checks which files are synced.

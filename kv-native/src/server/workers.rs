@@ -49,8 +49,8 @@ impl Workers {
                 log.prepare_next_segment(upto);
             }
         })?;
-        let short_jobs = worker("kv-jobs", disk.another(), report.clone())?;
-        let long_jobs = worker("kv-long-jobs", disk.for_long_jobs(), report)?;
+        let short_jobs = worker("kv-jobs", disk.for_jobs(), report.clone())?;
+        let long_jobs = worker("kv-long-jobs", disk.for_jobs(), report)?;
         Ok(Self { syncs, short_jobs, long_jobs })
     }
 

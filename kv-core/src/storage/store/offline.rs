@@ -71,12 +71,7 @@ impl Store {
 
     /// Applies a batch to a store from [`Self::open_remains`], but not to its disk.
     pub(crate) fn apply_in_memory(&mut self, batch: &Batch) {
-        log_recovery::apply(
-            batch.changes(),
-            Arc::make_mut(&mut self.active),
-            &mut self.serial,
-            &[],
-        );
+        log_recovery::apply(batch.changes(), Arc::make_mut(&mut self.active), &mut self.serial);
     }
 
     /// Takes in the batches that another store has appended to the log since this one was opened on a copy of its disk.
@@ -100,7 +95,7 @@ impl Store {
             let Some(changes) = changes.filter(|_| batch.seq == self.log.last_seq + 1) else {
                 return Ok(false);
             };
-            log_recovery::apply(changes, Arc::make_mut(&mut self.active), &mut self.serial, &[]);
+            log_recovery::apply(changes, Arc::make_mut(&mut self.active), &mut self.serial);
             (self.log.last_seq, self.log.end.offset) = (batch.seq, batch.end);
         }
         Ok(true)

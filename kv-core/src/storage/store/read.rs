@@ -186,6 +186,12 @@ impl Store {
         if self.prefetcher.still_awaits(waits) {
             return Poll::Pending;
         }
+        let mut work = |store: &mut Self, disk: &dyn Disk| {
+            let before = core::mem::replace(&mut store.is_in_attempt, true);
+            let result = work(store, disk);
+            store.is_in_attempt = before;
+            result
+        };
         if !waits.are_used_up() && self.has_tables() {
             let fetched = self.prefetcher.begin_attempt();
             let non_blocking = NonBlocking::new(disk, &fetched);
@@ -370,6 +376,12 @@ impl Tables {
             level.get(level.partition_point(|table| table.meta.properties.end <= key))
         });
         upper.iter().chain(deeper).filter(move |table| table.meta.properties.spans(key))
+    }
+
+    /// Whether a table has a version of the key, or may have lost one, judging without the disk.
+    pub(super) fn may_contain(&self, key: &[u8]) -> bool {
+        let hash = bloom_filter::hash(key);
+        !self.root.suspects.is_empty() || self.spanning(key).any(|it| it.may_contain(key, hash))
     }
 
     fn look_up(

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use super::super::merge::{Bounds, Direction, Merge, Source};
 use super::super::range_tombstones::{self, Ranges};
 use super::super::table::reader::{Table, Unreadable};
+use super::gaps::Passed;
 use super::{Snapshot, Store};
 use crate::model::id::{FileId, LogPosition};
 use crate::model::limit::Limit;
@@ -29,6 +30,8 @@ pub struct Scan<'a> {
     skips_damage: bool,
     /// When scanning backward, the value of this key: it is known only after the scan has passed the key.
     value: Option<Bytes>,
+    /// `None` if the scan neither uses nor adds [gaps](super::gaps).
+    passed: Option<Passed>,
     state: State,
 }
 
@@ -152,21 +155,11 @@ impl Store {
     ) -> Scan<'_> {
         let start = Bytes::copy_from_slice(start);
         let bounds = Bounds { start, end: end.map(Bytes::copy_from_slice) };
-        let memtables =
-            || core::iter::once(&self.active).chain(self.frozen.iter().rev().map(|f| &f.memtable));
-        let mut sources: Vec<Source> = memtables()
-            .filter(|memtable| memtable.entries() > 0)
-            .map(|memtable| Source::memory(Arc::clone(memtable), &bounds, direction))
-            .collect();
-        let [upper, deeper @ ..] = &self.tables.levels[..] else {
-            unreachable!("there are always seven levels")
-        };
-        let runs = upper.iter().map(|table| Arc::new(alloc::vec![Arc::clone(table)]));
-        let runs = runs.chain(deeper.iter().filter(|level| !level.is_empty()).map(Arc::clone));
-        sources.extend(runs.map(|run| Source::level(run, &bounds, direction, false)));
+        let uses_gaps =
+            self.is_in_attempt && upto == u64::MAX && self.tables.root.suspects.is_empty();
         Scan {
             store: self,
-            merge: Merge::new(sources, direction),
+            merge: self.merge(&bounds, direction),
             direction,
             bounds,
             upto,
@@ -174,8 +167,26 @@ impl Store {
             key: Vec::new(),
             skips_damage: false,
             value: None,
+            passed: uses_gaps.then(Passed::default),
             state: State::Fresh,
         }
+    }
+
+    /// All versions in memtables and tables, beginning at one of the bounds.
+    fn merge(&self, bounds: &Bounds, direction: Direction) -> Merge {
+        let memtables =
+            || core::iter::once(&self.active).chain(self.frozen.iter().rev().map(|f| &f.memtable));
+        let mut sources: Vec<Source> = memtables()
+            .filter(|memtable| memtable.entries() > 0)
+            .map(|memtable| Source::memory(Arc::clone(memtable), bounds, direction))
+            .collect();
+        let [upper, deeper @ ..] = &self.tables.levels[..] else {
+            unreachable!("there are always seven levels")
+        };
+        let runs = upper.iter().map(|table| Arc::new(alloc::vec![Arc::clone(table)]));
+        let runs = runs.chain(deeper.iter().filter(|level| !level.is_empty()).map(Arc::clone));
+        sources.extend(runs.map(|run| Source::level(run, bounds, direction, false)));
+        Merge::new(sources, direction)
     }
 }
 
@@ -185,7 +196,7 @@ impl Scan<'_> {
     /// the scan.
     #[must_use]
     pub fn skipping_damage(mut self) -> Self {
-        self.skips_damage = true;
+        (self.skips_damage, self.passed) = (true, None);
         self
     }
 
@@ -225,7 +236,14 @@ impl Scan<'_> {
         if !matches!(reached, Ok(Some(_))) {
             self.state = State::Done;
         }
-        let serial = match reached? {
+        let reached = reached?;
+        if let Some(passed) = &mut self.passed {
+            passed.remember(&mut self.store.gaps.borrow_mut());
+            if let Some(Reached::Found(_)) = reached {
+                passed.reset();
+            }
+        }
+        let serial = match reached {
             Some(Reached::Found(serial)) => serial,
             Some(Reached::Pause) => return Ok(Some(Step::Passed(&self.key))),
             None => return Ok(None),
@@ -264,11 +282,31 @@ impl Scan<'_> {
                 if *scan_budget == 0 {
                     return Ok(Some(Reached::Pause));
                 }
+                if self.jump_over_gap(disk, scan_budget)? {
+                    continue;
+                }
             }
             *scan_budget = scan_budget.saturating_sub(1);
             self.move_on(disk, Merge::step)?;
         }
         Ok(None)
+    }
+
+    /// Notes that the last key was removed. If it is in a gap, moves to the first version beyond that, and returns true.
+    fn jump_over_gap(
+        &mut self,
+        disk: &dyn Disk,
+        scan_budget: &mut usize,
+    ) -> Result<bool, Unreadable> {
+        let gap = self.passed.as_mut().and_then(|it| it.add(&self.key, &self.store.gaps.borrow()));
+        let Some((start, end)) = gap else { return Ok(false) };
+        let rest = match self.direction {
+            Direction::Forward => Bounds { start: end, end: self.bounds.end.clone() },
+            Direction::Backward => Bounds { start: self.bounds.start.clone(), end: Some(start) },
+        };
+        self.merge = self.store.merge(&rest, self.direction);
+        *scan_budget = scan_budget.saturating_sub(self.store.options.jump_keys as usize);
+        self.move_on(disk, Merge::settle).map(|()| true)
     }
 
     /// Advances the scan. Skips unreadable blocks if newer removals hide everything in them.
@@ -336,6 +374,7 @@ impl Scan<'_> {
             }
             let Some(left) = scan_budget.checked_sub(1) else { return Ok(Some(Reached::Pause)) };
             *scan_budget = left;
+            self.jump_over_gap(disk, scan_budget)?;
         }
         Ok(None)
     }

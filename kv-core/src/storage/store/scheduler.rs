@@ -12,7 +12,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::super::compaction::{self, Compaction, Pick};
+use super::super::compaction::{self, Compaction, Pick, SMALLEST_TABLE};
 use super::super::job::{Job, JobResult};
 use super::super::root::{Edit, LEVELS, Root, Suspect};
 use super::super::scrub::Scrub;
@@ -355,13 +355,15 @@ impl Store {
                 // While keys are suspect, removals and serial numbers newer than the loss must be kept.
                 let last = last && root.suspects.is_empty();
                 let bytes: u64 = runs.iter().flatten().map(|table| table.bytes).sum();
-                let tables = bytes / self.options.table_bytes.max(1) + 2;
+                let tables = SMALLEST_TABLE * bytes / self.options.table_bytes.max(1) + 2;
+                let below = root.levels.get(level + 1).into_iter().flatten();
                 let compaction = Compaction {
                     runs,
                     level: level as u64,
                     last,
                     tables: (self.work.next_table, tables),
                     table_bytes: self.options.table_bytes,
+                    boundaries: below.map(|table| table.properties.first.clone()).collect(),
                     // If everything is merged, the output is compressed like the last level.
                     form: self.options.form(if everything {
                         LEVELS as u64 - 1
@@ -530,6 +532,10 @@ impl Store {
             if pending.compaction {
                 self.work.compacting = false;
             }
+        }
+        if !self.tables.root.suspects.is_empty() {
+            // A lost removal lets its key reappear.
+            self.gaps.get_mut().clear();
         }
         self.work.slots = Slots::Equal;
         self.work.search_again();

@@ -1,7 +1,10 @@
 //! Write stalls: what happens when writes come faster than flushes and compactions take them.
 //!
-//! The store never waits. First it says that it [is behind](Store::is_behind), so that the node takes no new writes.
-//! Then it [refuses](Store::admit) those of clients, and at [`MEMTABLES_HARD_LIMIT`] all others, too.
+//! The store never waits. First its [pressure](Store::pressure) rises, and the node syncs its log less often, which
+//! slows down the writers. Next it [is behind](Store::is_behind), and the node takes no new writes. Then it
+//! [refuses](Store::admit) those of clients, and at [`MEMTABLES_HARD_LIMIT`] all others, too.
+
+use core::cmp::Ordering;
 
 use super::Store;
 use crate::storage::StoreError;
@@ -22,6 +25,9 @@ pub const LEVEL_0_MAX: usize = 40;
 
 /// The store is behind while level 0 has this many tables.
 const LEVEL_0_BEHIND: usize = LEVEL_0_MAX - MEMTABLES_SOFT_LIMIT;
+
+/// The pressure begins to rise at this many tables in level 0.
+const LEVEL_0_PRESSED: usize = LEVEL_0_MAX / 2;
 
 /// With very large values, it is behind sooner: once a compaction of level 0 takes the memory of this many memtables.
 const LEVEL_0_MEMTABLES: u64 = 10;
@@ -46,6 +52,19 @@ impl Store {
                 && LEVEL_0_MEMTABLES * self.options.memtable_bytes <= self.tables.level_0_blocks
             || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes)
             && !self.is_full()
+    }
+
+    /// How close the store is to being [behind](Self::is_behind), in percent. It is 0 while its jobs keep up.
+    #[must_use]
+    pub fn pressure(&self) -> u64 {
+        let tables = self.tables.root.levels[0].len().saturating_sub(LEVEL_0_PRESSED);
+        let of_tables = (100 * tables / (LEVEL_0_BEHIND - LEVEL_0_PRESSED)) as u64;
+        let of_memtables = match (self.frozen.len() + 1).cmp(&MEMTABLES_BEHIND) {
+            Ordering::Less => 0,
+            Ordering::Equal => 100 * self.active.bytes() / self.active_bytes_max.max(1),
+            Ordering::Greater => 100,
+        };
+        if self.is_full() { 0 } else { of_tables.max(of_memtables).min(100) }
     }
 
     /// Whether its jobs wait because no more files can be opened.

@@ -176,8 +176,10 @@ impl ShardReplica {
         Ok(Woken { write, reads, watches, before })
     }
 
-    pub(super) fn end_batch(&mut self, store: &mut Store) {
-        self.state.end_batch(store);
+    pub(super) fn end_batch(&mut self, env: &mut Env<'_>) {
+        let group = self.state.shard().group();
+        self.state
+            .end_batch(env.store, |upto, batch| env.groups.trim_stored_log(group, upto, batch));
     }
 
     /// Returns whether the shard needs ticks.

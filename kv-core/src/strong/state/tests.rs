@@ -72,7 +72,7 @@ impl Machine {
                 result => break result.unwrap(),
             }
         };
-        self.state.end_batch(&mut self.store);
+        self.state.end_batch(&mut self.store, |_, _| {});
         self.store.synced(self.store.end());
         while let Some((id, job)) = self.store.next_job() {
             let result = job.run(&mut self.disk);

@@ -27,8 +27,9 @@ use crate::server::mutex::lock;
 const PIECE_BYTES: usize = 256 << 10;
 /// How many bytes ahead of the end of a log zeros are written.
 const ZEROS_AHEAD: u64 = 256 * 1_024;
-/// The largest sync, in bytes, for which zeros are written ahead.
-const SMALL_SYNC: u64 = ZEROS_AHEAD / 4;
+/// The largest sync, in bytes, for which zeros are written ahead. For larger ones, the zeros would be more bytes than
+/// the metadata that they save.
+const SMALL_SYNC: u64 = 8 * 1_024;
 /// How often a read or write is retried while memory is short.
 const RETRIES: u32 = 10;
 /// The pause before each retry.
@@ -205,6 +206,15 @@ impl OpenFile {
         self.file.set_len(length).map_err(disk_error)?;
         self.length.store(length, Ordering::Release);
         Ok(())
+    }
+
+    /// Shortens a removed file to nothing, by this many bytes at a time. A file with a hard link stays as it is.
+    pub(super) fn free_in_steps(self, bytes: u64) {
+        if self.file.metadata().is_ok_and(|it| it.nlink() == 0) {
+            // Closing the file frees what an error leaves.
+            let mut steps = (0..self.len().div_ceil(bytes)).rev();
+            drop(steps.try_for_each(|step| self.file.set_len(step * bytes)));
+        }
     }
 
     /// Makes durable what was written before this call. Returns up to where a log is durable, as far as it

@@ -180,7 +180,8 @@ impl Folder {
         lock(&self.next_segment).rename(&self.path)
     }
 
-    pub(super) fn remove(&self, file: FileId) -> Result<(), DiskError> {
+    /// Removes the name of a file. Its space is freed when the returned handle and all others are dropped.
+    pub(super) fn remove(&self, file: FileId) -> Result<Option<Arc<OpenFile>>, DiskError> {
         self.check_usable()?;
         if is_log(file) {
             self.name_segment().map_err(disk_error)?;
@@ -191,9 +192,9 @@ impl Folder {
         // Done without the lock, because removing a large file takes long.
         let result = fs::remove_file(self.path_of(file));
         if result.as_ref().is_err_and(|error| !is_absent(error)) {
-            files().extend(removed.map(|open| (file, open)));
+            files().extend(removed.clone().map(|open| (file, open)));
         }
-        result.map_err(disk_error)
+        result.map(|()| removed).map_err(disk_error)
     }
 
     pub(super) fn path_of(&self, file: FileId) -> PathBuf {

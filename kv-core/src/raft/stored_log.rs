@@ -1,0 +1,47 @@
+//! The log in the store is shorter than the one in memory, so that few entries ever reach a table.
+//!
+//! Memory keeps applied entries for replicas that are behind. The store needs them only until their effects are in
+//! tables. So the owner *trims* them in the same unlogged batch as those effects. A flush then writes the effects
+//! without the entries, and a crash before it brings the entries back from the store's own log.
+
+use super::core::Core;
+use super::persist;
+use crate::model::id::Index;
+use crate::storage::Batch;
+
+/// The log is trimmed once entries of its usual size divided by this have been applied.
+const TRIMS_PER_LOG: u64 = 16;
+
+/// How the stored log of a replica differs from the one in memory.
+#[derive(Clone, Debug, Default)]
+pub(super) struct StoredLog {
+    /// The store may lack the entries up to this one, although the log has them.
+    trimmed: Index,
+    /// The bytes of the entries that were applied since then.
+    applied_bytes: u64,
+}
+
+impl StoredLog {
+    pub(super) fn trimmed(&self) -> Index {
+        self.trimmed
+    }
+
+    pub(super) fn on_applied(&mut self, bytes: u64) {
+        self.applied_bytes += bytes;
+    }
+}
+
+/// Adds the removal of the entries up to `upto` to the unlogged batch that applies the last of them, if that is due.
+pub(super) fn trim(core: &mut Core, upto: Index, batch: &mut Batch) {
+    // The records of a snapshot refer to the base of the log.
+    let has_snapshot = core.incoming.is_some() || core.has_installed_chunks || core.awaits_snapshot;
+    if core.limits.log_bytes_max / TRIMS_PER_LOG <= core.stored.applied_bytes
+        && !has_snapshot
+        && !core.unwritten.base
+        && core.log.base().index < upto
+        && core.log.membership_at(upto).1.is_valid()
+    {
+        persist::write_base(core, upto, batch);
+        core.stored = StoredLog { trimmed: upto, applied_bytes: 0 };
+    }
+}
