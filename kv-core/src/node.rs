@@ -368,7 +368,7 @@ impl Node {
 
     /// Tells the other members and the Raft groups if the condition has changed.
     fn announce_condition(&mut self, now: Now) {
-        self.watchdog.set_behind(now.mono, self.store.is_behind());
+        self.watchdog.set_behind(now.mono, self.store.pressure().is_behind);
         let (is_isolated, is_impaired) =
             (self.peers.is_isolated(), self.peers.performance().is_impaired());
         let condition = self.watchdog.announced(now.mono, is_isolated, is_impaired);

@@ -93,8 +93,8 @@ pub use root::Suspect;
 pub use scrub::verify_segment;
 pub(crate) use store::Opening;
 pub use store::{
-    Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Probe, Scan,
-    Snapshot, Step, Store, StoreView, TableView,
+    Item, LEVEL_0_MAX, LevelView, Loan, MEMTABLES_HARD_LIMIT, Outcome, PASSED_MAX, Pressure, Probe,
+    Scan, Snapshot, Step, Store, StoreView, TableView,
 };
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use sweep::Sweep;

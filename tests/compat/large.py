@@ -8,6 +8,7 @@ import threading
 import time
 from pathlib import Path
 
+import tools
 from aetcd import rpc
 from differential import Client
 from limits import count, fill, prefix
@@ -16,6 +17,10 @@ from stores import BUDGET_MIB, Etcd, Kv
 
 KEYS = 1_000_000
 VALUES, VALUE_BYTES = 10_000, 100_000
+
+
+class NewestEtcd(Etcd):
+    folder = staticmethod(tools.newest_etcd)
 
 
 def beside_small_requests(address, work):
@@ -46,7 +51,7 @@ def peak_mib(process):
 def measure(processes, store):
     """The seconds that the delete and the list take."""
     first, second, _ = store.addresses.values()
-    client, kind = Client(first), type(store).__name__.lower()
+    client, kind = Client(first), "kv" if isinstance(store, Kv) else "etcd"
     term = lambda: store.call(store.names[0], "maintenance/status", {})["raftTerm"]
     fill(client, b"small/", KEYS)
     term_before = term()
@@ -72,5 +77,5 @@ def run(processes, _):
     kv = measure(processes, Kv(processes, 3))
     # With its usual timeouts, etcd gives up on the delete.
     patient = ["--election-timeout=20000", "--heartbeat-interval=1000", "--quota-backend-bytes=8000000000"]
-    etcd = measure(processes, Etcd(processes, 3, options=patient))
+    etcd = measure(processes, NewestEtcd(processes, 3, options=patient))
     say(f"kv takes {kv[0] / etcd[0]:.2f} times as long as etcd to delete, and {kv[1] / etcd[1]:.2f} times to list")

@@ -64,12 +64,14 @@ class Kv(Cluster):
 
 
 class Etcd(Cluster):
+    folder = staticmethod(tools.etcd)
+
     def all_commands(self):
         peers = {name: f"http://127.0.0.1:{free_port()}" for name in self.names}
         members = ",".join(f"{name}={url}" for name, url in peers.items())
         return {
             name: [
-                *[tools.etcd() / "etcd", "--name", name, "--data-dir", name, "--initial-cluster", members],
+                *[self.folder() / "etcd", "--name", name, "--data-dir", name, "--initial-cluster", members],
                 *["--listen-client-urls", url, "--advertise-client-urls", url, "--unsafe-no-fsync"],
                 *["--listen-peer-urls", peers[name], "--initial-advertise-peer-urls", peers[name], *self.options],
             ]

@@ -38,7 +38,7 @@ const PROBE: Micros = Micros::from_millis(1_500);
 /// The least time between two such syncs while their times are needed.
 const PROBE_MIN: Micros = Micros::from_millis(100);
 
-/// Under the greatest back pressure, the log is synced this many times in an election timeout.
+/// Under the greatest back pressure, the log is synced this many times in the timeout of an election or a request.
 const PRESSED_SYNCS: u64 = 32;
 
 /// What keeps a node from working as usual, if anything.
@@ -157,8 +157,10 @@ impl Watchdog {
         if store.end() <= store.durable() {
             return self.probe_timer.take_due(now) && !is_injected(Bug::IdleDiskNotProbed);
         }
-        let longest = settings.span(Setting::ElectionTimeoutMs).0 / PRESSED_SYNCS;
-        let due = self.sync_began + Micros(longest * store.pressure() / 100);
+        let timeouts =
+            [Setting::ElectionTimeoutMs, Setting::RequestTimeoutMs].map(|it| settings.span(it));
+        let longest = timeouts[0].min(timeouts[1]).0 / PRESSED_SYNCS;
+        let due = self.sync_began + Micros(longest * store.pressure().percent / 100);
         if now < due {
             self.probe_timer.stop();
             self.pace_timer.set(due);

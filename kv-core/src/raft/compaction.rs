@@ -43,7 +43,8 @@ impl Group {
         let is_in_log = core.log.base().index < upto && upto <= core.applicable().min(core.applied);
         if is_in_log && names_members {
             core.log.compact(upto);
-            core.unwritten.base |= core.stored.trimmed() < upto;
+            // The stored log may begin later already.
+            core.unwritten.base |= core.stored.trimmed() <= upto;
             if core.incoming.as_ref().is_some_and(|incoming| incoming.ends_by(upto)) {
                 core.forget_incoming();
             }

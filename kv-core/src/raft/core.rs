@@ -308,7 +308,7 @@ impl Core {
             self.state_at = at;
         }
         if self.unwritten.base {
-            self.stored = StoredLog::default();
+            self.stored.on_base_written(self.log.base().index);
         }
         self.log_at = at;
         self.log.written(at);

@@ -8,6 +8,7 @@ use super::candidate::{Candidate, VoteKind};
 use super::core::{After, Core};
 use super::leader::Leader;
 use super::quorum::Election;
+use super::succession::Succession;
 use super::{Group, RaftEvent, Role};
 use crate::model::id::{NodeId, Replica, Term};
 use crate::model::message::raft::{EntryId, RaftBody};
@@ -57,7 +58,7 @@ impl Group {
         if let Role::Leader(leader) = &mut self.role {
             leader.wake(&self.core, now); // The sender misses its heartbeats.
         }
-        let is_outranked = self.core.term < term && self.knows_better_successor(now, from, last);
+        let is_outranked = self.core.term < term && Succession::outranks(self, now, from, last);
         let granted = !has_leader
             && !is_outranked
             && self.core.term <= term

@@ -7,6 +7,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use super::succession::Succession;
 use super::{Group, Limits, RaftEvent, ReadError, ReadId};
 use crate::io::outbox::Outbox;
 use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica};
@@ -103,7 +104,7 @@ impl Groups {
 
     /// Reports that the process of a node has probably ended, to the groups that it leads.
     pub fn lose_leader(&mut self, now: Mono, node: NodeId) {
-        self.with_leader(node, |group| group.lose_leader(now));
+        self.with_leader(node, |group| Succession::begin(group, now));
     }
 
     fn with_leader(&mut self, node: NodeId, tell: impl Fn(&mut Group)) {

@@ -243,7 +243,7 @@ impl Group {
         if unwritten.base {
             let base = core.log.base().index;
             write_base(core, base, batch);
-            // The new base may be before entries that were trimmed.
+            // After a forced recovery or a repair, the base may be before entries that were trimmed.
             let trimmed = |entry: &&Entry| entry.id.index <= core.stored.trimmed();
             let entries = core.log.from(base.next()).take_while(trimmed);
             entries.for_each(|entry| write_entry(core.group, entry, batch));

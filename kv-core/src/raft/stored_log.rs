@@ -27,7 +27,14 @@ impl StoredLog {
     }
 
     pub(super) fn on_applied(&mut self, bytes: u64) {
-        self.applied_bytes += bytes;
+        self.applied_bytes = self.applied_bytes.saturating_add(bytes);
+    }
+
+    /// Notes that the store has all entries after a base. Those that were written again should go at once.
+    pub(super) fn on_base_written(&mut self, base: Index) {
+        if base < core::mem::take(&mut self.trimmed) {
+            self.applied_bytes = u64::MAX;
+        }
     }
 }
 

@@ -11,6 +11,7 @@
 use core::cmp::Reverse;
 
 use super::Group;
+use super::core::Core;
 use crate::model::id::{Replica, Term};
 use crate::model::message::raft::EntryId;
 use crate::model::time::{Micros, Mono};
@@ -32,57 +33,52 @@ pub(super) struct Succession {
     best: Option<(Rank, Replica)>,
 }
 
-impl Group {
-    /// Reports that the process of the leader has probably ended.
-    pub fn lose_leader(&mut self, now: Mono) {
-        let Some(leader) = self.core.leader.filter(|_| !self.is_leader()) else { return };
-        self.follow(now, None);
-        let (me, limits) = (self.core.me, self.core.limits);
-        let may_lead = self.may_campaign() && self.core.retreat.yields_until() <= now;
-        self.core.succession = Some(Succession {
-            term: self.core.term,
+impl Succession {
+    /// Lets a follower forget its leader, whose process has probably ended, and wait for its turn.
+    pub(super) fn begin(group: &mut Group, now: Mono) {
+        let Some(leader) = group.core.leader.filter(|_| !group.is_leader()) else { return };
+        group.follow(now, None);
+        let may_lead = group.may_campaign() && group.core.retreat.yields_until() <= now;
+        let core = &mut group.core;
+        let (me, limits) = (core.me, core.limits);
+        core.succession = Some(Self {
+            term: core.term,
             until: now + limits.election_timeout,
-            best: may_lead.then(|| (self.rank(me, self.core.log.last()), me)),
+            best: may_lead.then(|| (rank(core, me, core.log.last()), me)),
         });
-        let is_earlier = |it: &&Replica| **it != leader && self.turn(**it) < self.turn(me);
-        let turns = self.membership().voters.iter().filter(is_earlier).count() as u64;
-        self.core.deadline = now + Micros(limits.heartbeat.0 / TURNS_PER_HEARTBEAT * turns);
+        let is_earlier = |it: &&Replica| **it != leader && turn(core, **it) < turn(core, me);
+        let turns = core.membership().voters.iter().filter(is_earlier).count() as u64;
+        core.deadline = now + Micros(limits.heartbeat.0 / TURNS_PER_HEARTBEAT * turns);
     }
 
-    /// Whether a better successor is known than one that asks for a pre-vote. If not, this replica stops competing.
-    pub(super) fn knows_better_successor(
-        &mut self,
-        now: Mono,
-        from: Replica,
-        last: EntryId,
-    ) -> bool {
-        let core = &self.core;
-        let lasts =
-            |it: &Succession| it.term == core.term && now < it.until && core.leader.is_none();
+    /// Whether a replica knows a better successor than one that asks for a pre-vote. If not, it stops competing.
+    pub(super) fn outranks(group: &mut Group, now: Mono, from: Replica, last: EntryId) -> bool {
+        let core = &mut group.core;
+        let lasts = |it: &Self| it.term == core.term && now < it.until && core.leader.is_none();
         let Some(succession) = core.succession.filter(lasts) else { return false };
-        let rank = self.rank(from, last);
+        let rank = rank(core, from, last);
         match succession.best {
             Some((best, replica)) if rank < best => {
                 // The sender may have refused this replica before it had its own hint.
-                if replica == self.core.me {
-                    self.core.deadline = now;
+                if replica == core.me {
+                    core.deadline = now;
                 }
                 true
             }
             _ => {
-                self.core.succession = Some(Succession { best: Some((rank, from)), ..succession });
-                self.follow(now, None);
+                core.succession = Some(Self { best: Some((rank, from)), ..succession });
+                group.follow(now, None);
                 false
             }
         }
     }
+}
 
-    fn rank(&self, replica: Replica, last: EntryId) -> Rank {
-        (last, Reverse(self.turn(replica)))
-    }
+fn rank(core: &Core, replica: Replica, last: EntryId) -> Rank {
+    (last, Reverse(turn(core, replica)))
+}
 
-    /// The order differs between groups, so that one node does not inherit all of them.
-    fn turn(&self, replica: Replica) -> u64 {
-        hash::of_value(&(self.core.group, replica.node))
-    }
+/// The order differs between groups, so that one node does not inherit all of them.
+fn turn(core: &Core, replica: Replica) -> u64 {
+    hash::of_value(&(core.group, replica.node))
 }

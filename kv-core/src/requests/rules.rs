@@ -28,7 +28,7 @@ pub(crate) fn must_wait(
     size: Size,
     needs: impl FnMut(NodeId) -> bool,
 ) -> bool {
-    store.is_behind() || peers.holding_back(size).any(needs)
+    store.pressure().is_behind || peers.holding_back(size).any(needs)
 }
 
 /// Whether a request with this many bytes of values may go to a member now. If not, it is refused as busy.

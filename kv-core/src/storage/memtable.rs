@@ -106,13 +106,13 @@ impl Memtable {
     /// the one before. `pinned` is that of the newest snapshot, or 0.
     pub(super) fn insert(&mut self, key: &[u8], serial: u64, value: Option<&[u8]>, pinned: u64) {
         let place = self.arena.add(key, serial, value);
-        self.add_slot(key, serial, place, pinned);
+        self.add_slot(self.search(key, serial), (key, serial, place), pinned);
     }
 
     /// Like [`Self::insert`], but keeps the value instead of a copy.
     pub(super) fn insert_shared(&mut self, key: &[u8], serial: u64, value: Bytes, pinned: u64) {
         let place = self.arena.add_shared(key, serial, value);
-        self.add_slot(key, serial, place, pinned);
+        self.add_slot(self.search(key, serial), (key, serial, place), pinned);
     }
 
     /// Removes a key. If it has come and gone within this memtable, not even a removal stays.
@@ -123,11 +123,13 @@ impl Memtable {
         pinned: u64,
         may_be_older: impl FnOnce() -> bool,
     ) {
-        let at = self.seek(key, serial);
+        let position = self.search(key, serial);
+        let at = self.normal(position);
         let is_only_version = self.is_replaceable(at, key, pinned)
             && self.at(self.next(at)).is_none_or(|next| next.key != key);
         if !is_only_version || may_be_older() {
-            return self.insert(key, serial, None, pinned);
+            let place = self.arena.add(key, serial, None);
+            return self.add_slot(position, (key, serial, place), pinned);
         }
         self.count(serial);
         self.entries -= 1;
@@ -150,12 +152,16 @@ impl Memtable {
         })
     }
 
-    fn add_slot(&mut self, key: &[u8], serial: u64, place: Place, pinned: u64) {
+    fn add_slot(
+        &mut self,
+        position: Cursor,
+        (key, serial, place): (&[u8], u64, Place),
+        pinned: u64,
+    ) {
         self.count(serial);
         self.added += 1;
         let slot = Slot { head: Head::of(key), place };
-        let position @ Cursor { leaf, slot: at } = self.search(key, serial);
-        let next = self.normal(position);
+        let (Cursor { leaf, slot: at }, next) = (position, self.normal(position));
         if self.is_replaceable(next, key, pinned) {
             let slots = Arc::make_mut(&mut self.leaves[next.leaf]);
             slots[next.slot] = slot;

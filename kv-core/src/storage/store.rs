@@ -22,7 +22,7 @@ pub use disk_reserve::Loan;
 pub use scan::{Item, PASSED_MAX, Scan, Step};
 pub use scheduler::Outcome;
 pub use view::{LevelView, Probe, StoreView, TableView};
-pub use write_stalls::{LEVEL_0_MAX, MEMTABLES_HARD_LIMIT};
+pub use write_stalls::{LEVEL_0_MAX, MEMTABLES_HARD_LIMIT, Pressure};
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
@@ -219,7 +219,9 @@ impl Store {
         self.apply_unlogged_part(batch, Vec::new())?;
         self.stream_positions.insert(stream, position);
         self.has_open_batch = false;
-        self.freeze_if_full();
+        if self.is_memtable_full() {
+            self.freeze();
+        }
         Ok(())
     }
 
@@ -433,7 +435,9 @@ impl Store {
     /// Applies a batch to the memtable, and freezes the memtable if it is full.
     fn apply_to_memtable(&mut self, batch: &Batch) {
         self.insert(batch);
-        self.freeze_if_full();
+        if self.is_memtable_full() {
+            self.freeze();
+        }
     }
 
     fn insert(&mut self, batch: &Batch) {
@@ -457,12 +461,6 @@ impl Store {
     fn count_added(&mut self, bytes: usize) {
         self.counts.user_bytes += bytes as u64;
         self.added_while_full += if self.reserved { 0 } else { bytes as u64 };
-    }
-
-    fn freeze_if_full(&mut self) {
-        if self.is_memtable_full() {
-            self.freeze();
-        }
     }
 
     fn freeze(&mut self) {

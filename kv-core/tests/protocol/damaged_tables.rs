@@ -157,9 +157,12 @@ fn a_node_that_recovers_a_partition_of_others_claims_to_have_seen_nothing() {
         it.from == id(2) && claim(&it.message).is_some_and(is_unowned)
     });
     // A damaged block also covers the partitions between its keys. n3 recovers those, and then hands them back.
-    for (file, length) in tables(net.disk(2)) {
-        for offset in (0..length / 2).step_by(1_000) {
-            net.disk(2).flip(file, offset, 3).unwrap();
+    let levels = net.node(2).store().view().levels;
+    for table in levels.iter().flat_map(|level| &level.tables) {
+        // The records of Raft come after the objects, and must stay readable.
+        let tenths = if table.end.starts_with(b"o") { 9 } else { 5 };
+        for offset in (0..table.raw_bytes * tenths / 10).step_by(1_000) {
+            net.disk(2).flip(table.file, offset, 3).unwrap();
         }
     }
     net.run_until(240_000, |net| !net.held.is_empty());

@@ -74,7 +74,7 @@ fn the_pressure_rises_step_by_step_before_the_store_is_behind() {
     for compactions_hang in [true, false] {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(SMALL, &mut disk).unwrap();
-        let mut pressures = vec![store.pressure()];
+        let mut pressures = vec![store.pressure().percent];
         for number in 0..10_000_u64 {
             store.apply(&batch(number.to_be_bytes(), [7; 50]), &mut disk).unwrap();
             disk.sync_log(store.end()).unwrap();
@@ -85,8 +85,8 @@ fn the_pressure_rises_step_by_step_before_the_store_is_behind() {
                     store.job_done(id, job.run(&mut disk), &mut disk);
                 }
             }
-            pressures.push(store.pressure());
-            if store.is_behind() {
+            pressures.push(store.pressure().percent);
+            if store.pressure().is_behind {
                 break;
             }
         }

@@ -200,6 +200,9 @@ impl Action {
             ("reconnect", [from, to], []) => {
                 Self::Reconnect { from: node_of(from)?, to: node_of(to)? }
             }
+            ("refuse", [node, other], []) => {
+                Self::RefuseDial { node: node_of(node)?, other: node_of(other)? }
+            }
             ("partition", sides, []) => Self::Partition { groups: groups(world.nodes(), sides)? },
             ("heal", [], []) => Self::Heal,
             ("remove", [node, by], []) => {
@@ -258,9 +261,6 @@ fn other_command(
     Ok(match (name, arguments, pairs) {
         ("fill", [node], [("free", free)]) => {
             Action::Fill { node: node_of(node)?, free: number(free)? }
-        }
-        ("refuse", [node, other], []) => {
-            Action::RefuseDial { node: node_of(node)?, other: node_of(other)? }
         }
         ("silence", [from, to], []) => Action::Silence { from: node_of(from)?, to: node_of(to)? },
         ("vary", [], []) => Action::Vary,

@@ -205,11 +205,6 @@ impl Testbed {
         self.machine_mut(node).wipe();
     }
 
-    pub(crate) fn take_image(&mut self, node: u16) {
-        let machine = &mut self.machines[usize::from(node)];
-        machine.image = Some(machine.disk.clone());
-    }
-
     pub(crate) fn revert(&mut self, node: u16, file: Option<FileId>, listener: &mut dyn Listener) {
         self.lose_data(node, listener, |Machine { disk, image, .. }| {
             image.iter().for_each(|image| disk.revert(file, image));

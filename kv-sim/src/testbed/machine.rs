@@ -200,6 +200,11 @@ impl Machine {
         (self.image, self.outdated) = (None, None);
     }
 
+    /// Keeps a copy of the disk, to which it can be reverted.
+    pub(crate) fn take_image(&mut self) {
+        self.image = Some(self.disk.clone());
+    }
+
     /// Ends the process. The given jobs were in progress, so the disk first gets a random part of their effects.
     pub(crate) fn crash<'a>(&mut self, ending: Ending, jobs: impl Iterator<Item = &'a Job>) {
         self.state = State::Down;

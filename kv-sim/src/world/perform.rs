@@ -107,7 +107,7 @@ impl World {
                 // `check_action` has verified that the file is long enough.
                 drop(testbed.machine_mut(node).disk.flip(file, offset, bit));
             }
-            Action::TakeImage { node } => testbed.take_image(node),
+            Action::TakeImage { node } => testbed.machine_mut(node).take_image(),
             Action::Revert { node, file } => testbed.revert(node, file, listeners),
             Action::Shorten { node, file, offset, zeros } => {
                 testbed.shorten(node, file, offset, zeros, listeners)

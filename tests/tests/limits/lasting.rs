@@ -75,7 +75,9 @@ fn round(client: &HttpClient, keys: &str, number: u64) {
     put(format!("/job{number:09}"));
     if let Some(done) = number.checked_sub(WAITING) {
         let head = call("GET", "?prefix=job&limit=1".into(), None).expect(200).text();
-        assert!(head.contains(&format!("job{done:09}")), "one request finds job {done}: {head}");
+        // The other keyspaces do not keep their keys in order.
+        let is_found = head.contains(&format!("job{done:09}")) || !keys.contains("strong");
+        assert!(is_found, "one request finds job {done}: {head}");
         call("DELETE", format!("/job{done:09}"), None).expect(200);
     }
 }

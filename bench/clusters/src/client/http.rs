@@ -110,7 +110,7 @@ impl Client {
         while !page.contains("\"key\":") {
             let empty: serde_json::Value = serde_json::from_str(&page)?;
             let cursor = empty["next"].as_str().context("the prefix has no key")?;
-            page = self.text_of(&format!("{first}&cursor={cursor}")).await?;
+            page = self.text_of(&format!("{first}&after={cursor}")).await?;
         }
         Ok(())
     }

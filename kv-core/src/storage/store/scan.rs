@@ -159,7 +159,7 @@ impl Store {
             self.is_in_attempt && upto == u64::MAX && self.tables.root.suspects.is_empty();
         Scan {
             store: self,
-            merge: self.merge(&bounds, direction),
+            merge: merge(self, &bounds, direction),
             direction,
             bounds,
             upto,
@@ -170,23 +170,6 @@ impl Store {
             passed: uses_gaps.then(Passed::default),
             state: State::Fresh,
         }
-    }
-
-    /// All versions in memtables and tables, beginning at one of the bounds.
-    fn merge(&self, bounds: &Bounds, direction: Direction) -> Merge {
-        let memtables =
-            || core::iter::once(&self.active).chain(self.frozen.iter().rev().map(|f| &f.memtable));
-        let mut sources: Vec<Source> = memtables()
-            .filter(|memtable| memtable.entries() > 0)
-            .map(|memtable| Source::memory(Arc::clone(memtable), bounds, direction))
-            .collect();
-        let [upper, deeper @ ..] = &self.tables.levels[..] else {
-            unreachable!("there are always seven levels")
-        };
-        let runs = upper.iter().map(|table| Arc::new(alloc::vec![Arc::clone(table)]));
-        let runs = runs.chain(deeper.iter().filter(|level| !level.is_empty()).map(Arc::clone));
-        sources.extend(runs.map(|run| Source::level(run, bounds, direction, false)));
-        Merge::new(sources, direction)
     }
 }
 
@@ -304,7 +287,7 @@ impl Scan<'_> {
             Direction::Forward => Bounds { start: end, end: self.bounds.end.clone() },
             Direction::Backward => Bounds { start: self.bounds.start.clone(), end: Some(start) },
         };
-        self.merge = self.store.merge(&rest, self.direction);
+        self.merge = merge(self.store, &rest, self.direction);
         *scan_budget = scan_budget.saturating_sub(self.store.options.jump_keys as usize);
         self.move_on(disk, Merge::settle).map(|()| true)
     }
@@ -403,6 +386,23 @@ impl Scan<'_> {
         });
         reached.map_or(Ok(()), |suspect| Err(suspect.fault()))
     }
+}
+
+/// All versions in memtables and tables, beginning at one of the bounds.
+fn merge(store: &Store, bounds: &Bounds, direction: Direction) -> Merge {
+    let memtables =
+        || core::iter::once(&store.active).chain(store.frozen.iter().rev().map(|f| &f.memtable));
+    let mut sources: Vec<Source> = memtables()
+        .filter(|memtable| memtable.entries() > 0)
+        .map(|memtable| Source::memory(Arc::clone(memtable), bounds, direction))
+        .collect();
+    let [upper, deeper @ ..] = &store.tables.levels[..] else {
+        unreachable!("there are always seven levels")
+    };
+    let runs = upper.iter().map(|table| Arc::new(alloc::vec![Arc::clone(table)]));
+    let runs = runs.chain(deeper.iter().filter(|level| !level.is_empty()).map(Arc::clone));
+    sources.extend(runs.map(|run| Source::level(run, bounds, direction, false)));
+    Merge::new(sources, direction)
 }
 
 /// The smallest key greater than all keys with this prefix, if there is one.

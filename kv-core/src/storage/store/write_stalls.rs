@@ -1,7 +1,7 @@
 //! Write stalls: what happens when writes come faster than flushes and compactions take them.
 //!
 //! The store never waits. First its [pressure](Store::pressure) rises, and the node syncs its log less often, which
-//! slows down the writers. Next it [is behind](Store::is_behind), and the node takes no new writes. Then it
+//! slows down the writers. Next it [is behind](Pressure::is_behind), and the node takes no new writes. Then it
 //! [refuses](Store::admit) those of clients, and at [`MEMTABLES_HARD_LIMIT`] all others, too.
 
 use core::cmp::Ordering;
@@ -10,7 +10,7 @@ use super::Store;
 use crate::storage::StoreError;
 use crate::storage::disk::Disk;
 
-/// The store [is behind](Store::is_behind) while this many memtables wait for a flush.
+/// The store [is behind](Pressure::is_behind) while this many memtables wait for a flush.
 const MEMTABLES_BEHIND: usize = 3;
 
 /// Writes are refused while this many memtables wait for a flush. Large values can make a memtable exceed its
@@ -32,6 +32,15 @@ const LEVEL_0_PRESSED: usize = LEVEL_0_MAX / 2;
 /// With very large values, it is behind sooner: once a compaction of level 0 takes the memory of this many memtables.
 const LEVEL_0_MEMTABLES: u64 = 10;
 
+/// How far the jobs of a store are behind its writes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Pressure {
+    /// It is 0 while the jobs keep up, and 100 when so many tables or memtables wait that the store is behind.
+    pub percent: u64,
+    /// Whether new writes should wait, so that there is still room for those that other nodes have already accepted.
+    pub is_behind: bool,
+}
+
 impl Store {
     /// Whether writes are refused for lack of space. Each new write still tries again.
     #[must_use]
@@ -41,30 +50,24 @@ impl Store {
             || (self.is_crowded() && self.work.shortages.lacks_space_to_compact())
     }
 
-    /// Whether writes come faster than the disk takes them. New ones should then wait, so that there is still room for
-    /// those that other nodes have already accepted. A full disk is not behind, because waiting does not help.
+    /// How far the jobs are behind the writes. A full disk is under no pressure, because waiting does not help.
     #[must_use]
-    pub fn is_behind(&self) -> bool {
+    pub fn pressure(&self) -> Pressure {
         let level_0 = self.tables.root.levels[0].len();
-        (self.has_waiting(MEMTABLES_BEHIND)
+        let is_behind = self.has_waiting(MEMTABLES_BEHIND)
             || LEVEL_0_BEHIND <= level_0
             || self.options.level_0_tables <= level_0 as u64
                 && LEVEL_0_MEMTABLES * self.options.memtable_bytes <= self.tables.level_0_blocks
-            || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes)
-            && !self.is_full()
-    }
-
-    /// How close the store is to being [behind](Self::is_behind), in percent. It is 0 while its jobs keep up.
-    #[must_use]
-    pub fn pressure(&self) -> u64 {
-        let tables = self.tables.root.levels[0].len().saturating_sub(LEVEL_0_PRESSED);
+            || MEMTABLES_BEHIND as u64 * self.options.memtable_bytes <= self.log.unsynced_bytes;
+        let tables = level_0.saturating_sub(LEVEL_0_PRESSED);
         let of_tables = (100 * tables / (LEVEL_0_BEHIND - LEVEL_0_PRESSED)) as u64;
         let of_memtables = match (self.frozen.len() + 1).cmp(&MEMTABLES_BEHIND) {
             Ordering::Less => 0,
             Ordering::Equal => 100 * self.active.bytes() / self.active_bytes_max.max(1),
             Ordering::Greater => 100,
         };
-        if self.is_full() { 0 } else { of_tables.max(of_memtables).min(100) }
+        let pressure = Pressure { percent: of_tables.max(of_memtables).min(100), is_behind };
+        if self.is_full() { Pressure::default() } else { pressure }
     }
 
     /// Whether its jobs wait because no more files can be opened.

@@ -90,6 +90,10 @@ impl Placement {
                 return;
             }
         } else if let Some(group) = env.groups.touch(shard.group()) {
+            // The new era must log again what was trimmed since the last flush, but nothing before that.
+            let stream = shards.get(shard).map(|replica| replica.state().stream());
+            let in_tables = stream.and_then(|it| env.store.flushed_position(it)).map(Index);
+            group.compact_to(in_tables.unwrap_or_default().min(group.applied()));
             take_over(group);
         }
         self.dismissed.remove(&shard);

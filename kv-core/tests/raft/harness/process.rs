@@ -31,6 +31,7 @@ pub(crate) const STORE: StoreOptions = StoreOptions {
     filter_bits: 10,
     compressed_from: 2,
     cache_bytes: 8_000,
+    jump_keys: 1,
     reserve_bytes: 8_000,
 };
 

@@ -156,13 +156,7 @@ impl Transport {
                 "this cluster has users, so its nodes need the cluster secret; start this node with --secret-file".into(),
             ));
         }
-        let unreachable = |error: io::Error| {
-            let message = format!("{address} cannot be reached: {error}");
-            match error.kind() {
-                io::ErrorKind::ConnectionRefused => DialError::NotListening(message),
-                _ => DialError::Unreachable(message),
-            }
-        };
+        let unreachable = |error| unreachable_error(address, &error);
         let stream = match self.relay {
             None => {
                 let connected = timeout(tcp_wait, TcpStream::connect(found)).await;
@@ -226,6 +220,14 @@ impl Transport {
 trait Wire: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Wire for T {}
+
+fn unreachable_error(address: &str, error: &io::Error) -> DialError {
+    let message = format!("{address} cannot be reached: {error}");
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused => DialError::NotListening(message),
+        _ => DialError::Unreachable(message),
+    }
+}
 
 fn closed(address: &str, error: &dyn fmt::Display) -> DialError {
     DialError::Unreachable(format!("{address} closed the connection: {error}"))

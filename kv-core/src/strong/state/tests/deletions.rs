@@ -205,6 +205,8 @@ fn a_delete_pauses_among_removed_keys_and_has_the_same_result() {
     for prefix in ["k-", "k6-", "kz"] {
         let put = |number| put(&format!("{prefix}{number}"), Lifetime::Unlimited);
         machine.transact((0..60).map(put)).unwrap();
+        // Keys that come and go within one memtable leave nothing to pass.
+        machine.store.flush();
         machine.transact([delete(prefix)]).unwrap();
         machine.finish_deletions();
     }
