@@ -26,7 +26,6 @@ use super::Env;
 use super::objects::{Objects, OnDamage, object_key};
 use super::replica::Replica;
 use super::throttle::Throttle;
-use crate::format::keys::OBJECTS;
 use crate::model::error::ReadFault;
 use crate::model::event::EventKind;
 use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId};
@@ -41,7 +40,7 @@ use crate::model::time::{Micros, Mono};
 use crate::model::version::{Clock, Object};
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
-use crate::storage::{PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
+use crate::storage::{Direction, PASSED_MAX, RETRY_WHILE_READING, Step, Waits};
 
 /// The size at which a batch is full, in bytes.
 const BATCH_BYTES: u64 = 256 << 10;
@@ -147,7 +146,7 @@ impl HandOff {
             bytes: 0,
             throttle: Throttle::default(),
             since: moving.since,
-            cursor: is_copying.then(|| OBJECTS.to_vec()),
+            cursor: is_copying.then(|| object_key(PartitionId(0), &[]).to_vec()),
             correlation: 0,
             awaited: BTreeMap::new(),
             after: LogPosition::START,
@@ -224,8 +223,11 @@ impl HandOff {
     fn next_objects(&mut self, env: &mut Env<'_>, replica: &Replica, cursor: Vec<u8>) {
         let limits =
             [BATCH_OBJECTS, PASSED_MAX].map(|it| self.waits.step_size(env.settings.limit(it)));
+        // Damage may reach beyond the first and the last partition, where no repair ends it.
+        let end = object_key(PartitionId(env.layout.ring.partitions()), &[]);
         let read = env.store.attempt(&mut self.waits, &*env.disk, |store, disk| {
-            let objects = Objects::new(store.scan_prefix(OBJECTS, &cursor), OnDamage::Fail);
+            let scan = store.scan(&cursor, Some(&end), Direction::Forward);
+            let objects = Objects::new(scan, OnDamage::Fail);
             Read::of(objects, disk, limits, |it| receivers(env.layout, replica.id(), it))
         });
         let Read { batches, bytes, after, next } = match read {

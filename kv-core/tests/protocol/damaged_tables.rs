@@ -138,6 +138,23 @@ fn a_damaged_node_recovers_without_any_read() {
     assert!(!suspects.iter().any(in_partitions), "{suspects:?}");
 }
 
+/// No repair covers the keys of the store before the first partition, because none of them is an object.
+#[test]
+fn partitions_move_after_damage_that_begins_before_the_first_one() {
+    let mut net = filled();
+    for (file, _) in tables(net.disk(2)) {
+        net.disk(2).flip(file, 10, 3).unwrap();
+    }
+    // A compaction meets the damage.
+    write_keys(&mut net, 0, 80, &"w".repeat(2_000));
+    net.run(120_000);
+    let suspects = net.view(2).storage.suspects;
+    assert!(suspects.iter().any(|it| it.end == b"o\0\0"[..]), "{suspects:?}");
+    net.join(1_000);
+    net.run_until(60_000, |net| net.layout(2).is_some_and(|it| it.moving.is_none()));
+    assert_eq!(net.layout(2).unwrap().members.len(), 4);
+}
+
 #[test]
 fn a_node_that_recovers_a_partition_of_others_claims_to_have_seen_nothing() {
     let mut net = Net::cluster(4);
