@@ -19,26 +19,27 @@ const FAILOVER_MAX: Duration = Duration::from_secs(30);
 /// Kills the leader of a cluster, and returns the time until the next put in milliseconds.
 pub(crate) async fn millis(mut side: Side) -> Result<f64> {
     sleep(SETTLE).await;
-    let (nodes, mut leader) = (channels(&side.cluster.addresses).await?, None);
+    let (nodes, mut leader, mut term) = (channels(&side.cluster.addresses).await?, None, 0);
     for (index, node) in nodes.iter().enumerate() {
         let mut client = etcd::Client::new(node.clone());
-        client.put("before", b"value").await?;
+        term = client.put("before", b"value").await?;
         leader = leader.or(client.leads().await?.then_some(index));
     }
     let (leader, began) = (leader.context("no node leads")?, Instant::now());
     side.cluster.kill(leader);
-    let put = timeout(FAILOVER_MAX, first_put(&nodes[(leader + 1) % nodes.len()]));
+    let put = timeout(FAILOVER_MAX, first_put(&nodes[(leader + 1) % nodes.len()], term));
     put.await.context("no put has succeeded")?;
     Ok(began.elapsed().as_secs_f64() * 1e3)
 }
 
-async fn first_put(node: &Channel) {
+/// Waits for a put in a later term than that of the killed leader, which may still have answered one.
+async fn first_put(node: &Channel, term: u64) {
     let (mut puts, mut clock) = (JoinSet::new(), interval(PUT_EVERY));
     loop {
         tokio::select! {
             _ = clock.tick() => {
                 let mut client = etcd::Client::new(node.clone());
-                puts.spawn(async move { client.put("after", b"value").await.is_ok() });
+                puts.spawn(async move { client.put("after", b"value").await.is_ok_and(|it| term < it) });
             }
             Some(ended) = puts.join_next() => if matches!(ended, Ok(true)) { return },
         }

@@ -74,3 +74,17 @@ fn a_linked_member_is_dialled_only_to_wake_its_link_and_then_at_once() {
     let due = dialler.take_due(at(1_000), Peers { waking: &[PEER], ..peers });
     assert!(due.into_values().eq([Some(PEER)]));
 }
+
+/// If the process of a leader has ended, the election waits for these dials.
+#[test]
+fn both_ends_of_a_lost_link_dial_within_a_tenth_of_a_second() {
+    for (own, peer) in [(OWN, PEER), (PEER, OWN)] {
+        let (members, linked) = (&[(peer, "peer:1".into())], &[(peer, hello(1))].into());
+        let peers = Peers { has_layout: true, members, linked, waking: &[] };
+        let mut dialler = Dialler::new(own, Vec::new(), 7);
+        assert!(dialler.take_due(at(0), peers).is_empty());
+        let lost = Peers { linked: &BTreeMap::new(), ..peers };
+        assert!(dialler.take_due(at(60_000), lost).is_empty());
+        assert!(dialler.take_due(at(60_100), lost).into_values().eq([Some(peer)]));
+    }
+}

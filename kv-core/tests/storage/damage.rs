@@ -31,7 +31,7 @@ enum Verdict {
 /// A closed store with tables in three levels, some of them compressed, and with batches that are only in the
 /// log. Without `with_ranges`, no ranges are removed, because damage below a removed range may go unnoticed.
 fn closed_store(with_ranges: bool) -> (Image, Contents) {
-    let mut rng = Rng::new(5);
+    let mut rng = Rng::new(63);
     let mut history = History::new(SMALL);
     let levels = |history: &History| {
         history.store.view().levels.iter().filter(|level| !level.tables.is_empty()).count()
