@@ -285,9 +285,13 @@ fn notices_hung_disk() -> bool {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use super::*;
     use crate::model::id::Incarnation;
     use crate::model::time::Now;
+    use crate::storage::disk::memory::MemoryDisk;
+    use crate::storage::{Batch, StoreOptions};
 
     #[test]
     fn a_disk_counts_as_hung_until_its_sync_ends() {
@@ -300,6 +304,31 @@ mod tests {
         assert_eq!(condition.announced(late, false, false), Condition::Stalled);
         condition.on_synced(late, out);
         assert_eq!(condition.announced(late, false, false), Condition::Working);
+    }
+
+    #[test]
+    fn the_pause_between_syncs_grows_with_the_tables_that_wait() {
+        let (mut disk, settings) = (MemoryDisk::default(), Settings::default());
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let (mut batch, mut pauses) = (Batch::default(), Vec::new());
+        batch.put("k", [0; 100]);
+        store.set_level_0_tables(u64::MAX);
+        while !store.pressure().is_behind {
+            store.flush();
+            while let Some((id, job)) = store.next_job() {
+                store.job_done(id, job.run(&mut disk), &mut disk);
+                store.synced(store.end());
+            }
+            store.apply(&batch, &mut disk).unwrap();
+            let mut watchdog = Watchdog::default();
+            let is_due = watchdog.wants_sync(Mono(0), &store, &settings);
+            let due = watchdog.next_deadline().unwrap_or_default();
+            assert!(is_due == (due == Mono(0)) && watchdog.wants_sync(due, &store, &settings));
+            pauses.push(due.0 / 1_000);
+        }
+        let (calm, pressed) = pauses.split_at(21);
+        assert_eq!(calm, [0; 21]);
+        assert_eq!(pressed, [2, 4, 6, 8, 10, 13, 15, 17, 20, 22, 24, 26, 28, 31]);
     }
 
     #[test]

@@ -293,6 +293,10 @@ pub enum Bug {
     ForwardNotWithdrawn,
     /// Causal: a scan does not wait for the writes in its context.
     ScanIgnoresContext,
+    /// The removal of applied Raft entries is logged, although their effects are not.
+    TrimLogged,
+    /// Scans go on jumping over a range of removed keys after one of them was written again.
+    GapHidesNewKey,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -435,14 +439,16 @@ impl Bug {
         Self::DamageCutOff,
     ];
 
-    /// The bugs in the `strong` keyspace.
-    pub const STRONG: [Self; 6] = [
+    /// The bugs in the `strong` keyspace, and in the storage below it.
+    pub const STRONG: [Self; 8] = [
         Self::SessionForgotten,
         Self::SessionsNotInSnapshot,
         Self::WriteWithoutSessionRepeated,
         Self::ReadUnconfirmed,
         Self::IndexReuseAcknowledged,
         Self::WallClockInLog,
+        Self::TrimLogged,
+        Self::GapHidesNewKey,
     ];
 
     /// The bugs in the `causal` keyspace.

@@ -1,17 +1,19 @@
 //! What the writes of clients cost the store, and when replicas do that work.
 
 use kv_core::model::limit::Scale;
+use kv_core::model::request::Reply;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::storage::StoreOptions;
 
-use super::net::Net;
+use super::net::{Net, id};
 use super::strong::{get, leader, put, value, written};
 
 const VALUE_BYTES: usize = 1_000;
 
-/// Three nodes whose Raft logs are as large as their memtables, as on real nodes.
-fn cluster() -> Net {
-    let mut net = Net::cluster(3);
-    for node in 0..3 {
+/// Nodes whose Raft logs are as large as their memtables, as on real nodes.
+fn cluster(nodes: usize) -> Net {
+    let mut net = Net::cluster(nodes);
+    for node in 0..nodes {
         net.boot(node).scale = Scale::Budget(16);
         net.boot(node).storage =
             StoreOptions { memtable_bytes: 256 << 10, ..StoreOptions::SIMULATED };
@@ -27,7 +29,7 @@ fn write(net: &mut Net, number: usize) {
 
 #[test]
 fn a_value_is_flushed_without_its_raft_entry_and_survives_a_crash() {
-    let mut net = cluster();
+    let mut net = cluster(3);
     let newest_table = |net: &Net| net.node(0).store().view().levels[0].tables.first().cloned();
     let (mut count, mut tables) = (0, Vec::new());
     while tables.len() < 2 {
@@ -48,9 +50,42 @@ fn a_value_is_flushed_without_its_raft_entry_and_survives_a_crash() {
     assert!((0..count).all(|number| value(&mut net, 0, get(&number.to_string())).is_some()));
 }
 
+/// The log in memory then reaches far before the last flush, and the one in the store begins after it.
+#[test]
+fn a_forced_recovery_logs_only_what_is_in_no_table_and_survives_a_crash() {
+    let mut net = cluster(5);
+    let replicas = net.layout(0).unwrap().shards[0].replicas.clone();
+    let replicas = Vec::from_iter((0..5).filter(|node| replicas.contains(&id(*node))));
+    let survivor = replicas[0];
+    let written = |net: &Net| net.node(survivor).store().view().written;
+    let mut count = 0;
+    while written(&net).table_bytes == 0 {
+        write(&mut net, count);
+        count += 1;
+    }
+    let unflushed = 40;
+    (count..count + unflushed).for_each(|number| write(&mut net, number));
+    replicas[1..].iter().for_each(|node| net.crash(*node));
+    net.run(30_000);
+
+    let before = written(&net).log_bytes;
+    let found = net.ask(survivor, AdminRequest::FindLostShards.into());
+    let Ok(Reply::LostShards(lost)) = found else { panic!("{found:?}") };
+    let sources = lost.iter().map(|it| (it.shard, it.source())).collect();
+    net.ask(survivor, AdminRequest::RecoverShards(sources).into()).unwrap();
+    net.run(1);
+    let logged = (written(&net).log_bytes - before) as usize;
+    assert!(logged < unflushed * VALUE_BYTES * 3 / 2, "{logged} bytes");
+
+    net.restart(survivor);
+    net.run(5_000);
+    let mut numbers = 0..count + unflushed;
+    assert!(numbers.all(|number| value(&mut net, survivor, get(&number.to_string())).is_some()));
+}
+
 #[test]
 fn replicas_flush_at_different_moments() {
-    let mut net = cluster();
+    let mut net = cluster(3);
     let flushed =
         |net: &Net| [0, 1, 2].map(|node| net.node(node).store().view().written.table_bytes);
     let mut moments = Vec::new();

@@ -81,3 +81,28 @@ fn replicas_are_offered_the_snapshot_that_a_slow_leader_has_made_last() {
         assert_eq!((offers(&mut leader), leader.take_snapshot_request()), (2, false));
     }
 }
+
+/// A full follower deletes its state, and then compacts its log, so that no restart applies old entries to nothing.
+#[test]
+fn a_compaction_logs_a_base_that_only_an_unlogged_trim_has_written() {
+    let (me, id) = (Replica { node: NodeId(1), incarnation: Incarnation(1) }, GroupId(1));
+    let (mut disk, mut groups, now) = (MemoryDisk::default(), Groups::default(), Mono(0));
+    let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+    let mut out = Outbox::new(me.node, me.incarnation, Now::default());
+    let opened = Opened::new(id, me, Membership::of([me]), store.end());
+    groups.insert(Group::open(opened, Limits { log_bytes_max: 16, ..Limits::default() }, 7, now));
+    groups.touch(id).unwrap().campaign(now);
+    let applied = loop {
+        groups.settle(now, &mut store, &mut disk, &mut out);
+        groups.synced(now, store.end());
+        if let Some(entry) = groups.next_committed(id) {
+            break entry.id.index;
+        }
+    };
+    let mut trim = Batch::default();
+    groups.trim_stored_log(id, applied, &mut trim);
+    assert!(!trim.is_empty());
+    groups.touch(id).unwrap().compact_to(applied);
+    groups.settle(now, &mut store, &mut disk, &mut out);
+    assert_eq!(Opened::read(id, me, &store, &disk).unwrap().unwrap().log().base().index, applied);
+}
