@@ -20,6 +20,8 @@ use crate::{Keyspace, Options, Plan, Via, failover, queue};
 
 /// The clusters begin empty, and the clients choose among these keys.
 const DATA: Data = Data { keys: 1_000_000, value_bytes: 1_000 };
+/// Half of kv's default, so that the data of ten minutes outgrows it even on two cores.
+pub(crate) const BUDGET_MIB: u32 = 2_048;
 const PEAK_CLIENTS: usize = 64;
 /// The most open operations at the fixed rate.
 const FIXED_CLIENTS: usize = 256;

@@ -8,7 +8,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 
 use crate::load::{Data, OperationMix};
 use crate::servers::System;
-use crate::{backup, mixes, overload, slow_reads};
+use crate::{backup, lasting, mixes, overload, slow_reads};
 
 /// A keyspace of kv.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -69,7 +69,8 @@ pub(crate) struct Options {
     /// Take a fraction of the time, with less precise results
     #[arg(long, global = true)]
     pub(crate) quick: bool,
-    /// The memory budget of kv's processes [default: their own; 256 for overload, backup, --mixes and --slow-reads]
+    /// The memory budget of kv's processes [default: 2048 for ten minutes; 256 for overload, backup, --mixes
+    /// and --slow-reads; otherwise their own]
     #[arg(long, global = true, value_name = "MIB")]
     pub(crate) memory: Option<u32>,
     /// How clients connect to the strong keyspace [default: etcd]
@@ -197,6 +198,15 @@ impl Options {
     /// The memory budget of kv's processes in MiB, for the benchmarks that need a small one.
     pub(crate) fn small_memory(&self) -> u32 {
         self.memory.unwrap_or(256)
+    }
+
+    /// The memory budget of kv's processes in MiB, unless they keep their default.
+    pub(crate) fn budget(&self) -> Option<u32> {
+        let how = self.comparison();
+        if how.mixes || how.slow_reads || matches!(self.benchmark, Benchmark::Backup) {
+            return Some(self.small_memory());
+        }
+        self.memory.or(self.is_lasting().then_some(lasting::BUDGET_MIB))
     }
 
     /// The program of a system's nodes.

@@ -76,12 +76,10 @@ impl Cluster {
     pub(crate) fn start(system: System, options: &Options) -> Result<Self> {
         let mut cluster = Self::prepare(options.folder.join(system.name()))?;
         let how = options.comparison();
-        let has_budget =
-            how.mixes || how.slow_reads || matches!(options.benchmark, Benchmark::Backup);
         cluster.addresses = free_addresses(system.nodes())?;
         cluster.slow_reads =
             how.slow_reads.then(|| SlowReads::build(&cluster.folder)).transpose()?;
-        cluster.budget = has_budget.then_some(options.small_memory()).or(options.memory);
+        cluster.budget = options.budget();
         cluster.round_trip = how.round_trip.map(Duration::from_millis);
         cluster.launch(system, options.program(system))
     }
