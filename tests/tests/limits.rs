@@ -15,7 +15,7 @@ pub(crate) mod memory;
 mod outsiders;
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use kv_tests::{
@@ -187,6 +187,18 @@ fn a_body_that_trickles_in_is_given_up() {
         (refusals(&node, "slow_upload") == 1).then_some(()).ok_or_else(String::new)
     });
     assert_contains(&node.log(), "arrives too slowly");
+}
+
+#[test]
+fn a_watch_ends_when_its_client_leaves_in_the_middle_of_the_body() {
+    let node = NodeProcess::single(&[]);
+    let mut watcher = connect(&node);
+    let head = "GET /v1/strong/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2";
+    write!(watcher, "{head}\r\n\r\n[").unwrap();
+    watcher.peek(&mut [0]).unwrap();
+    // The node can still write, so only reading tells it that the client has left.
+    watcher.shutdown(Shutdown::Write).unwrap();
+    wait_for("only this request is open", 1, || metric(&node, "kv_connections_busy"));
 }
 
 #[test]

@@ -121,6 +121,9 @@ pub(crate) struct Connection {
     /// How the connection is protected; unknown until something was read from it.
     channel: OnceLock<Channel>,
     backlogs: Backlogs,
+    /// Notified if a body that nobody needs breaks off. The HTTP library then reads no more, so it would notice that
+    /// the client has left only when it next writes.
+    abandoned: Notify,
 }
 
 /// An open request or link. While it exists, the connection is not idle.
@@ -240,6 +243,7 @@ impl Connections {
             is_surplus,
             channel,
             backlogs: Backlogs::default(),
+            abandoned: Notify::new(),
         }))
     }
 

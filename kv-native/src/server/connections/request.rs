@@ -4,7 +4,7 @@
 //! halfway. One that is dropped unread is drained, or its client would see a broken pipe instead of the answer.
 
 use std::error::Error;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -255,22 +255,26 @@ impl HttpBody for RequestBody {
 impl Drop for RequestBody {
     fn drop(&mut self) {
         self.reservation.set_receiving(false);
-        if !self.is_http_1 || !self.is_coming || self.inner.is_end_stream() {
-            return;
+        if self.is_http_1 && self.is_coming && !self.inner.is_end_stream() {
+            tokio::spawn(drain(std::mem::take(&mut self.inner), Arc::clone(&self.connection)));
         }
-        let mut rest = std::mem::take(&mut self.inner).into_data_stream();
-        let connection = Arc::clone(&self.connection);
-        // The connection counts as idle meanwhile, so it may be closed to make room.
-        tokio::spawn(timeout(SEND_WAIT, async move {
-            let mut bytes = 0;
-            while let Some(Ok(data)) = rest.next().await
-                && bytes < DRAINED_MAX
-            {
-                bytes += data.len();
-            }
-            connection.note_use();
-        }));
     }
+}
+
+/// Discards the rest of a body, for [`SEND_WAIT`] or as long as the answer lasts. After the answer, the connection
+/// counts as idle, so it may be closed to make room.
+async fn drain(rest: Body, connection: Arc<Connection>) {
+    let mut draining = pin!(async {
+        let (mut rest, mut bytes) = (rest.into_data_stream(), 0);
+        while let Some(data) = rest.next().await
+            && bytes < DRAINED_MAX
+        {
+            let Ok(data) = data else { return connection.abandoned.notify_one() };
+            bytes += data.len();
+        }
+        connection.note_use();
+    });
+    while timeout(SEND_WAIT, &mut draining).await.is_err() && !connection.activity.is_idle() {}
 }
 
 #[cfg(test)]

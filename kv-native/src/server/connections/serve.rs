@@ -126,6 +126,7 @@ async fn serve_connection(socket: Socket, peer: Peer, handler: Handler, close: R
     let result = tokio::select! {
         biased;
         result = in_chunks(serving.as_mut(), &connection) => result,
+        () = connection.abandoned.notified() => return,
         () = closed(close) => {
             serving.as_mut().graceful_shutdown();
             in_chunks(serving, &connection).await
