@@ -76,6 +76,20 @@ fn a_node_that_stops_during_a_dial_is_not_taken_for_another_program() {
     assert!(!node.log().contains("not a kv node"), "{}", node.log());
 }
 
+/// Only a refusal starts an election, so it must not wait for the pause between two dials.
+#[test]
+fn a_dial_that_a_dying_process_resets_ends_as_refused() {
+    let mut cluster = Cluster::listed(2, str::to_owned);
+    let dying = TcpListener::bind(&cluster.nodes[1].address).unwrap();
+    let node = cluster.nodes[0].start();
+    let (dial, _) = dying.accept().unwrap();
+    // Closing a connection with unread bytes resets it.
+    dial.peek(&mut [0]).unwrap();
+    drop((dying, dial));
+    node.wait_for_log("still trying");
+    assert!(node.log().contains("Connection refused"), "{}", node.log());
+}
+
 /// Starts a cluster, and calls `change` for each of its nodes while clients write.
 fn for_each_node(size: usize, change: impl Fn(&mut Cluster, &Balancer, usize)) {
     under_load(&mut Cluster::start(size), |cluster, balancer| {

@@ -46,6 +46,8 @@ pub(crate) enum DialError {
     Unreachable(String),
     /// The machine answers that nothing listens at the address.
     NotListening(String),
+    /// The connection was reset before anything was answered.
+    Reset(String),
     /// There is an answer, but not from a node that this one can link to.
     Refused(String),
     /// The address is that of this node.
@@ -66,7 +68,12 @@ impl Transport {
         address: &str,
         expected: Option<NodeId>,
     ) -> Result<Hello, DialError> {
-        let result = self.dial_once(trust, address, expected).await;
+        let result = match self.dial_once(trust.clone(), address, expected).await {
+            // A dying process may lose its links before its port, which then resets the dials that it has queued.
+            // Only the next dial is refused, and an election may wait for that.
+            Err(DialError::Reset(_)) => self.dial_once(trust, address, expected).await,
+            result => result,
+        };
         if let Err(error) = &result {
             self.counters.dials_failed.fetch_add(1, Ordering::Relaxed);
             if let Some(member) = expected {
@@ -225,6 +232,7 @@ fn unreachable_error(address: &str, error: &io::Error) -> DialError {
     let message = format!("{address} cannot be reached: {error}");
     match error.kind() {
         io::ErrorKind::ConnectionRefused => DialError::NotListening(message),
+        io::ErrorKind::ConnectionReset => DialError::Reset(message),
         _ => DialError::Unreachable(message),
     }
 }
@@ -242,6 +250,9 @@ fn authentication_error(address: &str, error: &io::Error) -> DialError {
         }
         Some(rustls::Error::InvalidMessage(_)) => {
             "answers without TLS; if it is a kv node, start it with the same --secret-file"
+        }
+        _ if error.kind() == io::ErrorKind::ConnectionReset => {
+            return unreachable_error(address, error);
         }
         _ => return closed(address, error),
     };
@@ -281,7 +292,7 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
         let (outcome, refusal) = match &result {
             Ok(hello) => (DialOutcome::Answered(hello.node), None),
             Err(DialError::NoSuchName(reason)) => (DialOutcome::Unreachable, Some(reason.as_str())),
-            Err(DialError::Unreachable(_) | DialError::NotListening(_)) => {
+            Err(DialError::Unreachable(_) | DialError::NotListening(_) | DialError::Reset(_)) => {
                 (DialOutcome::Unreachable, None)
             }
             Err(DialError::Refused(reason)) => (DialOutcome::Refused, Some(reason.as_str())),
@@ -289,18 +300,9 @@ pub(crate) async fn keep_dialling(transport: Transport, seeds: Vec<String>) {
         };
         lock(&transport.refusals).on_dialled(Instant::now(), &address, refusal);
         match (result, dialler.on_ended(clock.mono(), &address, outcome)) {
-            (
-                Err(
-                    DialError::Unreachable(reason)
-                    | DialError::NotListening(reason)
-                    | DialError::NoSuchName(reason),
-                ),
-                true,
-            ) => {
-                info!("{reason}; still trying")
-            }
             (Err(DialError::Refused(reason)), true) => warn!("{reason}; still trying"),
-            (Err(error), _) => debug!("{error}"),
+            (Err(error @ DialError::Myself), _) | (Err(error), false) => debug!("{error}"),
+            (Err(error), true) => info!("{error}; still trying"),
             (Ok(_), _) => {}
         }
     }
@@ -351,6 +353,7 @@ impl fmt::Display for DialError {
             Self::NoSuchName(reason)
             | Self::Unreachable(reason)
             | Self::NotListening(reason)
+            | Self::Reset(reason)
             | Self::Refused(reason) => f.write_str(reason),
             Self::Myself => f.write_str("this is the address of the node itself"),
         }
