@@ -89,8 +89,9 @@ def etcd():
 
 
 def newest_etcd():
-    """The folder with the `etcd` of Debian's unstable release, which the benchmarks compare kv with."""
-    return entry("etcd-sid", lambda folder: unpack_debian(folder, "sid", ["etcd-server"])) / "usr/bin"
+    """The folder with `etcd` and `etcdctl` of Debian's unstable release, which the benchmarks compare kv with."""
+    packages = ["etcd-server", "etcd-client"]
+    return entry("etcd-unstable", lambda folder: unpack_debian(folder, "sid", packages)) / "usr/bin"
 
 
 def etcd_tests():
