@@ -6,7 +6,7 @@ use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use kv_native::local::{Log, Process, Signal};
-use rustix::process::{Pid, kill_process};
+use rustix::process::{Pid, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
 use crate::{Execute, Ran, command_of, eventually, kv_path, wait_for_text};
@@ -190,6 +190,10 @@ impl NodeProcess {
     /// Pauses the process with SIGSTOP. Its connections stay open.
     pub fn pause(&self) {
         send_signal(self.id(), Signal::STOP);
+        // Until one thread has taken the signal, the others still answer requests.
+        let process = Pid::from_raw(self.id().cast_signed()).expect("an id is not zero");
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(process), options).expect("the process is a child");
     }
 
     /// Lets a paused process continue.
