@@ -97,3 +97,25 @@ fn replicas_flush_at_different_moments() {
     }
     assert!(moments.len() >= 6 && moments.is_sorted_by(|a, b| a + 10 < *b), "{moments:?}");
 }
+
+#[test]
+fn a_replica_with_a_backlog_flushes_no_tiny_tables() {
+    const KEYS: usize = 600;
+    let mut net = cluster(3);
+    let follower = (leader(&net) + 1) % 3;
+    (0..KEYS).for_each(|number| write(&mut net, number));
+    net.change(follower, AdminRequest::Compact.into());
+    net.run(1_000);
+    // Each overwrite now waits for its block, until the log is twice its usual size.
+    net.disk(follower).set_slow_reads(true);
+    (0..KEYS).for_each(|number| write(&mut net, number * 7 % KEYS));
+
+    let flushed = |net: &Net| net.node(follower).store().view().written.table_bytes;
+    let mut totals = vec![flushed(&net)];
+    while net.end_prefetches(follower) > 0 {
+        net.run(0);
+        totals.push(flushed(&net));
+    }
+    totals.dedup();
+    assert!(totals.len() > 2 && totals.is_sorted_by(|a, b| a + (64 << 10) < *b), "{totals:?}");
+}

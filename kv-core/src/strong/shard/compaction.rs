@@ -73,8 +73,11 @@ impl Compaction {
             env.store.note_dead(bytes - group.log().bytes());
         } else if is_long {
             group.compact(env.now.mono, in_tables, has_memory);
+            // A flush frees only applied entries. With a backlog of others, the log stays long, and a flush after
+            // each few entries would fill level 0 with tiny tables.
+            let backlog = group.log().last().index.0.saturating_sub(state.applied().0);
             // Request only one flush for each position at which compaction is held up.
-            let needs_flush = in_tables < state.applied()
+            let needs_flush = in_tables.0 + backlog < state.applied().0
                 && group.unneeded(env.now.mono, in_tables, &BTreeSet::new()) == in_tables
                 && self.flush_requested_at.replace(in_tables) != Some(in_tables);
             if needs_flush && group.log_is_long() {
