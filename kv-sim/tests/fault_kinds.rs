@@ -46,6 +46,12 @@ fn a_renewed_replica_may_ask_for_a_snapshot_in_a_term_that_it_has_not_stored() {
 
 #[test]
 #[ignore = "slow"]
+fn damage_that_is_found_during_the_final_reads_has_time_to_be_repaired() {
+    check_seeds("late damage", vec![871_809], &Plan { varied: true, ..Plan::default() });
+}
+
+#[test]
+#[ignore = "slow"]
 fn there_is_no_violation_while_settings_change_all_the_time() {
     let plan = Plan { settings_every: Some(Micros::from_millis(50)), ..Plan::default() };
     check_seeds("changing settings", seeds(80).into_iter().step_by(8).collect(), &plan);

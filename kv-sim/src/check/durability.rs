@@ -10,7 +10,7 @@
 //! | returns, compares, hands off or confirms a value | all its siblings, or what replaced them |
 //! | sends a write to be stored | those siblings that the sender itself has written, if it owns the key |
 //! | reports a write as done, also to a client | the same |
-//! | a message of Raft | see the table in [`kv_core::raft`] |
+//! | a message of Raft | see the table in [`kv_core::raft::groups`] |
 //!
 //! Left out:
 //! - answers about the `strong` keyspace, which contain only committed data, already confirmed by a quorum

@@ -141,10 +141,16 @@ pub(super) fn equal_shards(run: &Evidence<'_>) -> Option<Violation> {
 
 /// Checks that every shard that was found damaged has been repaired.
 pub(super) fn repaired(run: &Evidence<'_>) -> Option<Violation> {
-    let damaged =
-        |node| Some((node + 1, *run.world.node(node)?.inspect().damaged_shards().first()?));
-    let (node, shard) = (0..run.world.nodes()).find_map(damaged)?;
-    run.violation(Guarantee::Convergence, format!("n{node} has not repaired shard {}", shard.0))
+    run.violation(Guarantee::Convergence, intact_shards(run.world).err()?)
+}
+
+/// Checks that no node knows of damage in a shard.
+pub(crate) fn intact_shards(world: &Testbed) -> Result<(), String> {
+    let damaged = |node| Some((node + 1, *world.node(node)?.inspect().damaged_shards().first()?));
+    match (0..world.nodes()).find_map(damaged) {
+        Some((node, shard)) => Err(format!("n{node} has not repaired shard {}", shard.0)),
+        None => Ok(()),
+    }
 }
 
 /// Whether the tables of any node were damaged.

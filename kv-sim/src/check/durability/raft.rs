@@ -1,4 +1,4 @@
-//! Checks the durability that the replicas of a Raft group promise each other. [`kv_core::raft`] lists the
+//! Checks the durability that the replicas of a Raft group promise each other. [`kv_core::raft::groups`] lists the
 //! promises.
 
 use alloc::collections::BTreeMap;

@@ -67,6 +67,8 @@ impl Trial {
         self.findings.add(violation);
         self.check_history();
         self.findings.add(causal::check(&self.world, &self.history));
+        // A compaction may have met old damage only a moment ago.
+        let _ = self.catch_at_rest(RECOVERY, end_state::intact_shards);
         self.check(check::OF_SHARDS);
         let alarms = self.world.monitor().check_alarms(self.world.actions());
         if let Err(problem) = end_state::equal(&self.world, &keys).and(alarms) {
