@@ -96,8 +96,9 @@ impl Plan {
             _ if self.prepares_write() && self.put_reads_until.is_none() => {
                 Unavailable::DeleteQuorum { answered, needed }
             }
-            _ if !self.may_cut_read_short() || self.quorums.owner_reads > 0 => error,
+            _ if !self.prepares_write() || self.quorums.owner_reads > 0 => error,
             Unavailable::ReadQuorum { reachable, replicas, needed } => {
+                let needed = needed.max(replicas.min(self.quorums.write as u32));
                 Unavailable::WriteQuorum { reachable, replicas, needed }
             }
             _ => Unavailable::TooFewAnswers,
