@@ -13,7 +13,7 @@ use kv_native::local::relay::{self, Link};
 use kv_native::local::{Log, Process, Signal, cluster_list, name_at, retry};
 
 use crate::slow_reads::SlowReads;
-use crate::{Benchmark, Options, backup};
+use crate::{Options, backup};
 
 /// The usual number of nodes of a cluster.
 pub(crate) const NODES: usize = 3;
