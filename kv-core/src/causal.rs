@@ -2,7 +2,40 @@
 //!
 //! One rule gives this guarantee, whatever the shards are and whoever knows them: a replica serves a request
 //! only if it has everything in the request's context that concerns the key's partition ([`replica`]). Until
-//! then, the request waits ([`wait_or_forward`]). All else only makes sure that the wait ends:
+//! then, the request waits ([`wait_or_forward`]).
+//!
+//! # Example
+//!
+//! n1 and n2 replicate the shard of `photo`, and n3 and n4 that of `album`. `n1:1` is the first write that n1 has
+//! taken. Its broadcast to n2 is late.
+//!
+//! ```text
+//! client  request      at   context sent    result                     context returned
+//! Ann     put photo    n1   {}              stored as n1:1             {n1:1}
+//! Ann     put album    n3   {n1:1}          stored as n3:1             {n1:1, n3:1}
+//! Bob     get album    n3   {}              Ann's album                {n1:1, n3:1}
+//! Bob     get photo    n2   {n1:1, n3:1}    waits, as n2 lacks n1:1
+//!                                           then Ann's photo           {n1:1, n3:1}
+//! ```
+//!
+//! n3 does not wait for `n1:1`, which belongs to another shard. It stores that dependency with the album, and so Bob
+//! gets it. Without his context, n2 would have told him at once that there is no photo.
+//!
+//! # Invariants
+//!
+//! - **No answer is older than the request's context.** `Replica::access` checks that before it reads.
+//! - **A replica's writes are numbered without gaps, and it claims only what it has stored.** [`state`] writes the
+//!   counters in the same batch as the values, and answers wait until that batch is durable.
+//! - **A write outranks all that it depends on.** `Replica::new_version` gives it a later stamp.
+//! - **Replicas with the same writes hold the same values.** `Claims::merge` keeps the highest rank of each key,
+//!   whatever the order of arrival.
+//!
+//! `kv-sim/src/check/consistency/causal.rs` checks the answers without looking at contexts, and
+//! `kv-sim/src/check/causal.rs` checks that replicas agree in the end.
+//!
+//! # Parts
+//!
+//! Most of the code only makes sure that a wait ends:
 //!
 //! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
 //!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).

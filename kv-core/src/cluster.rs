@@ -6,6 +6,37 @@
 //! The leader also sends each new layout to all members, because some may not have the entry yet. A
 //! layout names the entry that produced it, so it is the same whether a node has computed or received it.
 //!
+//! # Example
+//!
+//! n4 joins n1, n2 and n3, whose layout has epoch 7. These commands move the partitions of `eventual`; those for the
+//! shards of the other keyspaces are left out.
+//!
+//! ```text
+//! committed command                      epoch   stage    members that are done
+//! AddMember n4                           8       Copy
+//! MoveDone since 8, from n1, n2 and n4   8       Copy     n1 n2 n4
+//! MoveDone since 8, from n3              9       Switch
+//! MoveDone since 8, from n3 again        9       Switch
+//! MoveDone since 9, from all four        10      none
+//! ```
+//!
+//! The new ring applies from epoch 8, but the layout keeps the old one until epoch 10. Only the last report of a stage
+//! raises the epoch. Members repeat their reports, so each names its stage: the second one from n3 must not count
+//! for `Switch`. If n3 were down, the cluster would stay in `Copy`, and go on serving.
+//!
+//! # Invariants
+//!
+//! - **All members compute the same layouts.** Raft orders the commands, and [`change::apply`] uses nothing but the
+//!   command and the layout before it.
+//! - **A node never returns to an earlier layout of its cluster.** [`Cluster::consider`] refuses it. Only a forced
+//!   recovery, which begins a new era, can undo changes.
+//! - **A command has no effect if the epoch has risen since it was proposed,** unless it is a join or a report.
+//!   [`Cluster::apply`] skips it.
+//! - **A stage ends only when all members have done their part.** `change::finish_stage` asserts that in debug builds.
+//! - **The last member never leaves.** [`change::changes`] refuses that, and `Layout::check_invariants` checks it.
+//!
+//! # Parts
+//!
 //! A node without a cluster founds one or asks others to admit it ([`joining`]). A request that changes
 //! the cluster waits as a [`PendingChange`] until a layout fulfils it.
 //!

@@ -5,6 +5,42 @@
 //! again, writes to its own log first, sends the merged object to the other owners, and waits until W nodes have it
 //! on disk.
 //!
+//! # Example
+//!
+//! n1, n2 and n3 own `cart`, and R and W are 2. `milk@n1:1` is a value with its dot: the first write that n1 has
+//! coordinated. In braces is the copy's clock: the writes that it has seen. The messages between n1 and n3 are late.
+//!
+//! ```text
+//!          n1             n2                    n3
+//! start    milk@n1:1      milk@n1:1             milk@n1:1
+//!          {n1:1}         {n1:1}                {n1:1}
+//!
+//! step 1   eggs@n1:2      eggs@n1:2             unchanged
+//!          {n1:2}         {n1:2}
+//!
+//! step 2   unchanged      eggs@n1:2 tea@n3:1    tea@n3:1
+//!                         {n1:2, n3:1}          {n1:1, n3:1}
+//! ```
+//!
+//! 1. A phone has read `milk`, and puts `eggs` at n1 with the context `{n1:1}`. That covers `milk`, which is replaced.
+//! 2. A laptop has also read `milk`, and puts `tea` at n3. Neither write has seen the other, so n2 keeps both.
+//!
+//! Any two owners now hold both values between them. So a read returns `eggs` and `tea`, with the context
+//! `{n1:2, n3:1}`, and a put with that context replaces both. If a late copy of `milk` arrives anywhere, it is
+//! ignored, because every clock covers `n1:1`.
+//!
+//! # Invariants
+//!
+//! - **A dot names only one write.** `replica/dot_counters.rs` reserves counters on disk before anybody sees them.
+//! - **An acknowledged write is on W disks,** or on those of all owners if there are fewer. Confirmations wait in the
+//!   outbox, and `kv-sim/src/check/durability.rs` compares them with the disk.
+//! - **A write replaces only values that its context covers, or that equal its own.** `Object::write` decides that,
+//!   and `kv-sim/src/check/consistency/versions.rs` checks the answers.
+//! - **Merging is commutative, associative and idempotent,** so owners that exchange their copies end up equal. A test
+//!   in `model/version.rs` checks this on random copies.
+//!
+//! # Parts
+//!
 //! [`Eventual`] only passes each input, and [`messages`] each message, to one of its parts:
 //!
 //! - The [`replica`] is what this node holds. All other parts borrow it.

@@ -4,6 +4,38 @@
 //! others, writes down what must be durable, and requests a sync whenever the log has grown. Everything
 //! that is appended during one sync is covered by the next (group commit).
 //!
+//! # Example
+//!
+//! The only node of a cluster gets three writes to `eventual`. Its log is durable up to position 100.
+//!
+//! ```text
+//! input                  log ends at   outputs                   replies held in the outbox
+//! Request a              200           Sync { upto: 200 }        a
+//! Request b              300                                     a, b
+//! Request c              400                                     a, b, c
+//! Synced { upto: 200 }   400           Reply a,                  b, c
+//!                                      Sync { upto: 400 }
+//! Synced { upto: 400 }   400           Reply b, Reply c
+//! ```
+//!
+//! Three writes take two syncs. A power failure before the second one ends may lose `b` and `c`, but their clients
+//! have no answer yet. A read that finds `b` in memory is held until position 300 too, so nobody has seen it.
+//!
+//! # Invariants
+//!
+//! - **No output leaves before what it depends on is durable.** The [`Outbox`] holds it.
+//!   `kv-sim/src/check/durability.rs` compares the messages of `eventual` and Raft with their sender's disk.
+//! - **At most one sync is outstanding.** [`Watchdog`] requests the next only when the last has ended.
+//! - **After a failed sync, nothing more is acknowledged.** `Node::halt` drops all held outputs, and
+//!   [`Node::handle`] refuses further requests.
+//! - **The shell polls all outputs before the next input.** [`Node::handle`] asserts that in debug builds.
+//! - **The same inputs and disk give the same outputs.** The crate is `no_std`, and its `clippy.toml` bans clocks,
+//!   threads and hash maps. `tests/parity.txt` pins the hashes of whole runs.
+//!
+//! With debug assertions, the simulator also calls [`Inspector::check_invariants`] regularly.
+//!
+//! # Parts
+//!
 //! | file | connects |
 //! | --- | --- |
 //! | [`dispatch`] | requests to the [`keyspaces`] and to [`admin`] |

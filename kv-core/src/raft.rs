@@ -1,39 +1,62 @@
-//! Raft consensus: one replica of one Raft group, without sockets, files or keys.
+//! Raft consensus: how replicas agree on one list of commands, although some crash and messages get lost.
 //!
-//! A [`Group`] is a plain value. Its owner passes it messages, proposals and the time, and then ends the
-//! turn:
+//! The list is the *log*. Each replica applies it in order to its own *state machine*, so all reach the same state.
+//! Only the *leader* creates entries, and the *followers* copy them. Each election begins a new, numbered *term*. An
+//! entry is named by its index and by the term in which it was created. A [`Group`] is one replica, without I/O.
+//!
+//! # Example
+//!
+//! **A write.** n1 leads term 1. It appends the command `b`, and sends it out. Once n1 and n2 have it on disk, it is
+//! on a majority, and *committed*: n1 applies it and answers the client. Then n1 appends `c`, but is cut off.
 //!
 //! ```text
-//! step, propose, read, change, transfer, tick      any number of times, then
-//! settle                                           send the entries of this turn together
-//! write ─▶ (owner's batch and log) ─▶ written      what must reach the disk, and its position in the log
-//! next_message, next_read, next_event …            outputs; a message names the position to wait for
-//! synced                                           the owner's log is durable up to a position
-//! next_committed                                   entries for the state machine, each once and in order
+//! index            1    2    3
+//! n1  leader      a/1  b/1  c/1        b/1 is the command b, from term 1
+//! n2  follower    a/1  b/1
+//! n3  follower    a/1
 //! ```
 //!
-//! This must be durable on the sender before a message leaves, or before the replica counts itself:
+//! **An election.** The leader's heartbeats stop. Each follower waits for a random time, so that one usually acts
+//! first, and then asks for votes as a *candidate*. Suppose that n3 is first. Its log ends before that of n2, so n2
+//! refuses: as the leader, n3 would erase `b`. When n2 asks, n3 agrees. With its own vote, n2 has two of three, and
+//! leads term 2. It appends an empty entry, and brings n3 up to date ([`follower`] shows the messages).
 //!
-//! | message or step | durable on the sender |
-//! | --- | --- |
-//! | request for a vote | its term, its vote for itself, and its log |
-//! | vote, or refusal of one | its term and vote |
-//! | candidate counts its own vote | its term and vote |
-//! | entries from a leader | none of them: the leader writes its disk while they travel |
-//! | leader counts itself for a commit | the entries |
-//! | acknowledgement of entries or of a snapshot | its term and its whole log |
-//! | heartbeats, their replies, and reads | its term |
-//! | entry given to the state machine | the entry |
+//! ```text
+//! index            1    2    3    4
+//! n1  cut off     a/1  b/1  c/1
+//! n2  leader      a/1  b/1  -/2  d/2   the empty entry, and a new write
+//! n3  follower    a/1  b/1  -/2  d/2
+//! ```
+//!
+//! **The old leader.** For a while, n1 may believe that it still leads. But it needs another replica to commit `c`
+//! or to confirm a read, and both now reject term 1. When it hears from n2, it follows, and replaces `c/1` with
+//! `-/2` and `d/2`. Losing `c` breaks no promise, because it was never acknowledged. `b` had to survive: it was on a
+//! majority, and every majority of voters includes one of those replicas.
+//!
+//! # Invariants
+//!
+//! - **A term has at most one leader.** A candidate needs a majority ([`quorum`]), and `Core::enter` asserts that a
+//!   replica votes only once per term.
+//! - **If two logs have an entry with the same index and term, they are equal up to it.** A leader only appends, and
+//!   a [`follower`] accepts entries only if it has the one before them.
+//! - **A leader has all entries that were committed before its term.** Voters refuse older logs ([`election`]), and
+//!   a leader counts copies only for entries of its own term ([`leader`] shows why).
+//! - **No two replicas apply different entries at one index.** `Core::assert_safety` asserts that only committed
+//!   entries are applied, and `Core::cut` that they are never replaced.
+//! - **A crash undoes no vote and no acknowledgement.** These messages wait for the disk; [`groups`] has the rules.
+//!   If the node's log is damaged, the store does not open, so the replica cannot vote.
+//!
+//! None of them depends on clocks. `kv-core/tests/raft/harness/observer.rs` checks them after every simulated step.
+//!
+//! # Parts
+//!
+//! `core` holds what all roles share; [`follower`], [`candidate`] and [`leader`] are the roles. [`groups`] drives all
+//! groups of a node, and says in which order their methods must be called.
 //!
 //! After Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (2014), and Ongaro's
 //! dissertation. The optional parts in use are pre-votes (9.6), check-quorum, reads without log writes
 //! (6.4), joint consensus for membership changes (4.3), and snapshots in chunks that are identified by
 //! their hashes.
-//!
-//! `core` holds what all roles share, and decides who may lead; `follower`, `candidate` and `leader` are the
-//! roles. [`groups`] writes the entries of all groups of a node as one batch.
-//!
-//! If the node's log is damaged, the store does not open, so the replica cannot vote.
 //!
 //! Left out: leader leases, and snapshots from several sources at once.
 

@@ -10,6 +10,35 @@
 //! to the store and where the log begins. A value that was read may be shown only when the log is durable
 //! up to a position that comes with the value. One sync therefore covers everything appended before it.
 //!
+//! # Example
+//!
+//! `a=1` is a value, and `a=†` a removal. Each pair of brackets is a table, with the newest on the left.
+//!
+//! ```text
+//! step                    memtable     level 0               last level    get a
+//! 1. put a=1, put b=2     a=1 b=2                                          1
+//! 2. flush                             [a=1 b=2]                           1
+//! 3. remove a, put b=3    a=† b=3      [a=1 b=2]                           absent
+//! 4. flush                             [a=† b=3] [a=1 b=2]                 absent
+//! 5. compact everything                                      [b=3]         absent
+//! ```
+//!
+//! Step 3 leaves the first table as it is, and only step 5 frees the space of `a=1` and `b=2`. If the power fails
+//! during step 4, before the root lists the new table, the store deletes that file and replays step 3 from the log.
+//! A [`Snapshot`] from before step 3 would still read `a=1`, and step 5 would keep all four versions.
+//!
+//! # Invariants
+//!
+//! - **A crash leaves a prefix of the batches, which includes all that were durable.** Each logged batch is one
+//!   numbered record with checksums. `kv-core/tests/storage/crash.rs` cuts the power at every disk operation.
+//! - **The root never gets ahead of the durable log.** `store/scheduler.rs` waits for the sync before it lists a table.
+//! - **Flushes and compactions change no answer,** not even that of a snapshot. `compaction/retention.rs` decides what
+//!   stays, and `kv-core/tests/storage/model.rs` compares the store with a map.
+//! - **A damaged table gives an error, never an older value.** The root records the keys of a lost block as
+//!   [`Suspect`]. `kv-core/tests/storage/damage.rs` damages every byte of a small store in turn.
+//!
+//! # Parts
+//!
 //! The store numbers batches, and single changes too. The number of a batch is its sequence number (`seq`),
 //! and the number of a change is its serial number (`serial`).
 //!

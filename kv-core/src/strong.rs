@@ -8,6 +8,29 @@
 //! committed when the read arrived. A watch waits until a matching key changes.
 //! If a client numbers its writes, each of them is carried out at most once ([`sessions`]).
 //!
+//! # Example
+//!
+//! A shard is at revision 7. Ann and Bob each put `ticket`, on the condition that it is absent. Ann's answer is lost,
+//! so she repeats her write with the same number in her session.
+//!
+//! ```text
+//! entry   command                       when applied                   revision
+//! 20      ticket = Ann, if absent       stored                         8
+//! 21      ticket = Bob, if absent       the condition fails            8
+//! 22      Ann's write again             gets the answer of entry 20    8
+//! ```
+//!
+//! # Invariants
+//!
+//! - **Replicas that have applied the same entries are equal.** [`state`] takes even the time from the log.
+//!   `raft/consistency_checks.rs` compares running replicas.
+//! - **A write changes all its keys at one revision, or none.** Its changes are collected first, and dropped if it is
+//!   refused. `kv-sim/src/check/strong.rs` compares the answers with a model.
+//! - **A read sees every write that was acknowledged before it began,** unless it asks for a stale or an earlier
+//!   state. It waits for `Group::read`, and the simulator checks histories for linearizability.
+//!
+//! # Parts
+//!
 //! [`Strong`] only connects its parts:
 //!
 //! - [`requests`] owns the open operations, and their attempts.

@@ -41,7 +41,7 @@ pub(crate) enum Kind {
     Interrupted = 128,
 }
 
-const KINDS: [(Kind, &str); 13] = [
+pub(crate) const KINDS: [(Kind, &str); 13] = [
     (Kind::Failed, "any other failure"),
     (Kind::Usage, "bad usage: an invalid argument, or a file that cannot be used"),
     (Kind::Undecided, "a check is undecided"),
@@ -220,7 +220,7 @@ mod tests {
     /// The client knows the codes without the core.
     #[test]
     fn the_exit_code_of_every_error_follows_its_status() {
-        for code in Code::ALL.iter().copied() {
+        for &(code, ..) in Code::ALL {
             let expected = match (code, status_of(code).as_u16()) {
                 (Code::UnknownPath | Code::MethodNotAllowed | Code::Internal, _) => Kind::Failed,
                 (Code::Compacted, _) => Kind::Missed,

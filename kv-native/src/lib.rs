@@ -27,4 +27,7 @@ pub mod server;
 mod api;
 mod exit;
 mod proxy;
+#[cfg(test)]
+#[path = "../../tests/src/reference.rs"]
+pub mod reference;
 mod service;

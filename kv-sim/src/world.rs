@@ -1,7 +1,36 @@
 //! A whole simulation: a [`Testbed`], the [`Clients`] that use it, and a [`Monitor`] that watches it.
 //!
-//! An action takes effect after all events of its time. A run is therefore the same whether it is played event
-//! by event, in slices or at once.
+//! Whoever drives a [`World`] can do two things: let time pass, and carry out an action, such as a request or a crash.
+//!
+//! # Example
+//!
+//! Messages take 5 ms, and syncs 2 ms. A client writes a key of `eventual` at n1, with a context and W = 2. An action
+//! crashes n2 while its copy is not yet durable. Timers and gossip are left out.
+//!
+//! ```text
+//! time    what happens                change to the queue of events
+//! 0 ms    the request reaches n1      + 2 ms: n1's sync ends
+//! 2 ms    n1's sync ends              + 7 ms: a copy reaches n2, and one reaches n3
+//! 7 ms    a copy reaches n2           + 9 ms: n2's sync ends
+//! 7 ms    a copy reaches n3           + 9 ms: n3's sync ends
+//! 8 ms    action: n2 crashes          - n2's sync is withdrawn
+//! 9 ms    n3's sync ends              + 14 ms: a confirmation reaches n1
+//! 14 ms   n1 answers the client
+//! ```
+//!
+//! The seed decides what is left of the record on n2's disk. Had n2 confirmed its copy at 7 ms, the monitor's check of
+//! durability would have reported that, even in a run without the crash.
+//!
+//! # Invariants
+//!
+//! - **The configuration, with its seed, and the actions determine a run.** Events of the same time keep the order in
+//!   which they were queued. `tests/parity.txt` pins the hashes of runs, both natively and in a browser.
+//! - **A run is the same whether it is played event by event, in slices or at once.** An action takes effect after all
+//!   events of its time. `kv-sim/tests/world.rs` checks that.
+//! - **A random choice in one place uses up no numbers of another.** `RandomSource` gives nodes, links and the nemesis
+//!   their own generators.
+//! - **Time always advances.** The testbed lets every effect take at least one microsecond.
+//! - **Checking never changes a run.** The monitor gets only a shared reference to the testbed.
 
 mod inspect;
 mod perform;

@@ -1,4 +1,4 @@
-//! Records the history of clients, in the format of `kv check` (`docs/testing.md`).
+//! Records the history of clients, in the format of `kv check` (`docs/simulate.md`).
 
 use std::fs;
 use std::path::Path;

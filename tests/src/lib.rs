@@ -15,6 +15,7 @@ pub mod mgmt;
 mod node_process;
 pub mod procedure;
 mod programs;
+mod reference;
 mod requests;
 pub mod strong_load;
 pub mod terminal;
@@ -26,6 +27,7 @@ pub use http::{Answer, HttpClient, call, call_within};
 pub use load::{StopOnDrop, noise};
 pub use node_process::{NodeProcess, free_address, free_port, free_ports, send_signal};
 pub use programs::{Execute, Ran, cargo, command, command_of, kv, kv_path, new_secret, python};
+pub use reference::check_reference;
 pub use wait::{TIMEOUT, eventually, wait_for, wait_for_text, wait_until, while_progressing};
 
 /// Requires that a text contains a part.

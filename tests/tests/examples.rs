@@ -1,8 +1,11 @@
 //! The programs in `examples`, while nodes are killed. `tests/browser/origins.test.js` runs the web page.
 
+use std::collections::BTreeSet;
 use std::process::Command;
+use std::time::Duration;
 use std::{fs, thread};
 
+use kv_client::Bytes;
 use kv_native::local::{Log, Process, Signal};
 use kv_tests::{
     Cluster, Execute, assert_contains, eventually, send_signal, wait_for, wait_for_text,
@@ -97,6 +100,50 @@ fn the_examples_say_which_arguments_they_need() {
     for name in NAMES {
         example(name, &[]).run().says(1, "HOST:PORT");
     }
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn the_application_in_the_readme_counts_its_runs() {
+    let cluster = Cluster::start(3);
+    let (_, rest) = include_str!("../../README.md").split_once("```python\n").unwrap();
+    let (program, _) = rest.split_once("```").unwrap();
+    let program =
+        program.replace("127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103", &addresses(&cluster));
+    for count in ["1\n", "2\n"] {
+        assert_eq!(python_with_client().args(["-c", &program]).run().ok(), count);
+    }
+}
+
+#[test]
+#[ignore = "the quick tier has other tests of the client"]
+fn the_rust_in_the_manual_works() -> kv_client::Result<()> {
+    let cluster = Cluster::start(3);
+    let addresses = &addresses(&cluster);
+    let kv = kv_client::Client::new(addresses)?; // such as "127.0.0.1:7101,127.0.0.1:7102"
+
+    let add_milk = |siblings: &[Bytes]| {
+        let items = siblings.iter().flat_map(|it| it.split(|&byte| byte == b','));
+        let items = BTreeSet::from_iter(items.chain([&b"milk"[..]]));
+        Some(Vec::from_iter(items).join(&b','))
+    };
+    kv_client::repeat_if_unknown(|| kv.eventual().update("list", add_milk))?;
+
+    let thread = kv.causal();
+    thread.put("{thread}/1", "Is anybody here?")?;
+    let comments = thread.scan("{thread}/").collect::<Result<Vec<_>, _>>()?;
+
+    let (lifetime, wait) = (Duration::from_secs(5), Duration::from_secs(60));
+    if let Some(lock) = kv.strong().lock("{job}/leader", lifetime, wait)? {
+        lock.put("{job}/report", "ann")?;
+    }
+
+    let mut events = kv.strong().watch_with_current("{job}/report")?;
+    let current = events.next().transpose()?;
+
+    assert_eq!(cluster.nodes[1].get("/v1/eventual/keys/list").text(), "milk");
+    assert_eq!((comments.len(), current.unwrap().records.len()), (1, 1));
+    Ok(())
 }
 
 #[test]

@@ -12,7 +12,7 @@ use kv_tests::{Cluster, NodeProcess, eventually};
 
 /// Dashboards depend on these names, so the manual pins them.
 #[test]
-fn metrics_have_the_names_types_and_labels_that_the_manual_lists() {
+fn the_reference_lists_all_metrics() {
     let cluster = Cluster::start(2);
     cluster.nodes[0].put("/v1/strong/keys/k", b"v").expect(200);
     eventually("n1 leads a group", || {
@@ -28,10 +28,10 @@ fn metrics_have_the_names_types_and_labels_that_the_manual_lists() {
     let mut served: Vec<String> = families.map(row_of).collect();
     served.sort();
 
-    let rows = include_str!("../../docs/monitoring.md").lines();
-    let rows = rows.skip_while(|line| !line.starts_with("| metric |")).skip(2);
-    let listed: Vec<&str> = rows.map_while(|row| Some(row.rsplit_once(" | ")?.0)).collect();
-    assert_eq!(served, listed);
+    let head = "# Metrics\n\n\
+        Every node serves these at `/metrics`. [Monitor a cluster](../monitoring.md) has alerts and a dashboard.\n\n\
+        | metric | type | labels | meaning |\n| --- | --- | --- | --- |\n";
+    kv_tests::check_reference("metrics", &(head.to_owned() + &served.concat()));
 }
 
 #[test]
@@ -75,9 +75,10 @@ pub(crate) fn report_with(node: &NodeProcess, text: &str) -> serde_json::Value {
     })
 }
 
-/// The row of a metric family in the manual, without its meaning.
+/// The row of a metric family in the manual.
 fn row_of(family: &str) -> String {
-    let mut lines = family.lines().skip(1);
+    let mut lines = family.lines();
+    let (_, help) = lines.next().unwrap().split_once(' ').unwrap();
     let (name, kind) = lines.next().unwrap().trim_start_matches("# TYPE ").split_once(' ').unwrap();
     let mut labels: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for pair in
@@ -96,5 +97,5 @@ fn row_of(family: &str) -> String {
         _ => format!("`{label}`: {}", values.join(", ")),
     });
     let suffix = if kind == "counter" { "_total" } else { "" };
-    format!("| `{name}{suffix}` | {kind} | {}", labels.collect::<Vec<_>>().join("; "))
+    format!("| `{name}{suffix}` | {kind} | {} | {help} |\n", labels.collect::<Vec<_>>().join("; "))
 }

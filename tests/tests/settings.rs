@@ -112,22 +112,25 @@ fn a_node_works_with_the_limits_of_every_setting() {
     }
 }
 
-/// `UPDATE=1` writes the table.
 #[test]
-fn the_manual_lists_all_settings() {
-    const HEAD: &str = "| setting | default | meaning |\n| --- | ---: | --- |\n";
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/settings.md");
-    let line = |row: &Value| {
-        let [name, meaning] = ["name", "meaning"].map(|field| row[field].as_str().unwrap());
-        format!("| `{name}` | {} | {meaning} |\n", row["default"])
-    };
-    let table: String = rows(&NodeProcess::single(&[])).iter().map(line).collect();
-    let page = std::fs::read_to_string(path).unwrap();
-    let (text, listed) = page.split_once(HEAD).unwrap();
-    match std::env::var_os("UPDATE") {
-        Some(_) => std::fs::write(path, format!("{text}{HEAD}{table}")).unwrap(),
-        None => assert_eq!(listed, table, "run this test with UPDATE=1"),
+fn the_reference_lists_all_settings() {
+    let mut page = "# Settings\n\n\
+        Settings apply to the whole cluster, and can change while it runs: with `kv settings NAME VALUE`, with \
+        `PUT /config`, or in [the console](../console.md). The options of one node are those of \
+        [`kv node`](commands.md#kv-node).\n"
+        .to_owned();
+    for row in rows(&NodeProcess::single(&[])) {
+        let [name, meaning, trade_off, unit] =
+            ["name", "meaning", "trade_off", "unit"].map(|field| row[field].as_str().unwrap());
+        let default = &row["default"];
+        let range = match default.is_boolean() {
+            true => String::new(),
+            false => format!(". Range: {} to {} {unit}", row["min"], row["max"]),
+        };
+        let range = range.trim_end();
+        page += &format!("\n## `{name}`\n\n{meaning} {trade_off}\n\nDefault: {default}{range}.\n");
     }
+    kv_tests::check_reference("settings", &page);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::ops::RangeInclusive;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -12,6 +12,9 @@ use crate::{shell, workspace};
 
 /// The path of the report in the repository.
 const REPORT: &str = "docs/test-report.md";
+
+/// The heading of the generated part of a report. What stands above it is kept by hand.
+const GENERATED: &str = "## Latest run\n";
 
 /// How many seeds a full search has.
 pub(crate) const SEEDS: u64 = 20_000;
@@ -29,41 +32,47 @@ pub(crate) struct Options {
 
 /// Runs all searches, and writes the report if requested.
 pub(crate) fn run(options: &Options) -> Result<()> {
-    let folder = workspace::target_folder()?.join("sim");
-    fs::create_dir_all(&folder)?;
+    let folder = details_folder()?;
     injected_bugs(&folder)?;
-    let bugs = fs::read_to_string(folder.join("injected-bugs.md"))?;
-    let raft_bugs = fs::read_to_string(folder.join("injected-raft-bugs.md"))?;
-    let raft = raft(options.seeds / 10, &folder)?;
-    let clusters = attack_clusters(options.seeds)?;
+    let raft = ("Raft alone", raft(options.seeds / 10, &folder)?);
+    let mut table = String::from("| search | size | result |\n| --- | --- | --- |\n");
+    // A search that finds a violation or misses a bug is an error, so it never gets a row.
+    for (name, details) in attack_clusters(options.seeds)?.into_iter().chain([raft]) {
+        let size = details.lines().next().unwrap_or_default().trim_end_matches('.');
+        table += &format!("| {name} | {size} | no violation |\n");
+    }
+    for (name, file) in [("clusters", "injected-bugs.md"), ("Raft", "injected-raft-bugs.md")] {
+        let bugs = fs::read_to_string(folder.join(file))?.lines().skip(2).count();
+        table += &format!("| injected bugs in {name} | {bugs} bugs | all detected |\n");
+    }
     if options.report {
-        let text = format!(
-            "# Test report\n\n\
-             Written by `cargo xtask sim --report`. [How kv is tested](testing.md) explains the attacks and\n\
-             the checkers. All runs had assertions and overflow checks.\n\n\
-             - Date: {}\n- Commit: {}\n\n\
-             {clusters}\
-             ## Raft replicas\n\n{raft}\n\
-             ## Injected bugs\n\n\
-             The same search finds each of these bugs, and then shrinks the failing run. A few bugs need a\n\
-             sequence of events that rarely happens by chance, so handwritten scripts show\n\
-             them.\n\n{bugs}\n\
-             ## Injected Raft bugs\n\n\
-             Both scripts and random attacks on replicas detect each of these bugs. The attacks for rare\n\
-             bugs use a profile that makes the necessary events more likely.\n\n{raft_bugs}",
-            today()?,
-            commit()?,
-        );
-        let path = workspace::root().join(REPORT);
-        fs::write(&path, text).with_context(|| format!("{REPORT} cannot be written"))?;
-        println!("wrote {REPORT}");
+        write_report(REPORT, &table)?;
     }
     Ok(())
 }
 
-/// Attacks clusters with this many seeds, and returns the results as Markdown. Fails if a kind of fault or request
-/// never occurred.
-pub(crate) fn attack_clusters(seeds: u64) -> Result<String> {
+/// Replaces the generated part of a report with the date, the commit and this table.
+pub(crate) fn write_report(report: &str, table: &str) -> Result<()> {
+    let path = workspace::root().join(report);
+    let old = fs::read_to_string(&path).with_context(|| format!("{report} cannot be read"))?;
+    let kept = old.split(GENERATED).next().unwrap_or_default();
+    let text =
+        format!("{kept}{GENERATED}\n- Date: {}\n- Commit: {}\n\n{table}", today()?, commit()?);
+    fs::write(&path, text).with_context(|| format!("{report} cannot be written"))?;
+    println!("wrote {report}");
+    Ok(())
+}
+
+/// The folder for the details that the reports leave out.
+pub(crate) fn details_folder() -> Result<PathBuf> {
+    let folder = workspace::target_folder()?.join("reports");
+    fs::create_dir_all(&folder)?;
+    Ok(folder)
+}
+
+/// Attacks clusters with this many seeds, and returns the name and the details of each search. Fails if a kind of
+/// fault or request never occurred.
+pub(crate) fn attack_clusters(seeds: u64) -> Result<[(&'static str, String); 3]> {
     let kv = page::kv(Profile::Search)?;
     let (changing, moving) = (seeds - seeds / 4 - seeds / 8, seeds - seeds / 4);
     let usual = search(&kv, 1..=changing, &[])?;
@@ -75,11 +84,11 @@ pub(crate) fn attack_clusters(seeds: u64) -> Result<String> {
     );
     let changing = search(&kv, changing + 1..=moving, &["--settings-every", "50"])?;
     let moving = search(&kv, moving + 1..=seeds, &["--moves"])?;
-    Ok(format!(
-        "## Clusters under attack\n\n{usual}\n\
-         ## Clusters whose settings change every 50 ms\n\n{changing}\n\
-         ## Clusters whose number of replicas changes\n\n{moving}\n"
-    ))
+    Ok([
+        ("clusters", usual),
+        ("clusters whose settings change every 50 ms", changing),
+        ("clusters whose number of replicas changes", moving),
+    ])
 }
 
 /// Injects each known bug and requires that a search finds it. Writes the results to a folder, as Markdown.
@@ -117,7 +126,7 @@ fn raft(seeds: u64, folder: &Path) -> Result<String> {
 }
 
 fn search(kv: &Path, seeds: RangeInclusive<u64>, more: &[&str]) -> Result<String> {
-    let report = kv.with_file_name("search-report.md");
+    let report = details_folder()?.join(format!("seeds-{}-{}.md", seeds.start(), seeds.end()));
     shell::step("attack simulated clusters", "thousands of seeds, on all cores", || {
         let mut command = shell::command(kv, workspace::root());
         command.args(["sim", "--seeds", &format!("{seeds:?}")]).args(more);
@@ -127,12 +136,12 @@ fn search(kv: &Path, seeds: RangeInclusive<u64>, more: &[&str]) -> Result<String
 }
 
 /// The current date, in UTC.
-pub(crate) fn today() -> Result<String> {
+fn today() -> Result<String> {
     shell::output(Command::new("date").args(["-u", "+%Y-%m-%d"]))
 }
 
 /// The current commit, and whether there are uncommitted changes.
-pub(crate) fn commit() -> Result<String> {
+fn commit() -> Result<String> {
     let git = |arguments: &[&str]| {
         shell::output(shell::command("git", workspace::root()).args(arguments))
     };

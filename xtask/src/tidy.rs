@@ -20,6 +20,7 @@ mod crates;
 mod impls;
 mod levels;
 mod links;
+mod manual;
 mod openings;
 mod paths;
 mod rust;
@@ -68,6 +69,7 @@ pub(crate) fn run() -> Result<()> {
     findings.extend(budget::check(&sources)?);
     findings.extend(test_names::check(&sources));
     findings.extend(links::check(&sources, &files));
+    findings.extend(manual::check(&sources));
     findings.extend(impls::check(&sources)?);
     for source in &sources {
         findings.extend(openings::check(source));

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::ValueEnum;
 
 use crate::page::{self, Profile};
@@ -45,45 +45,42 @@ enum Keyspace {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let is_tested = |keyspace: Keyspace| options.keyspace.is_none_or(|only| only == keyspace);
     let seed = options.seed.map_or_else(new_seed, Ok)?;
-    let mut report = String::new();
+    let Options { kills, clusters, rounds, .. } = *options;
+    // A test that fails is an error, so it never gets a row.
+    let mut table = String::from(
+        "| test | size | successful operations | result |\n| --- | --- | ---: | --- |\n",
+    );
     if is_tested(Keyspace::Strong) {
         let why = "it kills real nodes under load, again and again";
-        let variables = [("KILLS", options.kills)];
-        report += &format!("\n## Strong\n\n{}", test("torture", "kills", why, &variables)?);
+        let operations = test("torture", "kills", why, &[("KILLS", kills)])?;
+        table += &format!("| `strong` | {kills} kills | {operations} | passed |\n");
     }
     if is_tested(Keyspace::Eventual) {
         setup::ensure_system_tools()?;
         let name = "all_copies_are_repaired_after_every_kind_of_fault";
         let why = "real nodes are killed, paused, emptied, cut off and replaced under load";
-        let variables = [("SEED", seed), ("SEEDS", options.clusters)];
-        report += &format!("\n## Eventual\n\n{}", test("faults", name, why, &variables)?);
+        let operations = test("faults", name, why, &[("SEED", seed), ("SEEDS", clusters)])?;
+        let size = format!("{clusters} clusters, from seed {seed}");
+        table += &format!("| `eventual` | {size} | {operations} | passed |\n");
     }
     if options.keyspace.is_none() {
         let name = "secured::faults_of_sockets_and_system_calls_lose_nothing_and_admit_nobody";
         let why = "it damages connections and fails system calls, with TLS and users";
-        let variables = [("SEED", seed), ("ROUNDS", options.rounds)];
-        report +=
-            &format!("\n## With TLS and users\n\n{}", test("torture", name, why, &variables)?);
+        let operations = test("torture", name, why, &[("SEED", seed), ("ROUNDS", rounds)])?;
+        let size = format!("each fault {rounds} times, seed {seed}");
+        table += &format!("| TLS and users | {size} | {operations} in `strong` | passed |\n");
     }
     if options.report {
-        let text = format!(
-            "# Torture report\n\n\
-             Written by `cargo xtask torture --report`. [How kv is tested](testing.md) explains what is checked.\n\n\
-             - Date: {}\n- Commit: {}\n{report}",
-            sim::today()?.trim(),
-            sim::commit()?,
-        );
-        fs::write(workspace::root().join(REPORT), text)
-            .with_context(|| format!("{REPORT} cannot be written"))?;
-        println!("wrote {REPORT}");
+        sim::write_report(REPORT, &table)?;
     }
     Ok(())
 }
 
-/// Runs a single test with these environment variables and a release build of `kv`. Returns its report.
-fn test(file: &str, name: &str, why: &str, variables: &[(&str, u64)]) -> Result<String> {
+/// Runs a single test with these environment variables and a release build of `kv`. Returns how many operations
+/// succeeded, according to the details that the test writes.
+fn test(file: &str, name: &str, why: &str, variables: &[(&str, u64)]) -> Result<u64> {
     let kv = page::kv(Profile::Release)?;
-    let path = workspace::target_folder()?.join(format!("{file}.md"));
+    let path = sim::details_folder()?.join(format!("{}.md", name.replace("::", "-")));
     shell::step(&format!("run the test `{file}`"), why, || {
         let mut cargo = workspace::cargo();
         cargo.args(["test", "--workspace", "--profile=search", "--test", "nodes"]);
@@ -97,7 +94,12 @@ fn test(file: &str, name: &str, why: &str, variables: &[(&str, u64)]) -> Result<
         cargo.envs(variables.iter().map(|(name, value)| (name, value.to_string())));
         shell::run(cargo.env("KV_BIN", &kv).env("KV_TORTURE_REPORT", &path))
     })?;
-    Ok(fs::read_to_string(&path)?)
+    let details = fs::read_to_string(&path)?;
+    let counts = details.lines().filter_map(|line| {
+        let (before, _) = line.split_once(" operations succeeded")?;
+        before.rsplit(' ').next()?.parse::<u64>().ok()
+    });
+    Ok(counts.sum())
 }
 
 /// A seed that no earlier run has used: the current time in seconds.

@@ -2,6 +2,19 @@
 //!
 //! Only appending may cut the log, and only at the first entry that conflicts with the leader's log. A late
 //! message with few entries therefore removes nothing.
+//!
+//! # Example
+//!
+//! `b/1` is the command `b`, from term 1. A new leader has the log `a/1 b/1 -/2`, and this follower has only `a/1`.
+//! The leader first assumes that only its own empty entry is missing:
+//!
+//! ```text
+//! the leader sends                            the follower answers       and then has
+//! prev: index 2, term 1; entries: -/2         Missing, hint: index 1     a/1
+//! prev: index 1, term 1; entries: b/1 -/2     UpTo(3)                    a/1 b/1 -/2
+//! ```
+//!
+//! A follower with `a/1 b/1 c/1` accepts the first message. It has another term at index 3, so it cuts `c/1` off.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -3,6 +3,33 @@
 //! Each input touches only the groups that it is for. At the end of the turn, the changes of these groups
 //! go to the node's log as one batch. Messages to the same node that wait for the same log position travel
 //! together. Idle groups cost nothing: they wait in an ordered set of deadlines.
+//!
+//! # Driving a group
+//!
+//! A [`Group`] is a plain value. Its owner passes it messages, proposals and the time, and then ends the
+//! turn:
+//!
+//! ```text
+//! step, propose, read, change, transfer, tick      any number of times, then
+//! settle                                           send the entries of this turn together
+//! write ─▶ (owner's batch and log) ─▶ written      what must reach the disk, and its position in the log
+//! next_message, next_read, next_event …            outputs; a message names the position to wait for
+//! synced                                           the owner's log is durable up to a position
+//! next_committed                                   entries for the state machine, each once and in order
+//! ```
+//!
+//! This must be durable on the sender before a message leaves, or before the replica counts itself:
+//!
+//! | message or step | durable on the sender |
+//! | --- | --- |
+//! | request for a vote | its term, its vote for itself, and its log |
+//! | vote, or refusal of one | its term and vote |
+//! | candidate counts its own vote | its term and vote |
+//! | entries from a leader | none of them: the leader writes its disk while they travel |
+//! | leader counts itself for a commit | the entries |
+//! | acknowledgement of entries or of a snapshot | its term and its whole log |
+//! | heartbeats, their replies, and reads | its term |
+//! | entry given to the state machine | the entry |
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;

@@ -4,6 +4,21 @@
 //! (dissertation, 10.2.1). It commits entries of earlier terms only together with one of its own term (Raft
 //! paper, 5.4.2 and figure 8). It steps down if it does not hear from a quorum for an election timeout,
 //! because another leader may have been elected.
+//!
+//! # Why a majority is not enough for an old entry
+//!
+//! `x/2` is an entry from term 2. These are the entries at one index:
+//!
+//! ```text
+//!                                                         n1    n2    n3
+//! n1 leads term 2, appends x, and crashes                 x/2
+//! n3 wins term 3 with n2's vote, appends y, and crashes   x/2         y/3
+//! n1 wins term 4, copies x to n2, and crashes             x/2   x/2   y/3
+//! n3 wins term 5 with n2's vote, and copies y             x/2   y/3   y/3
+//! ```
+//!
+//! In term 4, `x` is on a majority. Yet n2 votes for n3, whose last entry has the later term, and `x` is overwritten.
+//! So n1 may commit `x` only when n2 also has an entry of term 4. From then on, n2 refuses to vote for n3.
 
 mod joint_consensus;
 mod read_index;

@@ -1,6 +1,6 @@
 //! `kv check`: checks a recorded history of any store, with the checkers of the simulator.
 //!
-//! [`input`] reads the history. `docs/testing.md` describes its format.
+//! [`input`] reads the history. `docs/simulate.md` describes its format.
 
 mod input;
 

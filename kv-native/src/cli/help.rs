@@ -28,36 +28,4 @@ pub(super) fn template() -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::definition;
-    use super::*;
-
-    #[test]
-    fn every_command_has_exactly_one_task() {
-        let kv = definition();
-        let mut defined: Vec<_> = kv.get_subcommands().map(clap::Command::get_name).collect();
-        let mut listed = TASKS.map(|(_, commands)| commands).concat();
-        defined.sort_unstable();
-        listed.sort_unstable();
-        assert_eq!(listed, defined);
-    }
-
-    #[test]
-    fn the_variables_of_a_node_are_named_after_its_options() {
-        let kv = definition();
-        for name in ["idle-timeout", "max-connections", "memory", "shards", "threads"] {
-            let mut options = kv.find_subcommand("node").unwrap().get_arguments();
-            let variable = options.find(|it| it.get_long() == Some(name)).unwrap().get_env();
-            assert_eq!(
-                variable.unwrap(),
-                &*format!("KV_{}", name.to_uppercase().replace('-', "_"))
-            );
-        }
-    }
-
-    #[test]
-    fn the_overview_fits_on_one_screen() {
-        let text = definition().help_template(template()).render_long_help().to_string();
-        assert!(text.lines().count() < 24 && text.lines().all(|line| line.len() < 80), "{text}");
-    }
-}
+mod tests;

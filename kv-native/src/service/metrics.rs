@@ -1,4 +1,4 @@
-//! The status of a node as metrics for Prometheus. `docs/monitoring.md` lists them.
+//! The status of a node as metrics for Prometheus. `docs/reference/metrics.md` lists them.
 //!
 //! The core and the server do their own counting, so no metric is kept here: each scrape encodes one status. The encoder adds
 //! `_total` to the names of counters.
@@ -114,7 +114,7 @@ fn repairs(repairs: &RepairStatus, out: &mut Families<'_>) -> fmt::Result {
     let help = "Copies of partitions on other owners that differ from those here.";
     out.gauge("kv_repair_differences", help, repairs.differences)?;
     let seconds = repairs.oldest_difference_ms.unwrap_or(0) as f64 / 1_000.0;
-    let help = "Age of the oldest of these differences; 0 if there is none.";
+    let help = "Age of the oldest difference between copies; 0 if there is none.";
     out.gauge("kv_repair_oldest_difference_seconds", help, seconds)?;
     let help = "Bytes sent and received for hinted handoff and anti-entropy.";
     out.counter("kv_repair_traffic_bytes", help, repairs.traffic_bytes)

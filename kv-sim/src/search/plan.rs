@@ -66,7 +66,7 @@ impl Default for Requirements {
     }
 }
 
-/// The kinds of faults that a search can include or leave out. `docs/testing.md` describes them.
+/// The kinds of faults that a search can include or leave out. `docs/simulate.md` describes them.
 pub const KINDS: [&str; 10] =
     ["crash", "pause", "wipe", "cut", "loss", "disk", "drift", "settings", "members", "rollback"];
 

@@ -80,5 +80,5 @@ fn the_help_and_the_manual_list_the_same_exit_codes() {
             .collect()
     };
     assert_eq!(numbers(&help), (0..=13).collect::<Vec<_>>());
-    assert_eq!(numbers(include_str!("../../../docs/cli.md")), numbers(&help));
+    assert_eq!(numbers(include_str!("../../../docs/reference/commands.md")), numbers(&help));
 }

@@ -1,5 +1,7 @@
 //! Follows the manual's recipes for access from other machines. Each has a client that must be refused.
 
+mod cluster;
+
 use kv_core::model::settings::Setting;
 use kv_tests::procedure::{assert_no_warnings, healthy};
 use kv_tests::{Execute, command};

@@ -95,7 +95,7 @@ fn is_missing_from_index(document: &Source, sources: &[Source]) -> bool {
     let Some(name) = document.path.strip_prefix("docs/") else { return false };
     let index = sources.iter().filter(|source| source.path == INDEX);
     let mut listed = index.flat_map(prose).flat_map(|(_, line)| links(line));
-    document.path != INDEX && !name.contains('/') && !listed.any(|link| link == name)
+    document.path != INDEX && !listed.any(|link| link == name)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Checks for words that do not belong in the sources: marks of unfinished work, things that the core must
-//! not use, local paths, and words that the glossary has retired.
+//! not use, local paths, and the words in `retired_words.txt`.
 
 use std::env;
 use std::path::Path;
@@ -37,16 +37,13 @@ const EXEMPT: [(&str, &str, &str); 7] = [
     ),
 ];
 
-/// This file is not checked, because it contains the words that it looks for.
-const THIS_FILE: &str = "xtask/src/tidy/words.rs";
+/// These files are not checked, because they contain the words to look for.
+const OWN_FILES: [&str; 2] = ["xtask/src/tidy/words.rs", "xtask/src/tidy/retired_words.txt"];
 
 /// Lock files are not checked, because their digests may contain any letters.
 const LOCK_FILES: [&str; 2] = ["Cargo.lock", "package-lock.json"];
 
-/// The list of retired words. Each has a row that begins with `~~word~~`.
-const GLOSSARY: &str = "docs/glossary.md";
-
-/// A word that the glossary has retired.
+/// A word that another has replaced.
 struct Retired<'a> {
     /// In lower case.
     word: String,
@@ -59,26 +56,23 @@ struct Retired<'a> {
 pub(super) fn check(sources: &[Source], machine: &[String]) -> Vec<Finding> {
     let read = |source: &&Source| {
         let name = source.path.rsplit('/').next().unwrap_or(&source.path);
-        source.path != THIS_FILE && !LOCK_FILES.contains(&name)
+        !OWN_FILES.contains(&source.path.as_str()) && !LOCK_FILES.contains(&name)
     };
-    let retired = sources.iter().find(|source| source.path == GLOSSARY).map(retired);
-    let retired = retired.unwrap_or_default();
+    let retired = retired(include_str!("retired_words.txt"));
     let one = |source| {
         let mut findings = check_one(source, machine);
-        if source.path != GLOSSARY {
-            findings.extend(check_retired(source, &retired));
-        }
+        findings.extend(check_retired(source, &retired));
         findings
     };
     sources.iter().filter(read).flat_map(one).collect()
 }
 
-fn retired(glossary: &Source) -> Vec<Retired<'_>> {
-    let rows = glossary.text.lines().filter_map(|line| {
-        let (word, rest) = line.strip_prefix("| ~~")?.split_once("~~ | ")?;
-        let (instead, paths) = rest.split_once(" |")?;
-        let paths = paths.split(',').map(|path| path.trim_matches([' ', '`', '|'])).collect();
-        Some(Retired { word: word.to_lowercase(), instead, paths })
+/// Reads lines of the form `word | instead` or `word | instead | path, path`, and skips all others.
+fn retired(list: &str) -> Vec<Retired<'_>> {
+    let rows = list.lines().filter_map(|line| {
+        let (word, rest) = line.split_once(" | ")?;
+        let (instead, paths) = rest.split_once(" | ").unwrap_or((rest, ""));
+        Some(Retired { word: word.to_lowercase(), instead, paths: paths.split(", ").collect() })
     });
     rows.collect()
 }
@@ -90,7 +84,7 @@ fn check_retired(source: &Source, retired: &[Retired<'_>]) -> Vec<Finding> {
         for Retired { word, instead, paths } in retired {
             if paths.iter().any(|path| source.path.starts_with(path)) && is_used(&line, word) {
                 let text = format!("`{word}` is retired: say {instead}");
-                findings.push(source.finding(at + 1, "glossary", text));
+                findings.push(source.finding(at + 1, "retired word", text));
             }
         }
     }
@@ -198,10 +192,11 @@ mod tests {
     }
 
     #[test]
-    fn retired_words_of_the_glossary_are_reported() {
-        let glossary = source(GLOSSARY, "| retired | say |\n| ~~oddity~~ | known bug |");
+    fn retired_words_are_reported() {
+        assert_eq!(rules("a.md", "a pitfall"), [(1, "retired word")]);
+        let list = retired("# A comment.\n\noddity | known bug");
         let found = |text: &str| {
-            let findings = check(&[source(GLOSSARY, &glossary.text), source("a.rs", text)], &[]);
+            let findings = check_retired(&source("a.rs", text), &list);
             findings.iter().map(|finding| finding.line).collect::<Vec<_>>()
         };
         assert_eq!(found("an Oddity\nfn no_oddity_here() {}\noddities"), [1, 2]);
@@ -210,16 +205,14 @@ mod tests {
 
     #[test]
     fn a_word_can_be_retired_in_some_folders_only() {
-        let found = |path| {
-            let glossary = source(GLOSSARY, "| ~~oddity~~ | known bug | `a/`, `b/c` |");
-            check(&[glossary, source(path, "oddity")], &[]).len()
-        };
+        let list = retired("oddity | known bug | a/, b/c");
+        let found = |path| check_retired(&source(path, "oddity"), &list).len();
         assert_eq!(["a/x.rs", "b/c.rs", "b/d.rs"].map(found), [1, 1, 0]);
     }
 
     #[test]
     fn other_files_with_the_name_of_this_one_are_checked() {
-        assert!(rules(THIS_FILE, "FIXME").is_empty());
+        assert!(rules(OWN_FILES[0], "FIXME").is_empty());
         assert_eq!(rules("lesson/words.rs", "FIXME"), [(1, "unfinished")]);
     }
 

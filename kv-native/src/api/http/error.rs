@@ -1,6 +1,6 @@
 //! Failures as HTTP responses: a stable code, a message that says what to do, and whether anything changed.
 //!
-//! This is the format of `/v1` and of the pairs API. The code decides the status. `docs/errors.md` lists both.
+//! This is the format of `/v1` and of the pairs API. The code decides the status. `docs/reference/errors.md` lists both.
 
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -251,20 +251,20 @@ mod tests {
 
     use super::*;
 
-    /// Clients depend on this table. A row may be added, but never changed or removed.
+    /// Clients depend on this table. A code may be added, but never removed, and its status and outcome never change.
     #[test]
-    fn the_manual_lists_every_code_with_its_status_and_outcome() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/errors.md");
-        let page = std::fs::read_to_string(path).unwrap();
-        let rows = page.lines().filter(|line| line.starts_with("| `"));
-        let listed: Vec<String> =
-            rows.map(|row| row.split_inclusive('|').take(4).collect()).collect();
-        let row = |code: &Code| {
+    fn the_reference_lists_all_errors() {
+        let mut page = "# Error codes\n\n\
+            [Handle errors](../errors.md) explains the body of an error, its outcome, and how to retry safely.\n\n\
+            | code | status | outcome | meaning | what to do |\n| --- | --- | --- | --- | --- |\n"
+            .to_owned();
+        for (code, meaning, advice) in Code::ALL {
             let failure = Failure::new(*code, "");
-            let outcome = json!(failure.body().outcome);
-            format!("| `{code}` | {} | {} |", failure.status().as_u16(), outcome.as_str().unwrap())
-        };
-        assert_eq!(listed, Code::ALL.iter().map(row).collect::<Vec<_>>());
+            let (status, outcome) = (failure.status().as_u16(), json!(failure.body().outcome));
+            let outcome = outcome.as_str().unwrap();
+            page += &format!("| `{code}` | {status} | {outcome} | {meaning} | {advice} |\n");
+        }
+        crate::reference::check_reference("errors", &page);
     }
 
     #[test]

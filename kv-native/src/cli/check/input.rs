@@ -1,4 +1,4 @@
-//! Reads a history: one JSON operation per line, as described in `docs/testing.md`.
+//! Reads a history: one JSON operation per line, as described in `docs/simulate.md`.
 //!
 //! Anything that deviates from the format is refused with its line number, because a guess could change the
 //! verdict. An operation has the number of its line.

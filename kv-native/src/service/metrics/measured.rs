@@ -62,7 +62,7 @@ impl Collector for NodeMetrics {
         let help = "1 while the data folder contains the copy of an outdated one.";
         out.gauge("kv_storage_outdated", help, u64::from(self.has_outdated_files))?;
         let expires = self.certificate_expires.map_or(f64::NAN, |at| at as f64);
-        let help = "When the certificate for clients expires.";
+        let help = "When the certificate for clients expires; NaN without one.";
         out.gauge("kv_certificate_expiry_timestamp_seconds", help, expires)?;
         let help = "Users whose token or client certificate is in use, and expires within 14 days.";
         out.gauge("kv_expiring_tokens", help, self.expiring_tokens)?;
@@ -82,8 +82,8 @@ fn requests(totals: &Totals, out: &mut Families<'_>) -> fmt::Result {
             )?;
         }
     }
-    let mut family =
-        out.family("kv_requests", "Requests for keys by outcome.", MetricType::Counter)?;
+    let help = "Requests for keys. A rejected one is at fault; a failed one has changed nothing.";
+    let mut family = out.family("kv_requests", help, MetricType::Counter)?;
     for (keyspace, counts) in KEYSPACES.into_iter().zip(totals.outcomes) {
         for (outcome, count) in OUTCOMES.into_iter().zip(counts) {
             ConstCounter::new(count)
@@ -112,11 +112,12 @@ fn process(out: &mut Families<'_>) -> fmt::Result {
     // The times in user and kernel mode, in hundredths of a second.
     let stat = read("stat");
     let seconds = (number(&stat, ")", 11) + number(&stat, ")", 12)) as f64 / 100.0;
-    let family = out.family("process_cpu_seconds", "Processor time.", MetricType::Counter)?;
+    let family =
+        out.family("process_cpu_seconds", "Processor time; only on Linux.", MetricType::Counter)?;
     ConstCounter::new(seconds).encode(family)?;
-    let help = "Resident memory.";
+    let help = "Resident memory; only on Linux.";
     out.gauge("process_resident_memory_bytes", help, number(&read("status"), "VmRSS:", 0) << 10)?;
-    let help = "Open files and sockets.";
+    let help = "Open files and sockets; only on Linux.";
     out.gauge("process_open_fds", help, fs::read_dir("/proc/self/fd").map_or(0, Iterator::count))?;
     let help = "The limit of open files and sockets.";
     out.gauge("process_max_fds", help, getrlimit(Resource::Nofile).current.unwrap_or(1 << 32))

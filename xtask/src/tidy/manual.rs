@@ -1,0 +1,81 @@
+//! Keeps the manual short, and its excerpts equal to the source.
+//!
+//! An excerpt is a block of code that names a file after its language. Its lines must follow each other in that file,
+//! with any indentation. A line `// ...` stands for any number of lines.
+
+use super::{Finding, Source};
+
+/// The most words that the manual may have, without the generated reference.
+const WORDS_MAX: usize = 45_000;
+
+pub(super) fn check(sources: &[Source]) -> Vec<Finding> {
+    let documents = || sources.iter().filter(|it| it.path.ends_with(".md"));
+    let mut findings: Vec<_> = documents().flat_map(|it| check_excerpts(it, sources)).collect();
+    let written = documents()
+        .filter(|it| it.path.starts_with("docs/") && !it.path.starts_with("docs/reference/"));
+    let words: usize = written.map(|it| it.text.split_whitespace().count()).sum();
+    if words > WORDS_MAX {
+        let text = format!("the manual has {words} words, and the limit is {WORDS_MAX}; say less");
+        findings.push(Finding { file: "docs/README.md".into(), line: 1, rule: "budget", text });
+    }
+    findings
+}
+
+fn check_excerpts(document: &Source, sources: &[Source]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut lines = document.text.lines().map(str::trim).zip(1..);
+    while let Some((fence, number)) = lines.find(|(line, _)| line.starts_with("```")) {
+        let block: Vec<_> = lines.by_ref().map(|it| it.0).take_while(|it| *it != "```").collect();
+        let Some((_, path)) = fence.split_once(' ') else { continue };
+        if !sources.iter().any(|it| it.path == path && contains(&it.text, &block)) {
+            let text =
+                format!("`{path}` does not have these lines; renew them and their explanation");
+            findings.push(document.finding(number, "excerpts", text));
+        }
+    }
+    findings
+}
+
+fn contains(file: &str, excerpt: &[&str]) -> bool {
+    let lines: Vec<_> = file.lines().map(str::trim).collect();
+    let mut parts = excerpt.split(|line| *line == "// ...").filter(|part| !part.is_empty());
+    let rest = parts.try_fold(lines.as_slice(), |rest, part| {
+        let at = rest.windows(part.len()).position(|window| window == part)?;
+        Some(&rest[at + part.len()..])
+    });
+    rest.is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::source;
+    use super::*;
+
+    #[test]
+    fn an_excerpt_has_the_lines_of_its_file_in_their_order() {
+        for (block, findings) in [
+            ("rust a.rs\none\ntwo", 0),
+            ("rust a.rs\none\n// ...\nthree\n// ...", 0),
+            ("rust\nno excerpt", 0),
+            ("rust a.rs\none\nthree", 1),
+            ("rust a.rs\ntwo\n// ...\none", 1),
+            ("rust a.rs\non", 1),
+            ("rust b.rs\none", 1),
+        ] {
+            let page = source("a.md", &format!("```sh\nls\n```\n\n```{block}\n```"));
+            assert_eq!(
+                check(&[page, source("a.rs", "one\n  two\nthree")]).len(),
+                findings,
+                "{block}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_tour_counts_and_the_reference_does_not() {
+        for (path, findings) in [("docs/tour/a.md", 1), ("docs/reference/a.md", 0)] {
+            let full = source("docs/a.md", &"word ".repeat(WORDS_MAX));
+            assert_eq!(check(&[full, source(path, "more")]).len(), findings);
+        }
+    }
+}
