@@ -17,6 +17,9 @@ WORKDIR /src
 COPY Cargo.toml Cargo.lock ./
 COPY .cargo .cargo
 COPY deploy deploy
+# The page contains the manual.
+COPY ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md ./
+COPY docs docs
 COPY kv-client kv-client
 COPY kv-core kv-core
 COPY kv-native kv-native

@@ -49,6 +49,8 @@ test.describe('without scripts', () => {
         it.startsWith(server.url)
         && !it.startsWith(`${server.url}#`)
         && it !== server.url
+        // The tests of the manual follow these.
+        && !it.startsWith(`${server.url}manual/`)
         && !/#(lab$|challenge\/)/.test(it),
     );
     expect(inBook.filter((it) => !addresses.has(it))).toEqual([]);

@@ -72,6 +72,7 @@ fn the_image_is_built_from_existing_files() {
     }
 
     assert!(copied.contains(&"web"), "the page needs its sources");
+    assert!(copied.contains(&"docs"), "the page contains the manual");
     assert_eq!(all(build, "RUN").last(), Some(&"cargo xtask dist"), "kv must contain the page");
 
     // Cargo accepts the workspace as it is copied into the image.

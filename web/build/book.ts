@@ -1,15 +1,15 @@
 /**
- * A Vite plugin that writes the book: the home page, a page for each chapter, and one with the contents and the index.
+ * A Vite plugin that writes the static pages: the home page, the book with its contents and chapters, and the manual.
  *
  * It compiles `src/book/render.ts` for Node.js, which plays every script and draws its figures with the components of
  * the page. `KV_SITE` is the public address of the site, which the preview images of links need.
  */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { svelte } from '@sveltejs/vite-plugin-svelte';
 import { build, type Plugin } from 'vite';
-import { loadCore, readLessons } from './core.ts';
+import { loadCore, readDocuments, readLessons } from './core.ts';
 import { course } from './course.ts';
 import { icons } from './icons.ts';
 
@@ -29,12 +29,19 @@ export function book(): Plugin {
           core: file(/\.wasm$/),
           font: file(/\.woff2$/),
         };
-        const { renderBook } = await compileRenderer();
-        const sources = { core: await loadCore(), scripts: readLessons('txt'), chapters: readLessons('md') };
-        for (const [folder, html] of renderBook(sources, { ...assets, site: process.env['KV_SITE'] })) {
-          mkdirSync(join(dir, folder), { recursive: true });
-          writeFileSync(join(dir, folder, 'index.html'), html);
+        const { renderSite } = await compileRenderer();
+        const sources = {
+          core: await loadCore(),
+          scripts: readLessons('txt'),
+          chapters: readLessons('md'),
+          documents: readDocuments(),
+        };
+        const { files, images } = renderSite(sources, { ...assets, site: process.env['KV_SITE'] });
+        for (const [path, text] of files) {
+          mkdirSync(dirname(join(dir, path)), { recursive: true });
+          writeFileSync(join(dir, path), text);
         }
+        for (const path of images) cpSync(at(path.replace('manual', '../../docs')), join(dir, path));
       },
     },
   };
@@ -56,6 +63,8 @@ async function compileRenderer(): Promise<typeof import('../src/book/render.ts')
     build: {
       ssr: 'src/book/render.ts',
       outDir,
+      // The minifier would rewrite `light-dark()` for the browsers that it assumes.
+      cssMinify: false,
       emptyOutDir: true,
       copyPublicDir: false,
       rolldownOptions: { checks: { pluginTimings: false }, output: { entryFileNames: 'render.mjs' } },

@@ -1,4 +1,4 @@
-/** The core and the lessons, for the steps of the build that play them. */
+/** The core, the lessons and the manual, for the steps of the build that read them. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 const at = (path: string) => new URL(path, import.meta.url);
@@ -14,4 +14,12 @@ export function readLessons(extension: 'txt' | 'md'): Map<string, string> {
   const files = readdirSync(at('../lessons/'), { recursive: true, encoding: 'utf8' });
   const paths = files.filter((it) => it.endsWith(`.${extension}`)).map((it) => it.replaceAll('\\', '/'));
   return new Map(paths.sort().map((path) => [path, readFileSync(at(`../lessons/${path}`), 'utf8')]));
+}
+
+/** The texts of the manual, by their paths from the root. `xtask/src/page.rs` and `Dockerfile` name the same files. */
+export function readDocuments(): Map<string, string> {
+  const files = readdirSync(at('../../docs/'), { recursive: true, encoding: 'utf8' });
+  const paths = files.filter((it) => it.endsWith('.md')).map((it) => `docs/${it.replaceAll('\\', '/')}`);
+  paths.sort().push('ARCHITECTURE.md', 'CHANGELOG.md', 'CONTRIBUTING.md');
+  return new Map(paths.map((path) => [path, readFileSync(at(`../../${path}`), 'utf8')]));
 }

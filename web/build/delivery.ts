@@ -6,7 +6,7 @@ import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
 import type { Plugin } from 'vite';
 
 /** The files that are not compressed already. */
-const COMPRESSIBLE = /\.(html|css|js|wasm)$/;
+const COMPRESSIBLE = /(\.(html|css|js|svg|wasm)|search\.json)$/;
 
 export function delivery(): Plugin {
   let isPublished = true;

@@ -12,17 +12,22 @@ const addressOf = (url) => new URL(url, registration.scope).href.replace(/(index
 const ADDRESSES = RELEASE.files.map(addressOf);
 /** The name of an asset changes with its contents. */
 const isAsset = (address) => address.startsWith(`${registration.scope}assets/`);
+/** The manual is stored only when one of its pages asks for that, with a message. */
+const isManual = (address) => address.startsWith(`${registration.scope}manual/`);
 
-addEventListener('install', (event) => event.waitUntil(store()));
+addEventListener('install', (event) => event.waitUntil(store(ADDRESSES.filter((address) => !isManual(address)))));
+addEventListener('message', (event) => event.waitUntil(store(ADDRESSES.filter(isManual))));
 addEventListener('activate', (event) => event.waitUntil(takeOver()));
 addEventListener('fetch', (event) => {
   const address = addressOf(event.request.url);
   if (event.request.method === 'GET' && ADDRESSES.includes(address)) event.respondWith(answer(event.request, address));
 });
 
-async function store() {
+async function store(addresses) {
   const cache = await caches.open(CACHE);
-  await cache.addAll(ADDRESSES.map((address) => new Request(address, isAsset(address) ? {} : { cache: 'no-cache' })));
+  // Either all were stored, or none.
+  if (await cache.match(addresses[0], { ignoreVary: true })) return;
+  await cache.addAll(addresses.map((address) => new Request(address, isAsset(address) ? {} : { cache: 'no-cache' })));
 }
 
 async function takeOver() {

@@ -9,12 +9,17 @@ import Site from './Site.svelte';
 import { parseAddress, root } from './state/address';
 import { switchTheme } from './state/theme';
 
+const isManual = document.querySelector('.manual') !== null;
 const form = document.querySelector('.banner form');
 if (form) {
   const anchor = parseAddress(location.hash).kind === 'text' ? location.hash.slice(1) : '';
   const missing =
     new URLSearchParams(location.search).get('missing') ?? (document.getElementById(anchor) ? '' : anchor);
-  mount(Search, { target: form.parentElement!, anchor: form, props: { root: root(), missing: missing.slice(0, 60) } });
+  mount(Search, {
+    target: form.parentElement!,
+    anchor: form,
+    props: { root: root(), isManual, missing: missing.slice(0, 60) },
+  });
   form.remove();
 }
 document.querySelector('.theme')?.addEventListener('click', switchTheme);
@@ -22,5 +27,6 @@ document.querySelector('.theme')?.addEventListener('click', switchTheme);
 addEventListener('beforeprint', () => {
   for (const ending of document.querySelectorAll('.figure > noscript')) ending.outerHTML = ending.textContent;
 });
-mount(Site, { target: document.body, props: { inline: new InlineFigures() } });
-keepOffline(root());
+// The manual has no figures, and a fragment such as `#write` names one of its headings.
+if (!isManual) mount(Site, { target: document.body, props: { inline: new InlineFigures() } });
+keepOffline(root(), isManual);

@@ -10,6 +10,9 @@ use anyhow::Result;
 use crate::setup::{self, browser, target, tools};
 use crate::{shell, workspace};
 
+/// What the page is built from, besides the WASM module. It contains the manual.
+const SOURCES: [&str; 5] = ["web", "docs", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md"];
+
 /// The Cargo profile to build `kv` with.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
@@ -143,7 +146,8 @@ fn bundle(optimization: Optimization, generator: &Path) -> Result<()> {
     if optimization == Optimization::Full {
         return step(); // It also depends on variables, such as the address of the site.
     }
-    let inputs = [module.clone(), generator.to_owned(), root.join("web")];
+    let mut inputs = vec![module.clone(), generator.to_owned()];
+    inputs.extend(SOURCES.map(|path| root.join(path)));
     stamp::unless_current(&built.join("page.stamp"), &inputs, &[package_folder(), folder()], step)
 }
 

@@ -1,13 +1,14 @@
 <script lang="ts">
   // The page of a chapter: its sections, its challenges, and the ways to its neighbours.
   import Sources from '../lessons/Sources.svelte';
-  import { CHAPTERS, CHALLENGES } from '../state/course';
+  import { toursOf, type Manual } from '../manual/manual';
+  import { CHAPTERS, CHALLENGES, sectionOf } from '../state/course';
   import Banner from './Banner.svelte';
   import type { Chapter } from './outline';
   import { inline, paragraphs } from './prose';
   import StepText from './StepText.svelte';
 
-  const { chapter }: { chapter: Chapter } = $props();
+  const { chapter, manual }: { chapter: Chapter; manual: Manual } = $props();
   const { number, title, summary, parts } = $derived(chapter);
   const challenges = $derived(CHALLENGES.filter((it) => it.chapter === number - 1));
   const [previous, next] = $derived([CHAPTERS[number - 2], CHAPTERS[number]]);
@@ -24,6 +25,7 @@
   <p class="summary">{summary}</p>
   {#if parts[0]?.played.references}{@render sections()}{/if}
   {#each parts as { before, hasGuess, entry, played: { steps, references }, anchors, figure } (entry.name)}
+    {@const tours = toursOf(manual, sectionOf(entry))}
     {@html paragraphs(before)}
     <section id={entry.name}>
       {#each anchors as id (id)}<span {id} class="anchor"></span>{/each}
@@ -36,10 +38,20 @@
           hasGuess={hasGuess && index === 0}
           {step}
           number="{number}.{figure + index}" />{/each}
-      {#if references}
+      {#if references || tours.length > 0}
         <div class="notes">
-          {#if references.unlike}<p><b>Where kv differs.</b> {@html inline(references.unlike)}</p>{/if}
-          <Sources {references} />
+          {#if references?.unlike}<p><b>Where kv differs.</b> {@html inline(references.unlike)}</p>{/if}
+          {#if tours.length > 0}
+            <p>
+              <b>In the tour of the code:</b>
+              {#each tours as { text, address }, index (address)}{index > 0 ? ', ' : ''}<a
+                  class="link"
+                  href="../{address}">
+                  {text}
+                </a>{/each}
+            </p>
+          {/if}
+          {#if references}<Sources {references} />{/if}
         </div>
       {/if}
     </section>

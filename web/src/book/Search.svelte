@@ -1,24 +1,39 @@
 <script lang="ts">
-  // The search of the book. Enter opens the best topic.
-  import { untrack } from 'svelte';
-  import { search } from './search';
+  // The search of the book and the manual. Enter opens the best topic.
+  import { tick, untrack } from 'svelte';
+  import { loadFinder, type Finder } from '../manual/search';
+  import { searchSite } from './search';
 
   interface Props {
     /** The address of the root of the site. */
     root: string;
     /** The name in an address that nothing has. */
     missing?: string;
+    /** Whether the reader is in the manual, whose results then come first. */
+    isManual?: boolean;
   }
-  const { root, missing = '' }: Props = $props();
+  const { root, missing = '', isManual = false }: Props = $props();
 
   const first = untrack(() => missing.replace(/[^\p{L}\p{N}]+/gu, ' ').trim());
   let query = $state(first);
   let form: HTMLFormElement;
-  const { topics, areGuesses } = $derived(query.trim() ? search(query) : { topics: [], areGuesses: false });
+  let findInManual = $state<Finder>();
+  let isLoading = $state(false);
+  const { topics, areGuesses } = $derived(
+    query.trim() ? searchSite(query, findInManual?.(query) ?? [], isManual) : { topics: [], areGuesses: false },
+  );
   const close = () => setTimeout(() => (query = ''));
 
-  function onsubmit(event: SubmitEvent) {
+  async function load() {
+    isLoading = true;
+    findInManual = await loadFinder(root);
+    isLoading = false;
+  }
+
+  async function onsubmit(event: SubmitEvent) {
     event.preventDefault();
+    // In the book, a match of its own does not wait for the manual.
+    if (isManual || areGuesses) await load().then(tick);
     form.querySelector('a')?.click();
   }
 
@@ -34,14 +49,22 @@
 
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions (the keys move between its controls) -->
 <form role="search" bind:this={form} {onsubmit} {onkeydown}>
-  <input type="search" aria-label="Find a topic" placeholder="Find a topic" autocomplete="off" bind:value={query} />
+  <input
+    type="search"
+    aria-label="Find a topic"
+    placeholder="Find a topic"
+    autocomplete="off"
+    onfocus={load}
+    bind:value={query} />
   <div class="results" aria-live="polite" hidden={!query.trim()}>
     {#if missing && query === first}<p>Nothing has the address “{missing}”.</p>{/if}
     {#if areGuesses && topics.length > 0}<p>No topic matches. These are spelt much alike:</p>{/if}
     {#each topics as { term, title, address } (address)}
       <a href={root + address} onclick={close}><b>{term}</b> {title}</a>
     {:else}
-      <a href="{root}book/#index" onclick={close}><b>No topic matches</b> See all terms in the index</a>
+      {#if isLoading}<p>Searching the manual…</p>{:else}<a href="{root}book/#index" onclick={close}>
+          <b>No topic matches</b> See all terms in the index
+        </a>{/if}
     {/each}
   </div>
 </form>
@@ -65,7 +88,9 @@
     z-index: 5;
     top: calc(100% + 4px);
     width: min(26em, 100vw - 56px);
+    max-height: calc(100dvh - 60px);
     padding: 5px;
+    overflow-y: auto;
     border: 1px solid var(--wire);
     border-radius: 12px;
     background: var(--card);

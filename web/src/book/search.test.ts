@@ -4,7 +4,7 @@ import type { Picture } from 'kv-wasm';
 import { expect, test } from 'vitest';
 import { loadCore, readLessons } from '../../build/core';
 import { anchorOf } from '../state/course';
-import { search, TOPICS } from './search';
+import { search, searchSite, TOPICS } from './search';
 
 const read = (path: string) => readFileSync(new URL(`../../../${path}`, import.meta.url), 'utf8');
 
@@ -57,6 +57,14 @@ test('a topic that the book lacks has no match, however common its words are', (
   }
 });
 
+test('the manual takes no match from the book, and comes first only in the manual', () => {
+  const manual = Array.from({ length: 20 }, (_, at) => ({ term: 'Read', title: 'Manual', address: `manual/#${at}` }));
+  const { topics } = search('read');
+  expect(searchSite('read', manual, false).topics).toEqual([...topics, ...manual].slice(0, 10));
+  expect(searchSite('read', manual, true).topics).toEqual([...manual.slice(0, 7), ...topics.slice(0, 3)]);
+  expect(searchSite('merkel', [], true)).toEqual(search('merkel'));
+});
+
 test('every word on a stage has a match', async () => {
   const [core, words] = [await loadCore(), new Set<string>()];
   for (const [path, script] of readLessons('txt')) {
@@ -98,7 +106,7 @@ test('each term has a section, and only one', () => {
 });
 
 test('each term of the glossary that a lesson introduces is in the index', () => {
-  const glossary = [...read('docs/glossary.md').matchAll(/^\| ([^|~]+) \|/gm)].flatMap(([, it]) => it!.split(', '));
+  const glossary = [...read('docs/glossary.md').matchAll(/^\| ([^|]+) \|/gm)].flatMap(([, it]) => it!.split(', '));
   const files = readdirSync(new URL('../../lessons', import.meta.url), { recursive: true, encoding: 'utf8' });
   const texts = files
     .filter((it) => /^(?!settings|challenges).*\.txt$/.test(it))

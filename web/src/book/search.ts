@@ -13,6 +13,8 @@ export interface Topic {
 }
 
 const RESULTS_MAX = 7;
+/** How many results there are from the book and the manual together. */
+const BOTH_MAX = 10;
 
 /** All chapters, and all terms of their sections. */
 export const TOPICS: Topic[] = [
@@ -57,6 +59,15 @@ export function search(query: string): { topics: Topic[]; areGuesses: boolean } 
   // A section is listed once, under its best term.
   const isFirst = (topic: Topic, at: number) => found.findIndex(({ title }) => title === topic.title) === at;
   return { topics: found.filter(isFirst).slice(0, RESULTS_MAX), areGuesses: matches.length === 0 };
+}
+
+/** Adds what the manual has for a query. The part that the reader is in comes first, and leaves room for the other. */
+export function searchSite(query: string, manual: Topic[], isManual: boolean): ReturnType<typeof search> {
+  const found = search(query);
+  if (manual.length === 0) return found;
+  const book = found.areGuesses ? [] : found.topics;
+  const topics = isManual ? [...manual.slice(0, RESULTS_MAX), ...book] : [...book, ...manual];
+  return { topics: topics.slice(0, BOTH_MAX), areGuesses: false };
 }
 
 function createIndex(): MiniSearch {

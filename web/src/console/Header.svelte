@@ -42,7 +42,7 @@
 <header class="row">
   <a class="name" href={page || undefined}><b>kv</b></a>
   {#if page}<a href="{page}book/">Book</a> <a href="{page}#lab">Lab</a>
-    <a href="{page}book/#challenges">Challenges</a>{/if}
+    <a href="{page}book/#challenges">Challenges</a> <a href="{page}manual/">Manual</a>{/if}
   <b class="kind">{file ? 'Saved report' : 'Real cluster'}</b>
   <span class="source">
     {#if shown && latest}
