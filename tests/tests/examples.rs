@@ -149,6 +149,13 @@ fn the_rust_in_the_manual_works() -> kv_client::Result<()> {
 #[test]
 fn the_manual_shows_the_examples_as_they_are() {
     let read = |path: &str| fs::read_to_string(format!("{ROOT}/{path}")).unwrap();
+    let readme = read("README.md");
+    let blocks = readme.split("```").skip(1).step_by(2);
+    let others: Vec<&str> = blocks
+        .filter(|block| !block.lines().skip(1).all(|line| line.starts_with("cargo xtask ")))
+        .collect();
+    let is_tested = matches!(others[..], [block] if block.starts_with("python"));
+    assert!(is_tested, "tests run only one block of Python in the README: {others:?}");
     for name in NAMES {
         let example = read(&format!("examples/{name}.py"));
         let (_, core) = example.split_once("sys.exit(").unwrap().1.split_once("\n\n").unwrap();
