@@ -242,6 +242,12 @@ impl Store {
         self.tables.levels.iter().any(|level| !level.is_empty())
     }
 
+    /// Whether a read may now wait for the disk. In an [attempt](Self::attempt), that is so only after prefetching has failed.
+    #[must_use]
+    pub fn reads_may_block(&self) -> bool {
+        self.has_tables() && !self.prefetcher.is_attempting()
+    }
+
     /// Whether it helps to prefetch for work that is not due yet.
     #[must_use]
     pub fn has_room_to_prefetch(&self) -> bool {
