@@ -104,6 +104,23 @@ fn the_examples_say_which_arguments_they_need() {
 
 #[test]
 #[ignore = "needs Python"]
+fn the_transaction_in_the_manual_succeeds_once() {
+    let cluster = Cluster::start(1);
+    let mut blocks = include_str!("../../docs/clients.md").split("```python\n");
+    let (block, _) =
+        blocks.find(|it| it.starts_with("strong.update")).unwrap().split_once("```").unwrap();
+    let program = format!(
+        "from kv_client import Client, Compare, Step\nstrong = Client('{}').strong()\n{block}",
+        addresses(&cluster)
+    );
+    for printed in ["", "ann has an id already\n"] {
+        assert_eq!(python_with_client().args(["-c", &program]).run().ok(), printed);
+    }
+    assert_eq!(cluster.nodes[0].get("/v1/strong/keys/visits").text(), "2");
+}
+
+#[test]
+#[ignore = "needs Python"]
 fn the_application_in_the_readme_counts_its_runs() {
     let cluster = Cluster::start(3);
     let (_, rest) = include_str!("../../README.md").split_once("```python\n").unwrap();

@@ -1,17 +1,22 @@
 //! Rolling restarts and replacements, under load on all keyspaces. No request to a ready node may fail.
 
+use std::io::{BufRead, BufReader, Write};
 use std::net::{Shutdown, TcpListener};
+use std::process::{Command, Stdio};
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use kv_core::model::id::NodeId;
+use kv_tests::procedure::assert_clean;
 use kv_tests::{
-    Cluster, Execute, HttpClient, NodeProcess, StopOnDrop, command, eventually, while_progressing,
+    Cluster, Execute, HttpClient, NodeProcess, StopOnDrop, command, eventually, free_address,
+    kv_path, wait_for_text, while_progressing,
 };
 use tungstenite::Message as Frame;
 
+use crate::clients::addresses;
 use crate::test_or_soak;
 
 #[test]
@@ -40,6 +45,48 @@ fn a_rolling_replacement_fails_no_request_and_keeps_all_copies() {
             cluster.nodes[index] = new;
         });
     }
+}
+
+/// Its `ssh` names the member to the test, and waits until that has started it again.
+#[test]
+#[ignore = "slow"]
+fn the_loop_of_the_manual_restarts_each_member() {
+    let mut blocks = include_str!("../../docs/monitoring.md").split("```");
+    let block = blocks.find(|it| it.starts_with("\nfor member")).unwrap();
+    let functions = r#"kv() { "$KV" "$@" >/dev/null; }; ssh() { echo "$1"; read -r _; }"#;
+    let mut cluster = Cluster::start(3);
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &(functions.to_owned() + &block.replace("a b c", "n1 n2 n3"))]);
+    shell.env("KV", kv_path()).env("KV_ADDR", addresses(&cluster));
+    let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut names = BufReader::new(shell.stdout.take().unwrap()).lines();
+    for node in &mut cluster.nodes {
+        assert_eq!(names.next().expect("the loop goes on").unwrap(), node.name);
+        assert!(node.stop().success());
+        node.start();
+        writeln!(shell.stdin.as_mut().unwrap()).unwrap();
+    }
+    assert!(shell.wait().unwrap().success());
+    assert_clean(&mut cluster.nodes, &[]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_member_can_move_to_a_new_address_with_its_folder() {
+    let mut cluster = Cluster::start(3);
+    under_load(&mut cluster, |cluster, balancer| {
+        for index in 0..3 {
+            let (node, address) = (&mut cluster.nodes[index], free_address());
+            balancer.remove(node);
+            assert!(node.stop().success());
+            node.drop_argument("--cluster");
+            node.add_arguments(&["--listen", &address]).address.clone_from(&address);
+            balancer.add(node.start());
+            wait_for_text(&address, || cluster.nodes[(index + 1) % 3].kv(&["members"]).ok());
+            balancer.wait_for_writes();
+        }
+    });
+    assert_clean(&mut cluster.nodes, &[]);
 }
 
 /// The test plays a member that has restarted. Its dial overtakes one that is on its way to it.
