@@ -102,7 +102,8 @@ impl<'a> Source<'a> {
 
     /// How much one step reads. That is far less if the whole node would wait for it.
     pub(super) fn examined_bytes_max(&self) -> u64 {
-        self.limit(if self.store.reads_may_block() { MESSAGE_BYTES } else { EXAMINED_BYTES }) as u64
+        let may_block = self.store.has_tables() && !self.store.prefetcher().is_attempting();
+        self.limit(if may_block { MESSAGE_BYTES } else { EXAMINED_BYTES }) as u64
     }
 }
 
