@@ -157,6 +157,7 @@ ssh() { local host=${1#root@}; shift; docker exec -i -w /root "$NAME-$host" sh -
 scp() { operator tar -chC "$(dirname "$2")" "$(basename "$2")" | ssh "${3%:}" tar -x; }
 operator() { docker exec -i -w "$PWD" -e KV_ADDR -e KV_CA_FILE -e KV_TOKEN_FILE -u "$(id -u)" "$NAME-operator" "$@"; }
 kv() { operator /opt/kv "$@"; }
+curl() { operator curl "$@"; }
 """
 
 
