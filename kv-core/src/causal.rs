@@ -192,7 +192,7 @@ impl Causal {
                 router.on_answer(env, from, correlation, result)
             }
             CausalMessage::Updates(updates) if claims.actor().is_some() => {
-                replica.on_updates(env, updates, waits);
+                replica.on_updates(env, updates);
                 router.resume(env, replica);
                 if replica.held() > 0 {
                     replica.timers.tick_soon(env.now.mono);
@@ -234,11 +234,9 @@ impl Causal {
         }
     }
 
-    /// Continues the scans and held writes that have waited for a read.
+    /// Continues the scans that have waited for a read.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
-        if self.replica.on_prefetched(env, read) {
-            self.router.resume(env, &mut self.replica);
-        }
+        self.replica.on_prefetched(env.now.mono, read);
         self.router.on_prefetched(env, &mut self.replica, read);
     }
 

@@ -382,7 +382,7 @@ impl Node {
         self.maintenance.settle(now.mono, &mut self.store, &mut self.out);
         self.watchdog.set_read(
             now.mono,
-            self.store.prefetcher().oldest(),
+            self.store.oldest_prefetch(),
             &self.settings,
             &mut self.out,
         );

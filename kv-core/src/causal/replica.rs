@@ -20,7 +20,6 @@ use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
 use crate::peers::Size;
-use crate::storage::Waits;
 
 /// How many small writes a replica may make that a straggler has yet to confirm, if no other can keep their second copy.
 const LEAD_MAX: u64 = 256;
@@ -29,8 +28,6 @@ const LEAD_MAX: u64 = 256;
 pub(super) struct Replica {
     claims: Claims,
     broadcast: Broadcast,
-    /// How the next step of held writes has waited for the disk.
-    held_waits: Waits,
     copies: Copies,
     sent_pages: SentPages,
     stability: Stability,
@@ -102,20 +99,14 @@ impl Replica {
 
     pub(super) fn end_turn(&mut self, env: &mut Env<'_>) {
         self.broadcast.end_turn(env, &self.claims);
-        self.trim_backlogs(env, &mut Waits::default());
+        self.trim_backlogs(env);
         self.salvage(env);
     }
 
-    /// Returns whether held writes have waited for this read.
-    pub(super) fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) -> bool {
+    pub(super) fn on_prefetched(&mut self, now: Mono, read: PrefetchId) {
         if self.claims.salvage_awaits(read) {
-            self.timers.end_turn(env.now.mono);
+            self.timers.end_turn(now);
         }
-        let is_awaited = self.held_waits.awaited() == Some(read);
-        if is_awaited {
-            self.apply_held(env);
-        }
-        is_awaited
     }
 
     /// Looks after the stored data, and repeats what has not succeeded yet.

@@ -101,17 +101,13 @@ impl Pending {
 }
 
 impl Work {
-    /// Whether it reads keys that it does not name, such as a range. Only its part can then find out whether it must wait.
-    pub(crate) fn reads_unnamed_keys(&self) -> bool {
+    /// Whether it reads a range of keys. Only its part can then find out whether it must wait.
+    pub(crate) fn reads_range(&self) -> bool {
         let Self::Message { message, .. } = self else { return self.is_export() };
         matches!(
             message,
             Message::Export(ExportMessage::Read { .. })
-                | Message::Causal(
-                    CausalMessage::Copy { .. }
-                        | CausalMessage::Page { .. }
-                        | CausalMessage::Updates(_)
-                )
+                | Message::Causal(CausalMessage::Copy { .. } | CausalMessage::Page { .. })
                 | Message::Eventual(
                     EventualMessage::Scanning(Scanning::Scan { .. })
                         | EventualMessage::HandOffClock { .. }

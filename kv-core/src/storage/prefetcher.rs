@@ -100,7 +100,7 @@ enum Attempt {
 
 /// Decides what is read for waiting work, and keeps the results.
 #[derive(Clone, Debug)]
-pub(crate) struct Prefetcher {
+pub(super) struct Prefetcher {
     block_bytes: u64,
     cache_bytes: u64,
     reads: Prefetches,
@@ -126,14 +126,8 @@ impl Prefetcher {
         }
     }
 
-    /// Whether it helps to prefetch for work that is not due yet.
-    pub(crate) fn has_room(&self) -> bool {
-        self.reads.has_room()
-    }
-
-    /// The read that the shell has had longest.
-    pub(crate) fn oldest(&self) -> Option<PrefetchId> {
-        self.reads.oldest()
+    pub(super) fn reads(&self) -> &Prefetches {
+        &self.reads
     }
 
     pub(super) fn start(&mut self) -> Option<(PrefetchId, Prefetch)> {
@@ -189,8 +183,7 @@ impl Prefetcher {
         last
     }
 
-    /// Whether work is running with a disk that never waits.
-    pub(crate) fn is_attempting(&self) -> bool {
+    pub(super) fn is_attempting(&self) -> bool {
         !matches!(self.attempt, Attempt::None)
     }
 
