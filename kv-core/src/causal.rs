@@ -192,7 +192,7 @@ impl Causal {
                 router.on_answer(env, from, correlation, result)
             }
             CausalMessage::Updates(updates) if claims.actor().is_some() => {
-                replica.on_updates(env, updates);
+                replica.on_updates(env, updates, waits);
                 router.resume(env, replica);
                 if replica.held() > 0 {
                     replica.timers.tick_soon(env.now.mono);
@@ -234,9 +234,11 @@ impl Causal {
         }
     }
 
-    /// Continues the scans that have waited for a read.
+    /// Continues the scans and held writes that have waited for a read.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
-        self.replica.on_prefetched(env.now.mono, read);
+        if self.replica.on_prefetched(env, read) {
+            self.router.resume(env, &mut self.replica);
+        }
         self.router.on_prefetched(env, &mut self.replica, read);
     }
 
@@ -337,6 +339,12 @@ impl Causal {
     #[must_use]
     pub fn awaits(&self, node: NodeId) -> bool {
         self.router.awaits(node)
+    }
+
+    /// Whether writes arrive faster than the disk reads what they replace.
+    #[must_use]
+    pub fn is_disk_behind(&self) -> bool {
+        self.replica.is_disk_behind()
     }
 
     /// The number of writes that have arrived before what they depend on.

@@ -382,7 +382,7 @@ impl Node {
         self.maintenance.settle(now.mono, &mut self.store, &mut self.out);
         self.watchdog.set_read(
             now.mono,
-            self.store.oldest_prefetch(),
+            self.store.prefetcher().oldest(),
             &self.settings,
             &mut self.out,
         );
@@ -400,7 +400,8 @@ impl Node {
 
     /// Tells the other members and the Raft groups if the condition has changed.
     fn announce_condition(&mut self, now: Now) {
-        self.watchdog.set_behind(now.mono, self.store.pressure().is_behind);
+        let is_behind = self.store.pressure().is_behind || self.keyspaces.causal.is_disk_behind();
+        self.watchdog.set_behind(now.mono, is_behind);
         let (is_isolated, is_impaired) =
             (self.peers.is_isolated(), self.peers.performance().is_impaired());
         let condition = self.watchdog.announced(now.mono, is_isolated, is_impaired);

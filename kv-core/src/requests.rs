@@ -50,8 +50,8 @@ use crate::model::time::{Mono, Now};
 use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
-use crate::storage::Store;
 use crate::storage::disk::Disk;
+use crate::storage::{Store, Waits};
 
 /// What the checks need from the node. `node/wiring.rs` supplies it.
 pub(crate) struct Env<'a> {
@@ -139,7 +139,11 @@ impl Requests {
         if !env.store.has_tables() && pending.waits.is_first_try() {
             return Ok(None);
         }
-        let keys = (env.lookups)(&pending.work).keys;
+        let mut keys = (env.lookups)(&pending.work).keys;
+        if pending.work.is_broadcast() {
+            // Its writes await their reads in the backlog, where they stay in order and are not asked for again.
+            env.store.prefetch(core::mem::take(&mut keys), &mut Waits::default(), env.disk);
+        }
         Ok(env.store.prefetch(keys, &mut pending.waits, env.disk).map(Reason::Disk))
     }
 

@@ -6,9 +6,13 @@
 //!
 //! If too many writes are held back, as during a long copy, the oldest are stored early, like those of the copy.
 //! Dropping them would make another copy necessary, during which the same could happen again.
+//!
+//! A write is compared with what its key holds. So held writes are stored in steps, and each step waits for its reads.
+//! If many writes queue up behind such a step, the node announces that its disk is behind, and all replicas hold back
+//! new writes. Otherwise their backlogs would move past it, and it would have to copy everything.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::btree_map::{BTreeMap, Values};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -19,8 +23,10 @@ use super::{Env, MESSAGE_BYTES, send};
 use crate::format::causal::State;
 use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
+use crate::model::limit::Limit;
+use crate::model::memory;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::settings::Setting;
+use crate::model::settings::{Setting, Settings};
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -31,6 +37,13 @@ const LARGE_PER_MESSAGE: u64 = 16;
 
 /// The longest pause before a large repair is repeated.
 const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
+
+/// For how many held writes the disk reads at once.
+pub(super) const STEP_WRITES: Limit = Limit { usual: 256, lowest: 4 };
+
+/// Senders pause if held writes take more than one in this many bytes of the backlogs. The rest is for the writes that
+/// arrive until the senders know. With a quarter, `bench causal --slow-reads` still causes copies.
+const FILLING_PART: u64 = 8;
 
 /// The writes that a replica keeps in memory. It says which ones to store, but never uses the store itself.
 #[derive(Clone, Debug, Default)]
@@ -117,6 +130,12 @@ impl Broadcast {
         })
     }
 
+    /// Whether the held writes take so much of the backlogs that their senders must pause.
+    pub(super) fn is_filling(&self, state: &State, settings: &Settings) -> bool {
+        let bytes: u64 = self.held(state).map(|update| update.bytes()).sum();
+        settings.share(memory::BACKLOGS) as u64 / FILLING_PART < bytes
+    }
+
     pub(super) fn send_after_turn(&mut self, update: Arc<Update>) {
         self.remember(Arc::clone(&update));
         self.unsent.push(update);
@@ -147,8 +166,13 @@ impl Broadcast {
         }
     }
 
-    /// The next writes that can be applied, about `bytes_max` bytes at most, and the state after them.
-    pub(super) fn deliverable(&self, state: &State, bytes_max: u64) -> (Vec<Arc<Update>>, State) {
+    /// The next writes that can be applied, and the state after them. The last one may exceed `bytes_max`.
+    pub(super) fn deliverable(
+        &self,
+        state: &State,
+        count_max: usize,
+        bytes_max: u64,
+    ) -> (Vec<Arc<Update>>, State) {
         let (mut state, mut updates, mut bytes) = (state.clone(), Vec::new(), 0);
         loop {
             let before = updates.len();
@@ -158,7 +182,8 @@ impl Broadcast {
                 {
                     state.seen.add(CausalDot { actor: *actor, counter: last });
                 }
-                while bytes < bytes_max
+                while updates.len() < count_max
+                    && bytes < bytes_max
                     && let Some(update) = backlog.updates.get(&state.next(*actor).counter)
                     && is_deliverable(update, &state.seen)
                 {
@@ -226,18 +251,28 @@ impl Broadcast {
     }
 
     /// Drops the oldest writes beyond `bytes_max`. Returns those of them that must be stored early.
-    pub(super) fn trim(&mut self, state: &State, bytes_max: usize) -> Vec<Arc<Update>> {
+    ///
+    /// `must_wait` gets such a write and the later ones of its actor. If it returns true, they all stay.
+    pub(super) fn trim(
+        &mut self,
+        state: &State,
+        bytes_max: usize,
+        mut must_wait: impl FnMut(Values<'_, u64, Arc<Update>>) -> bool,
+    ) -> Vec<Arc<Update>> {
         let share = (bytes_max / self.backlogs.len().max(1)) as u64;
         let mut early = Vec::new();
         for backlog in self.backlogs.values_mut() {
             while backlog.bytes > share
-                && let Some((counter, oldest)) = backlog.updates.pop_first()
+                && let Some((&counter, oldest)) = backlog.updates.first_key_value()
             {
-                backlog.bytes -= oldest.bytes();
                 if must_store_early(oldest.version.dot, state) {
+                    if must_wait(backlog.updates.values()) {
+                        break;
+                    }
+                    early.push(Arc::clone(oldest));
                     backlog.note_early(counter);
-                    early.push(oldest);
                 }
+                backlog.bytes -= backlog.updates.pop_first().map_or(0, |(_, it)| it.bytes());
             }
         }
         early
@@ -312,9 +347,9 @@ mod tests {
     fn a_write_is_held_until_the_one_before_it_arrives() {
         let (mut broadcast, state) = (Broadcast::default(), State::default());
         broadcast.receive(ME, [write(2)].into());
-        assert_eq!(broadcast.deliverable(&state, u64::MAX).0, []);
+        assert_eq!(broadcast.deliverable(&state, 9, u64::MAX).0, []);
         broadcast.receive(ME, [write(1)].into());
-        assert_eq!(broadcast.deliverable(&state, u64::MAX).0, [write(1), write(2)]);
+        assert_eq!(broadcast.deliverable(&state, 9, u64::MAX).0, [write(1), write(2)]);
     }
 
     #[test]
@@ -322,6 +357,7 @@ mod tests {
         let (mut broadcast, mut state) = (Broadcast::default(), State::default());
         broadcast.receive(ME, [write(1), write(3)].into());
         state.seen.add(write(1).version.dot);
-        assert_eq!(broadcast.trim(&state, 0), [write(3)]);
+        assert_eq!(broadcast.trim(&state, 0, |_| true), []);
+        assert_eq!(broadcast.trim(&state, 0, |_| false), [write(3)]);
     }
 }

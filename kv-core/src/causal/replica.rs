@@ -20,6 +20,7 @@ use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
 use crate::model::time::Mono;
 use crate::peers::Size;
+use crate::storage::Waits;
 
 /// How many small writes a replica may make that a straggler has yet to confirm, if no other can keep their second copy.
 const LEAD_MAX: u64 = 256;
@@ -28,6 +29,10 @@ const LEAD_MAX: u64 = 256;
 pub(super) struct Replica {
     claims: Claims,
     broadcast: Broadcast,
+    /// How the next step of held writes has waited for the disk.
+    held_waits: Waits,
+    /// Whether so many writes wait behind that step that all replicas must hold back new ones.
+    is_disk_behind: bool,
     copies: Copies,
     sent_pages: SentPages,
     stability: Stability,
@@ -65,6 +70,10 @@ impl Replica {
         self.broadcast.held(self.claims.state()).count()
     }
 
+    pub(super) fn is_disk_behind(&self) -> bool {
+        self.is_disk_behind
+    }
+
     /// Whether a slow replica is a straggler that still gets nearly all writes of this one onto its disk.
     pub(super) fn may_lead(&self, env: &Env<'_>, node: NodeId) -> bool {
         let unconfirmed = || {
@@ -99,14 +108,20 @@ impl Replica {
 
     pub(super) fn end_turn(&mut self, env: &mut Env<'_>) {
         self.broadcast.end_turn(env, &self.claims);
-        self.trim_backlogs(env);
+        self.trim_backlogs(env, &mut Waits::default());
         self.salvage(env);
     }
 
-    pub(super) fn on_prefetched(&mut self, now: Mono, read: PrefetchId) {
+    /// Returns whether held writes have waited for this read.
+    pub(super) fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) -> bool {
         if self.claims.salvage_awaits(read) {
-            self.timers.end_turn(now);
+            self.timers.end_turn(env.now.mono);
         }
+        let is_awaited = self.held_waits.awaited() == Some(read);
+        if is_awaited {
+            self.apply_held(env);
+        }
+        is_awaited
     }
 
     /// Looks after the stored data, and repeats what has not succeeded yet.
@@ -122,7 +137,10 @@ impl Replica {
         }
         self.continue_copies(env);
         self.apply_held(env);
-        self.broadcast.ask_for_missing(env, &self.claims);
+        // The writes that await the disk would seem to be missing.
+        if !self.is_disk_behind {
+            self.broadcast.ask_for_missing(env, &self.claims);
+        }
         self.stability.advance(env, &self.claims);
         let _ =
             self.tombstones.remove_some(env, &mut self.claims, &self.stability, &mut self.timers);
@@ -143,6 +161,7 @@ impl Replica {
     fn stop(&mut self) {
         self.claims.stop();
         self.broadcast.clear();
+        self.is_disk_behind = false;
         self.copies = Copies::default();
         self.sent_pages = SentPages::default();
         self.stability = Stability::default();

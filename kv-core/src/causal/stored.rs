@@ -22,7 +22,7 @@ use crate::storage::{Batch, Direction, Key, PASSED_MAX, Step, Store, Waits};
 const WALK_KEYS: Limit = Limit { usual: 4_000, lowest: 8 };
 
 /// How many bytes are read for one page at most. A replica that lacks little needs few round trips.
-pub(super) const EXAMINED_BYTES: Limit = Limit { usual: 8 << 20, lowest: 8 << 10 };
+const EXAMINED_BYTES: Limit = Limit { usual: 8 << 20, lowest: 8 << 10 };
 
 /// Roughly the size of a tombstone without its key, in bytes.
 pub(super) const TOMBSTONE_BYTES: u64 = 40;
@@ -99,6 +99,12 @@ impl<'a> Source<'a> {
     pub(super) fn limit(&self, limit: Limit) -> usize {
         self.waits.step_size(self.settings.limit(limit))
     }
+
+    /// How much one step reads. That is far less if the whole node would wait for it.
+    pub(super) fn examined_bytes_max(&self) -> u64 {
+        let may_block = self.store.has_tables() && !self.store.prefetcher().is_attempting();
+        self.limit(if may_block { MESSAGE_BYTES } else { EXAMINED_BYTES }) as u64
+    }
 }
 
 /// Visits writes from `start` on and before the partition `end`, until `visit` returns false. Returns where to
@@ -156,7 +162,46 @@ pub(super) fn page(
             bytes += update.bytes();
             updates.push(Arc::new(update));
         }
-        bytes < source.limit(MESSAGE_BYTES) as u64 && examined < source.limit(EXAMINED_BYTES) as u64
+        bytes < source.limit(MESSAGE_BYTES) as u64 && examined < source.examined_bytes_max()
     })?;
     Ok((updates, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use core::task::Poll;
+
+    use super::*;
+    use crate::model::causality::{Actor, CausalContext, CausalDot, Span};
+    use crate::model::id::Generation;
+    use crate::storage::StoreOptions;
+    use crate::storage::disk::memory::MemoryDisk;
+
+    #[test]
+    fn a_page_that_blocks_the_node_ends_early() {
+        let (mut disk, settings) = (MemoryDisk::default(), &Settings::default());
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let actor = Actor { generation: Generation::FIRST, span: Span::ALL, replica: 0 };
+        for counter in 1..=40 {
+            let (dot, value) =
+                (CausalDot { actor, counter }, Some(Bytes::from_static(&[7; 16_000])));
+            let version = Version { dot, context: CausalContext::default(), value };
+            let mut batch = Batch::default();
+            put(&Update { key: counter.to_be_bytes().to_vec().into(), version }, &mut batch);
+            store.apply(&batch, &mut disk).unwrap();
+            store.synced(store.end());
+            while let Some((id, job)) = store.next_job() {
+                store.job_done(id, job.run(&mut disk), &mut disk);
+                store.synced(store.end());
+            }
+        }
+        let reaches_end = |store: &mut Store, disk: &dyn Disk| {
+            let source = Source { settings, store, disk, waits: Waits::default() };
+            let page = page(&source, &Cursor::default(), PARTITIONS, false, &|_| false);
+            page.map(|(_, next)| next.partition == PARTITIONS)
+        };
+        let attempted = store.attempt(&mut Waits::default(), &disk, reaches_end);
+        assert!(matches!(attempted, Poll::Ready(Ok(true))));
+        assert!(matches!(reaches_end(&mut store, &disk), Ok(false)));
+    }
 }

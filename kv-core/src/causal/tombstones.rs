@@ -18,11 +18,10 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
-use super::Env;
 use super::stable_writes::Stability;
 use super::state::Claims;
-use super::stored::{self, EXAMINED_BYTES};
 use super::timers::Timers;
+use super::{Env, stored};
 use crate::model::causality::{CausalContext, CausalDot, PARTITIONS, Vector, Version};
 use crate::model::error::RequestError;
 use crate::model::id::NodeId;
@@ -167,7 +166,7 @@ impl Tombstones {
             let next = stored::walk(source, &start, PARTITIONS, false, &mut |update| {
                 examined += update.bytes();
                 found.extend(update.version.value.is_none().then_some(update));
-                found.len() < max / 2 && examined < source.limit(EXAMINED_BYTES) as u64
+                found.len() < max / 2 && examined < source.examined_bytes_max()
             })?;
             Ok((found, next))
         });

@@ -435,7 +435,7 @@ impl Operation {
             awaited().any(|it| it == node) && (size == Size::Large || !local.may_lead(env, node))
         };
         // Room for large writes is a matter of pacing.
-        if rules::must_wait(env.store, env.peers, Size::Small, needs) {
+        if local.is_disk_behind() || rules::must_wait(env.store, env.peers, Size::Small, needs) {
             return true;
         }
         let log = [env.store.durable(), env.store.end()];

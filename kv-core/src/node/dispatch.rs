@@ -35,14 +35,14 @@ impl Node {
         has_begun
     }
 
-    /// Work that reads a range of keys finds out only now whether it must wait for the disk. If so, it goes back.
+    /// Work that does not name all its keys finds out only now whether it must wait for the disk. If so, it goes back.
     pub(super) fn begin(&mut self, now: Now, mut ready: Pending, disk: &mut dyn Disk) {
         let Self { cluster, store, keyspaces, .. } = self;
         let awaits_keys = cluster.layout().is_some_and(|mine| ready.work.may_leave(mine.cluster))
             && inputs::look_for_keys(cluster, store, &keyspaces.strong, &mut ready.waits, disk)
                 .is_pending()
             && cluster.membership().is_some();
-        if ready.work.reads_range() {
+        if ready.work.reads_unnamed_keys() {
             self.hand_to_part(now, ready.work.clone(), &mut ready.waits, disk);
         } else if !awaits_keys {
             return self.hand_to_part(now, ready.work, &mut ready.waits, disk);

@@ -101,13 +101,17 @@ impl Pending {
 }
 
 impl Work {
-    /// Whether it reads a range of keys. Only its part can then find out whether it must wait.
-    pub(crate) fn reads_range(&self) -> bool {
+    /// Whether it reads keys that it does not name, such as a range. Only its part can then find out whether it must wait.
+    pub(crate) fn reads_unnamed_keys(&self) -> bool {
         let Self::Message { message, .. } = self else { return self.is_export() };
         matches!(
             message,
             Message::Export(ExportMessage::Read { .. })
-                | Message::Causal(CausalMessage::Copy { .. } | CausalMessage::Page { .. })
+                | Message::Causal(
+                    CausalMessage::Copy { .. }
+                        | CausalMessage::Page { .. }
+                        | CausalMessage::Updates(_)
+                )
                 | Message::Eventual(
                     EventualMessage::Scanning(Scanning::Scan { .. })
                         | EventualMessage::HandOffClock { .. }
@@ -117,6 +121,10 @@ impl Work {
                         }))
                 )
         )
+    }
+
+    pub(super) fn is_broadcast(&self) -> bool {
+        matches!(self, Self::Message { message: Message::Causal(CausalMessage::Updates(_)), .. })
     }
 
     /// Whether it may take the node from its cluster to another one. That depends on whether the node holds keys.

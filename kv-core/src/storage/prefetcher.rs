@@ -100,7 +100,7 @@ enum Attempt {
 
 /// Decides what is read for waiting work, and keeps the results.
 #[derive(Clone, Debug)]
-pub(super) struct Prefetcher {
+pub(crate) struct Prefetcher {
     block_bytes: u64,
     cache_bytes: u64,
     reads: Prefetches,
@@ -126,8 +126,14 @@ impl Prefetcher {
         }
     }
 
-    pub(super) fn reads(&self) -> &Prefetches {
-        &self.reads
+    /// Whether it helps to prefetch for work that is not due yet.
+    pub(crate) fn has_room(&self) -> bool {
+        self.reads.has_room()
+    }
+
+    /// The read that the shell has had longest.
+    pub(crate) fn oldest(&self) -> Option<PrefetchId> {
+        self.reads.oldest()
     }
 
     pub(super) fn start(&mut self) -> Option<(PrefetchId, Prefetch)> {
@@ -183,7 +189,8 @@ impl Prefetcher {
         last
     }
 
-    pub(super) fn is_attempting(&self) -> bool {
+    /// Whether work is running with a disk that never waits.
+    pub(crate) fn is_attempting(&self) -> bool {
         !matches!(self.attempt, Attempt::None)
     }
 

@@ -87,7 +87,7 @@ impl EntryPrefetch {
         let entries = env.groups.committed(shard.group()).rev();
         let new: Vec<&Entry> = entries.take_while(|it| asked_upto < it.id.index).collect();
         for entry in new.into_iter().rev() {
-            if !env.store.has_room_to_prefetch() {
+            if !env.store.prefetcher().has_room() {
                 return;
             }
             self.asked_upto = entry.id.index;

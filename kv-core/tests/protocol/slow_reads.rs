@@ -1,9 +1,14 @@
 //! Disks that are slow to read: a node asks for the blocks of a key, and serves other keys meanwhile.
 
+use std::ops::Range;
+
 use kv_core::model::auth::KeyRange;
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{RequestId, Revision, ShardId};
+use kv_core::model::limit::Scale;
+use kv_core::model::message::Message;
+use kv_core::model::message::causal::CausalMessage;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::{Access, CausalRequest, CausalScan};
 use kv_core::model::request::eventual::{EventualRequest, ScanRequest};
@@ -12,7 +17,7 @@ use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
 
 use super::damaged_tables::tables;
-use super::net::{Answer, Net};
+use super::net::{Answer, Net, id};
 use super::{calls, strong};
 
 /// How a keyspace is written and read.
@@ -241,4 +246,120 @@ fn a_write_to_more_blocks_than_the_cache_holds_is_never_read_by_the_node_itself(
     assert!(net.answer(0, write).is_some_and(Result::is_ok), "{:?}", net.answer(0, write));
     // The write fills a memtable, and the jobs read the indexes of the new tables.
     assert!(1_000 < prefetches && reads(&mut net) - before < prefetches + 20);
+}
+
+/// Node 1 has 16 KiB for held writes, and an empty cache. No disk is slow yet.
+fn with_small_backlogs() -> Net {
+    let mut net = filled(CAUSAL);
+    (0..3).for_each(|node| net.disk(node).set_slow_reads(false));
+    net.boot(1).scale = Scale::Budget(1);
+    // The reads of a flush or a compaction would be counted, too.
+    net.boot(1).storage.memtable_bytes = 1 << 20;
+    net.restart(1);
+    net.run(3_000);
+    net
+}
+
+/// Node 1 holds new values of k1 to k19, because that of k0 is late. Only its disk is slow.
+fn with_held_writes() -> Net {
+    let ((put, _), mut net) = (CAUSAL, with_small_backlogs());
+    net.hold(|envelope| match &envelope.message {
+        Message::Causal(CausalMessage::Updates(updates)) => {
+            envelope.to == id(1) && updates.iter().any(|it| it.key == "k0")
+        }
+        _ => false,
+    });
+    for number in 0..20 {
+        net.ask(0, put(&format!("k{number}"), "new")).unwrap();
+        net.run(0);
+    }
+    net.disk(1).set_slow_reads(true);
+    net
+}
+
+#[track_caller]
+fn assert_only_prefetches(net: &mut Net, action: impl FnOnce(&mut Net)) {
+    let before = net.disk(1).reads();
+    action(net);
+    let prefetches: u64 = end_reads(net).iter().sum();
+    assert_eq!(net.disk(1).reads() - before, prefetches);
+}
+
+#[track_caller]
+fn assert_has_new_values(net: &mut Net, numbers: Range<u32>) {
+    for number in numbers {
+        assert_shows(Some(&net.ask(1, causal(&format!("k{number}"), Access::Get))), "new");
+    }
+}
+
+#[test]
+fn held_writes_are_applied_without_a_read_by_the_node_itself() {
+    let mut net = with_held_writes();
+    assert_only_prefetches(&mut net, Net::release);
+    assert_has_new_values(&mut net, 0..20);
+}
+
+#[test]
+fn held_writes_that_do_not_fit_are_stored_without_a_read_by_the_node_itself() {
+    let ((put, _), mut net) = (CAUSAL, with_held_writes());
+    assert_only_prefetches(&mut net, |net| {
+        for (key, bytes) in [("large", 16 << 10), ("next", 1)] {
+            net.ask(0, put(key, &".".repeat(bytes))).unwrap();
+            net.run(0);
+        }
+        assert_eq!(net.node(1).inspect().causal_held(), 20, "the second message waits");
+    });
+    assert_has_new_values(&mut net, 1..20);
+}
+
+/// Overwrites keys through a node, and returns how many of these puts were refused.
+fn refused_puts(net: &mut Net, node: usize, count: u32, value: &str) -> usize {
+    let (put, _) = CAUSAL;
+    let errors = (0..count).filter_map(|number| {
+        let result = net.ask(node, put(&format!("k{}", 1 + number % 19), value));
+        net.run(0);
+        result.err()
+    });
+    errors.inspect(|error| assert_eq!(*error, RequestError::Busy)).count()
+}
+
+fn with_reads_behind() -> Net {
+    let mut net = with_small_backlogs();
+    net.disk(1).set_slow_reads(true);
+    assert_eq!(refused_puts(&mut net, 0, 60, "new"), 0);
+    assert_ne!(refused_puts(&mut net, 0, 20, "new"), 0);
+    net
+}
+
+#[test]
+fn writers_pause_until_a_replica_has_read_what_their_writes_replace() {
+    let ((put, _), mut net) = (CAUSAL, with_reads_behind());
+    for node in 0..3 {
+        assert_eq!(net.ask(node, put("absent", "new")), Err(RequestError::Busy));
+    }
+    assert_only_prefetches(&mut net, |_| {});
+    assert_has_new_values(&mut net, 1..20);
+    assert_eq!(refused_puts(&mut net, 0, 80, "newer"), 0);
+}
+
+#[test]
+fn writers_go_on_without_a_replica_whose_read_hangs() {
+    let mut net = with_reads_behind();
+    net.run(3_000);
+    assert_eq!(refused_puts(&mut net, 0, 80, "newer"), 0);
+    end_reads(&mut net);
+    net.disk(1).set_slow_reads(false);
+    net.run(3_000);
+    assert_shows(Some(&net.ask(1, causal("k1", Access::Get))), "newer");
+}
+
+#[test]
+fn writers_pause_neither_for_a_few_large_writes_nor_for_a_late_message() {
+    let mut net = with_small_backlogs();
+    net.disk(1).set_slow_reads(true);
+    assert_eq!(refused_puts(&mut net, 0, 4, &".".repeat(2_000)), 0);
+
+    let mut net = with_held_writes();
+    assert_eq!(refused_puts(&mut net, 0, 80, "new"), 0);
+    assert_eq!(refused_puts(&mut net, 2, 4, "new"), 0);
 }

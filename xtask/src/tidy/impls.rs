@@ -18,7 +18,7 @@ const EXCEPTIONS: &[(&str, &str, usize, &str)] = &[
     ("kv-core", "Cluster", 87, "founding, joining and changes all decide on the same layout"),
     ("kv-core", "Group", 99, "its roles own the state, and each file adds one topic of Raft"),
     ("kv-core", "Node", 62, "it connects all parts, and is the API of the core"),
-    ("kv-core", "Store", 123, "reads, scans and jobs all need the same memtables and tables"),
+    ("kv-core", "Store", 122, "reads, scans and jobs all need the same memtables and tables"),
     ("kv-sim", "Testbed", 102, "most of them only read a machine, for the checkers and the page"),
 ];
 

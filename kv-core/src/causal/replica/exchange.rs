@@ -10,6 +10,7 @@ use core::task::Poll;
 use bytes::Bytes;
 
 use super::Replica;
+use crate::causal::broadcast::STEP_WRITES;
 use crate::causal::partition_transfer::is_before;
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
@@ -37,20 +38,40 @@ impl Replica {
         self.stability.note_stable(writes);
     }
 
-    pub(crate) fn on_updates(&mut self, env: &mut Env<'_>, updates: Vec<Arc<Update>>) {
+    /// Takes in a broadcast. While the backlogs are too large, it awaits the reads that let them shrink.
+    pub(crate) fn on_updates(
+        &mut self,
+        env: &mut Env<'_>,
+        updates: Vec<Arc<Update>>,
+        waits: &mut Waits,
+    ) {
+        self.trim_backlogs(env, waits);
+        if waits.awaited().is_some() {
+            return;
+        }
         let Some(me) = self.claims.actor() else { return };
         self.broadcast.receive(me, updates);
         self.apply_held(env);
-        self.trim_backlogs(env);
+        self.trim_backlogs(env, &mut Waits::default());
     }
 
-    /// Applies all writes whose dependencies have arrived. If that fails, they are still held, and the next tick tries
-    /// again.
+    /// Applies all writes whose dependencies have arrived. If that fails or awaits a read, they are still held, and the
+    /// next tick or the end of the read tries again.
     pub(super) fn apply_held(&mut self, env: &mut Env<'_>) {
+        self.is_disk_behind = false;
         loop {
+            let count = self.held_waits.step_size(env.settings.limit(STEP_WRITES));
             let (updates, state) =
-                self.broadcast.deliverable(self.claims.state(), env.store.memtable_bytes());
+                self.broadcast.deliverable(self.claims.state(), count, env.store.memtable_bytes());
             if state == *self.claims.state() {
+                self.held_waits = Waits::default();
+                return;
+            }
+            let keys = updates.iter().map(|update| stored::version_key(&update.key));
+            if env.store.poll_keys(keys, &mut self.held_waits, &*env.disk).is_pending() {
+                // The disk is not to blame if the writes are few but large, or still lack what they depend on.
+                self.is_disk_behind = count / 4 < updates.len()
+                    && self.broadcast.is_filling(self.claims.state(), env.settings);
                 return;
             }
             match self.merge(env, &updates, state) {
@@ -68,8 +89,14 @@ impl Replica {
         let _ = self.merge(env, &deletes, self.claims.state().clone());
     }
 
-    pub(super) fn trim_backlogs(&mut self, env: &mut Env<'_>) {
-        let early = self.broadcast.trim(self.claims.state(), env.settings.share(memory::BACKLOGS));
+    pub(super) fn trim_backlogs(&mut self, env: &mut Env<'_>, waits: &mut Waits) {
+        let (bytes_max, count) =
+            (env.settings.share(memory::BACKLOGS), env.settings.limit(STEP_WRITES));
+        let early = self.broadcast.trim(self.claims.state(), bytes_max, |oldest| {
+            let mut keys = oldest.take(count).map(|it| stored::version_key(&it.key)).peekable();
+            keys.peek().is_some_and(|key| !env.store.is_at_hand(key, &*env.disk))
+                && env.store.prefetch(keys, waits, &*env.disk).is_some()
+        });
         if !early.is_empty() && self.merge(env, &early, self.claims.state().clone()).is_err() {
             self.broadcast.forget_early();
         }
@@ -185,7 +212,7 @@ impl Replica {
                     batch.remove(stored::version_key(key));
                 }
                 examined += update.bytes();
-                is_on_page && examined < source.limit(stored::EXAMINED_BYTES) as u64
+                is_on_page && examined < source.examined_bytes_max()
             })?;
             Ok((batch, next))
         });

@@ -12,7 +12,7 @@ use super::super::bloom_filter;
 use super::super::cache::Cache;
 use super::super::fetched::{NonBlocking, WOULD_WAIT};
 use super::super::memtable::Memtable;
-use super::super::prefetcher::Waits;
+use super::super::prefetcher::{Prefetcher, Waits};
 use super::super::prefetches::Prefetch;
 use super::super::root::{Root, Suspect};
 use super::super::table::reader::{Found, Table, TableEnd, Unreadable, unseal};
@@ -242,10 +242,9 @@ impl Store {
         self.tables.levels.iter().any(|level| !level.is_empty())
     }
 
-    /// Whether it helps to prefetch for work that is not due yet.
-    #[must_use]
-    pub fn has_room_to_prefetch(&self) -> bool {
-        self.prefetcher.reads().has_room()
+    /// What is being read in the background.
+    pub(crate) fn prefetcher(&self) -> &Prefetcher {
+        &self.prefetcher
     }
 
     /// Returns the next read for the shell. Report its result with [`Self::prefetched`].
@@ -256,12 +255,6 @@ impl Store {
     /// Takes in the result of a read.
     pub fn prefetched(&mut self, id: PrefetchId, bytes: Option<&Bytes>) {
         self.prefetcher.end(id, bytes, &mut self.cache);
-    }
-
-    /// The read that the shell has had longest.
-    #[must_use]
-    pub fn oldest_prefetch(&self) -> Option<PrefetchId> {
-        self.prefetcher.reads().oldest()
     }
 
     fn ask_for_blocks(
