@@ -39,6 +39,7 @@
 //!
 //! - A replica acknowledges a write once it is on its own disk, and sends it to the others of its shard. They
 //!   apply it after what it depends on, and ask each other for what they lack ([`broadcast`]).
+//! - Writers pause for a replica whose disk cannot keep up with them ([`delivery`]).
 //! - A replica that is far behind, or begins a new generation, copies its partitions ([`partition_transfer`]).
 //! - A node with a damaged table gives up all claims, and copies them, too ([`state`]).
 //!
@@ -54,6 +55,7 @@
 //! Settle for Eventual" (2011).
 
 mod broadcast;
+mod delivery;
 mod lag;
 pub(crate) mod lookups;
 mod pacing;
@@ -194,7 +196,7 @@ impl Causal {
             CausalMessage::Updates(updates) if claims.actor().is_some() => {
                 replica.on_updates(env, updates, waits);
                 router.resume(env, replica);
-                if replica.held() > 0 {
+                if replica.held().next().is_some() {
                     replica.timers.tick_soon(env.now.mono);
                 }
             }
@@ -350,7 +352,7 @@ impl Causal {
     /// The number of writes that have arrived before what they depend on.
     #[must_use]
     pub fn held(&self) -> usize {
-        self.replica.held()
+        self.replica.held().count()
     }
 
     /// The number of writes that another replica has reported and this one lacks.

@@ -6,10 +6,6 @@
 //!
 //! If too many writes are held back, as during a long copy, the oldest are stored early, like those of the copy.
 //! Dropping them would make another copy necessary, during which the same could happen again.
-//!
-//! A write is compared with what its key holds. So held writes are stored in steps, and each step waits for its reads.
-//! If many writes queue up behind such a step, the node announces that its disk is behind, and all replicas hold back
-//! new writes. Otherwise their backlogs would move past it, and it would have to copy everything.
 
 use alloc::boxed::Box;
 use alloc::collections::btree_map::{BTreeMap, Values};
@@ -23,10 +19,8 @@ use super::{Env, MESSAGE_BYTES, send};
 use crate::format::causal::State;
 use crate::model::causality::{Actor, CausalDot, Seen, partition_of};
 use crate::model::id::{LogPosition, NodeId};
-use crate::model::limit::Limit;
-use crate::model::memory;
 use crate::model::message::causal::{CausalMessage, Update};
-use crate::model::settings::{Setting, Settings};
+use crate::model::settings::Setting;
 use crate::model::time::{Micros, Mono};
 use crate::peers::Size;
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -37,9 +31,6 @@ const LARGE_PER_MESSAGE: u64 = 16;
 
 /// The longest pause before a large repair is repeated.
 const REPAIR_PAUSE_MAX: Micros = Micros::from_millis(4_000);
-
-/// For how many held writes the disk reads at once.
-pub(super) const STEP_WRITES: Limit = Limit { usual: 256, lowest: 4 };
 
 /// Senders pause if held writes take more than one in this many bytes of the backlogs. The rest is for the writes that
 /// arrive until the senders know. With a quarter, `bench causal --slow-reads` still causes copies.
@@ -108,6 +99,13 @@ impl Backlog {
         is_due
     }
 
+    /// Estimates the size of the writes from this counter on, without visiting them.
+    fn bytes_from(&self, first: u64) -> u64 {
+        let Some((last, _)) = self.updates.last_key_value() else { return 0 };
+        let all = self.updates.len() as u64;
+        self.bytes / all * last.saturating_add(1).saturating_sub(first).min(all)
+    }
+
     fn note_early(&mut self, counter: u64) {
         self.early = Some(match self.early {
             Some((first, last)) if counter <= last.saturating_add(1) => (first, last.max(counter)),
@@ -130,10 +128,13 @@ impl Broadcast {
         })
     }
 
-    /// Whether the held writes take so much of the backlogs that their senders must pause.
-    pub(super) fn is_filling(&self, state: &State, settings: &Settings) -> bool {
-        let bytes: u64 = self.held(state).map(|update| update.bytes()).sum();
-        settings.share(memory::BACKLOGS) as u64 / FILLING_PART < bytes
+    /// Whether the held writes take so much of `bytes_max` that their senders must pause.
+    pub(super) fn is_filling(&self, state: &State, bytes_max: usize) -> bool {
+        let held =
+            self.backlogs.iter().map(|(actor, it)| it.bytes_from(state.next(*actor).counter));
+        // With many actors, that part would be more than one of them may keep.
+        let part = FILLING_PART.max(self.backlogs.len() as u64 * 3 / 2);
+        bytes_max as u64 / part < held.sum()
     }
 
     pub(super) fn send_after_turn(&mut self, update: Arc<Update>) {
@@ -166,10 +167,12 @@ impl Broadcast {
         }
     }
 
-    /// The next writes that can be applied, and the state after them. The last one may exceed `bytes_max`.
+    /// The next writes that can be applied, and the state after them. None lies beyond `upto`, but the last
+    /// one may exceed `bytes_max`.
     pub(super) fn deliverable(
         &self,
         state: &State,
+        upto: Option<&Seen>,
         count_max: usize,
         bytes_max: u64,
     ) -> (Vec<Arc<Update>>, State) {
@@ -185,6 +188,7 @@ impl Broadcast {
                 while updates.len() < count_max
                     && bytes < bytes_max
                     && let Some(update) = backlog.updates.get(&state.next(*actor).counter)
+                    && upto.is_none_or(|it| it.covers(&update.key, update.version.dot))
                     && is_deliverable(update, &state.seen)
                 {
                     state.seen.add(update.version.dot);
@@ -347,9 +351,9 @@ mod tests {
     fn a_write_is_held_until_the_one_before_it_arrives() {
         let (mut broadcast, state) = (Broadcast::default(), State::default());
         broadcast.receive(ME, [write(2)].into());
-        assert_eq!(broadcast.deliverable(&state, 9, u64::MAX).0, []);
+        assert_eq!(broadcast.deliverable(&state, None, 9, u64::MAX).0, []);
         broadcast.receive(ME, [write(1)].into());
-        assert_eq!(broadcast.deliverable(&state, 9, u64::MAX).0, [write(1), write(2)]);
+        assert_eq!(broadcast.deliverable(&state, None, 9, u64::MAX).0, [write(1), write(2)]);
     }
 
     #[test]

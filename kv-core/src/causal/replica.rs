@@ -6,7 +6,10 @@
 mod exchange;
 mod serve;
 
+use alloc::sync::Arc;
+
 use super::broadcast::Broadcast;
+use super::delivery::Delivery;
 use super::lag::Lag;
 use super::pacing::Pacing;
 use super::partition_transfer::{Copies, SentPages};
@@ -18,6 +21,7 @@ use super::{Env, stored};
 use crate::model::causality::{Actor, Vector};
 use crate::model::id::{Generation, NodeId, PrefetchId};
 use crate::model::message::CorrelationId;
+use crate::model::message::causal::Update;
 use crate::model::time::Mono;
 use crate::peers::Size;
 use crate::storage::Waits;
@@ -29,10 +33,7 @@ const LEAD_MAX: u64 = 256;
 pub(super) struct Replica {
     claims: Claims,
     broadcast: Broadcast,
-    /// How the next step of held writes has waited for the disk.
-    held_waits: Waits,
-    /// Whether so many writes wait behind that step that all replicas must hold back new ones.
-    is_disk_behind: bool,
+    delivery: Delivery,
     copies: Copies,
     sent_pages: SentPages,
     stability: Stability,
@@ -66,12 +67,12 @@ impl Replica {
         &self.lag
     }
 
-    pub(super) fn held(&self) -> usize {
-        self.broadcast.held(self.claims.state()).count()
+    pub(super) fn held(&self) -> impl Iterator<Item = &Arc<Update>> {
+        self.broadcast.held(self.claims.state())
     }
 
     pub(super) fn is_disk_behind(&self) -> bool {
-        self.is_disk_behind
+        self.delivery.is_disk_behind()
     }
 
     /// Whether a slow replica is a straggler that still gets nearly all writes of this one onto its disk.
@@ -117,7 +118,7 @@ impl Replica {
         if self.claims.salvage_awaits(read) {
             self.timers.end_turn(env.now.mono);
         }
-        let is_awaited = self.held_waits.awaited() == Some(read);
+        let is_awaited = self.delivery.awaits(read);
         if is_awaited {
             self.apply_held(env);
         }
@@ -138,7 +139,7 @@ impl Replica {
         self.continue_copies(env);
         self.apply_held(env);
         // The writes that await the disk would seem to be missing.
-        if !self.is_disk_behind {
+        if !self.is_disk_behind() {
             self.broadcast.ask_for_missing(env, &self.claims);
         }
         self.stability.advance(env, &self.claims);
@@ -161,7 +162,7 @@ impl Replica {
     fn stop(&mut self) {
         self.claims.stop();
         self.broadcast.clear();
-        self.is_disk_behind = false;
+        self.delivery = Delivery::default();
         self.copies = Copies::default();
         self.sent_pages = SentPages::default();
         self.stability = Stability::default();

@@ -208,7 +208,12 @@ impl Net {
 
     /// Ends the reads that a node has asked for so far. Returns their number.
     pub(crate) fn end_prefetches(&mut self, index: usize) -> u64 {
-        let reads = std::mem::take(&mut self.hosts[index].prefetches);
+        self.end_oldest_prefetches(index, self.hosts[index].prefetches.len())
+    }
+
+    /// Like [`Self::end_prefetches`], but the later reads stay open.
+    pub(crate) fn end_oldest_prefetches(&mut self, index: usize, count: usize) -> u64 {
+        let reads: Vec<_> = self.hosts[index].prefetches.drain(..count).collect();
         for &(id, read) in &reads {
             let bytes = read.run(&self.hosts[index].disk);
             self.handle(index, Input::Prefetched { id, bytes });

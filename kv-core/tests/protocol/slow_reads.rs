@@ -363,3 +363,21 @@ fn writers_pause_neither_for_a_few_large_writes_nor_for_a_late_message() {
     assert_eq!(refused_puts(&mut net, 0, 80, "new"), 0);
     assert_eq!(refused_puts(&mut net, 2, 4, "new"), 0);
 }
+
+#[test]
+fn a_stream_of_cold_writes_does_not_hold_up_those_of_another_replica() {
+    for (busy, other) in [(0, 2), (2, 0)] {
+        let ((put, get), mut net) = (CAUSAL, with_small_backlogs());
+        net.disk(1).set_slow_reads(true);
+        for (node, key) in [(busy, "k0"), (busy, "k1"), (busy, "k2"), (other, "absent")] {
+            net.ask(node, put(key, "new")).unwrap();
+            net.run(0);
+        }
+        for number in 3..12 {
+            net.ask(busy, put(&format!("k{number}"), "new")).unwrap();
+            net.run(0);
+            net.end_oldest_prefetches(1, 1);
+        }
+        assert_shows(Some(&net.ask(1, get("absent"))), "new");
+    }
+}

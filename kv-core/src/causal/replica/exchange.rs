@@ -10,7 +10,7 @@ use core::task::Poll;
 use bytes::Bytes;
 
 use super::Replica;
-use crate::causal::broadcast::STEP_WRITES;
+use crate::causal::delivery::STEP_WRITES;
 use crate::causal::partition_transfer::is_before;
 use crate::causal::{Env, send, stored};
 use crate::format::causal::State;
@@ -58,22 +58,9 @@ impl Replica {
     /// Applies all writes whose dependencies have arrived. If that fails or awaits a read, they are still held, and the
     /// next tick or the end of the read tries again.
     pub(super) fn apply_held(&mut self, env: &mut Env<'_>) {
-        self.is_disk_behind = false;
-        loop {
-            let count = self.held_waits.step_size(env.settings.limit(STEP_WRITES));
-            let (updates, state) =
-                self.broadcast.deliverable(self.claims.state(), count, env.store.memtable_bytes());
-            if state == *self.claims.state() {
-                self.held_waits = Waits::default();
-                return;
-            }
-            let keys = updates.iter().map(|update| stored::version_key(&update.key));
-            if env.store.poll_keys(keys, &mut self.held_waits, &*env.disk).is_pending() {
-                // The disk is not to blame if the writes are few but large, or still lack what they depend on.
-                self.is_disk_behind = count / 4 < updates.len()
-                    && self.broadcast.is_filling(self.claims.state(), env.settings);
-                return;
-            }
+        while let Some((updates, state)) =
+            self.delivery.next_step(env, &self.broadcast, self.claims.state())
+        {
             match self.merge(env, &updates, state) {
                 Ok(()) => {}
                 Err(RequestError::Full) => return self.store_deletes_early(env),
