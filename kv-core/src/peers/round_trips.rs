@@ -76,7 +76,8 @@ impl RoundTrips {
         }
         if let Some(echo) = probe.echo {
             let took = millis(now - echo);
-            if self.latest[0].saturating_add(RETRANSMISSION) < took {
+            // A retransmission also takes a round trip. Less than that is the jitter of a long link.
+            if self.latest[0].saturating_add(RETRANSMISSION.max(self.shortest())) < took {
                 self.spikes.note();
             }
             self.latest = [took, self.latest[0], self.latest[1]];
