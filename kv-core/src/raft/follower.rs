@@ -23,7 +23,7 @@ use super::core::{After, Core};
 use super::{DropReason, RaftEvent, ReadError, ReadId};
 use crate::model::id::{Index, Replica};
 use crate::model::message::raft::{Appended, Entry, EntryId, RaftBody};
-use crate::model::time::Mono;
+use crate::model::time::{Micros, Mono};
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
 
@@ -110,10 +110,10 @@ impl Follower {
         core.commit_to(index.min(self.common));
     }
 
-    /// Fails the reads that the leader has not answered within an election timeout.
+    /// Fails the reads that the leader has not answered in time.
     pub(super) fn give_up_old_reads(&mut self, core: &mut Core, now: Mono) {
         while let Some((_, (id, sent_at))) = self.pending_reads.first_key_value()
-            && *sent_at + core.limits.election_timeout <= now
+            && *sent_at + read_timeout(core) <= now
         {
             let id = *id;
             self.pending_reads.pop_first();
@@ -131,8 +131,13 @@ impl Follower {
     /// When the oldest of these reads fails.
     pub(super) fn next_read_deadline(&self, core: &Core) -> Option<Mono> {
         let (_, (_, sent_at)) = self.pending_reads.first_key_value()?;
-        Some(*sent_at + core.limits.election_timeout)
+        Some(*sent_at + read_timeout(core))
     }
+}
+
+/// An election takes two round trips, but a read up to three: to the leader, the round under way, and its own round.
+fn read_timeout(core: &Core) -> Micros {
+    Micros(core.limits.election_timeout.0.saturating_mul(3) / 2)
 }
 
 /// Whether these entries can follow `prev` in a log of this term.
