@@ -19,13 +19,22 @@ use crate::primitives::injected_bugs::{Bug, is_injected};
 const REMOVED_PAUSE: u64 = 10;
 
 impl Group {
-    pub(super) fn on_vote_request(&mut self, now: Mono, from: Replica, last: EntryId) {
+    pub(super) fn on_vote_request(
+        &mut self,
+        now: Mono,
+        from: Replica,
+        last: EntryId,
+        is_transfer: bool,
+    ) {
         let granted = !self.is_leader() && may_vote(&self.core, from, self.core.term, last);
         if granted && self.core.vote.is_none() {
             self.core.enter(self.core.term, Some(from));
         }
         if granted {
             self.core.draw_deadline(now);
+        } else if is_transfer && self.core.leader.is_none() && self.core.vote.is_none() {
+            // The leader has resigned in favour of a replica that lacks entries, so there is nobody to wait for.
+            self.core.deadline = now;
         }
         self.core.send(from, After::State, RaftBody::VoteReply { granted });
     }

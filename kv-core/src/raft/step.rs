@@ -96,7 +96,7 @@ impl Group {
     /// Handles a message of the current term.
     pub(super) fn on_current(&mut self, now: Mono, from: Replica, body: RaftBody) {
         match body {
-            RaftBody::Vote { last, .. } => self.on_vote_request(now, from, last),
+            RaftBody::Vote { last, transfer } => self.on_vote_request(now, from, last, transfer),
             RaftBody::VoteReply { granted } => {
                 if let Role::Candidate(candidate) = &mut self.role
                     && candidate.kind == VoteKind::Election
