@@ -174,6 +174,8 @@ pub(super) fn one_slow_link(cluster: &mut Cluster) -> Verdict {
 /// A finding names the one link that loses messages, until it stops doing so.
 pub(super) fn one_lossy_link(cluster: &mut Cluster) -> Verdict {
     *cluster = Cluster::found(cluster.setup.of_three(), ClusterVersion::NEWEST)?;
+    // The link is compared with the last 32 seconds of the others, which must not include the start of the cluster.
+    cluster.run_for(Micros::from_millis(33_000));
     let lossy = LinkConfig { loss: Ratio::per_mille(200), ..cluster.world.config().network.link() };
     for own in [Some(lossy), None] {
         cluster.act(Action::Link { from: 0, to: 1, own })?;

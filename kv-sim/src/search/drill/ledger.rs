@@ -49,8 +49,18 @@ impl Ledger {
         let has_delete = |it: &&(Keyspace, Bytes)| {
             !has_value(it) && cluster.is_ready(node) && world.replicas(it.0, &it.1).contains(&node)
         };
+        // A node may delete a shard that it has handed over before it can learn of a fault.
+        let (layout, id) = (cluster.layout().ok(), world.node_id(node));
+        let is_handed_over = |key: &[u8]| {
+            layout.as_ref().is_some_and(|layout| {
+                let shard = layout.shard_of(key).map(|it| &layout.shards[it.0 as usize]);
+                shard.is_some_and(|it| it.settled && !it.replicas.contains(&id))
+                    && !layout.is_refilling(id)
+            })
+        };
+        let stays = |it: &&(Keyspace, Bytes)| it.0 != Keyspace::Strong || !is_handed_over(&it.1);
         Self {
-            present: self.present.iter().filter(has_value).cloned().collect(),
+            present: self.present.iter().filter(has_value).filter(stays).cloned().collect(),
             deleted: self.deleted.iter().filter(has_delete).cloned().collect(),
         }
     }

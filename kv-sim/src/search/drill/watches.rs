@@ -209,6 +209,8 @@ struct Watcher {
 
 impl Run {
     fn begin(cluster: &mut Cluster) -> Verdict<Self> {
+        let has_leader = |it: &Cluster| it.leader(ShardId(0).group()).is_ok();
+        cluster.wait(cluster.span(100, 4), "the first shard has a leader", has_leader)?;
         let (layout, mut others) = (cluster.layout()?, cluster.running());
         let mut victims = Vec::from_iter(layout.holders(ShardId(0)).map(|it| cluster.index_of(it)));
         victims.push(cluster.any_node());

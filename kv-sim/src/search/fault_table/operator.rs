@@ -64,11 +64,14 @@ fn remove(&mut Round { world, shape, node, other: by, .. }: &mut Round<'_>) -> V
     Vec::from_iter(is_safe.then_some(Action::Remove { node, by, force: false }))
 }
 
-/// Replaces the machines whose removal was confirmed by new ones with empty disks.
+/// Replaces the machines whose removal was confirmed by new ones with empty disks. Not if they are a majority of the
+/// list, which would found a second cluster while the others are silent.
 fn replace_removed(Round { world, shape, .. }: &mut Round<'_>) -> Vec<Action> {
-    let may_wipe = shape.faults.contains("wipe");
-    let removed = (0..world.nodes()).filter(|node| may_wipe && world.is_removed(*node));
-    removed.flat_map(|node| [Action::Wipe { node }, Action::Restart { node }]).collect()
+    let removed = || (0..world.nodes()).filter(|node| world.is_removed(*node));
+    if !shape.faults.contains("wipe") || usize::from(world.nodes()) < 2 * removed().count() {
+        return Vec::new();
+    }
+    removed().flat_map(|node| [Action::Wipe { node }, Action::Restart { node }]).collect()
 }
 
 pub(super) const RESHARDING: Fault = Fault {
