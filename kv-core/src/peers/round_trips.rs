@@ -143,3 +143,25 @@ impl RoundTrips {
 pub(super) fn millis(span: Micros) -> Millis {
     Millis::try_from(span.as_millis()).unwrap_or(LOSS)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a link is erratic after ten seconds in which its round trips take these milliseconds in turn.
+    fn is_erratic(round_trips: [u64; 2]) -> bool {
+        let (mut near, mut far) = <(RoundTrips, RoundTrips)>::default();
+        for (second, took) in (1..=10).zip(round_trips.into_iter().cycle()) {
+            let sent = Mono(second * 1_000_000);
+            far.on_probe(sent, near.probe(sent));
+            near.on_probe(sent + Micros::from_millis(took), far.probe(sent));
+            near.next_second();
+        }
+        near.is_erratic()
+    }
+
+    #[test]
+    fn the_jitter_of_a_long_link_is_no_retransmission() {
+        assert_eq!([[2, 60], [300, 360], [300, 700]].map(is_erratic), [true, false, true]);
+    }
+}

@@ -74,6 +74,18 @@ fn is_read_reply(envelope: &Envelope) -> bool {
     matches!(envelope.message.body, RaftBody::ReadReply { .. })
 }
 
+#[test]
+fn a_follower_awaits_its_read_for_longer_than_an_election_timeout() {
+    let mut cluster = three_replicas();
+    cluster.read(2, GROUP);
+    let timeout = Config::default().limits.election_timeout.0;
+    for reply in cluster.stabilize_except(is_read_reply) {
+        cluster.network.arrive_at(cluster.now + timeout * 5 / 4, reply);
+    }
+    cluster.run_for(Micros(2 * timeout));
+    assert_eq!((cluster.clients.served, cluster.clients.refused, cluster.violation), (1, 0, None));
+}
+
 /// Whether a message could bring replica 2 up to date. Heartbeats cannot.
 fn updates_replica_2(envelope: &Envelope) -> bool {
     envelope.to.node.0 == 2 && !matches!(envelope.message.body, RaftBody::Heartbeat { .. })
