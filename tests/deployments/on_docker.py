@@ -33,6 +33,20 @@ def image(_, options):
             value = docker("run", "--rm", "--network", f"container:{name}", options.image, *command)
         check(value == "hello" and docker("exec", name, "id", "-u") != "0", "the key is lost, or the node runs as root")
     say("a node without a name keeps its volume in a new container")
+    play(options)
+
+
+def play(options):
+    """Follows docs/install.md. Its ports are fixed, so they must be free."""
+    words = re.search(r"^docker run (.*) kv play$", (options.root / "docs/install.md").read_text(), re.MULTILINE)[1].split()
+    curl = lambda *words: output(["curl", "-sf", "--noproxy", "*", *words])
+    with contextlib.ExitStack() as cleanup:
+        later(cleanup, "rm", "--force", "--volumes", options.name)
+        docker("run", "--detach", "--name", options.name, *words, options.image, "play")
+        wait_for("the page", lambda: "<html" in curl("127.0.0.1:7700"))
+        wait_for("a write", lambda: curl("-X", "PUT", "-d", "hello", "127.0.0.1:7101/v1/strong/keys/greeting"))
+        wait_for("the value at another node", lambda: curl("127.0.0.1:7103/v1/strong/keys/greeting") == "hello")
+    say("kv play serves its page and its nodes from a container")
 
 
 class Compose:

@@ -1,6 +1,8 @@
-"""The Helm chart, in a namespace of its own. The cluster needs eleven volumes of its default class."""
+"""Follows docs/kubernetes.md under load, in a namespace of its own. The cluster needs eleven volumes of its default class."""
 
 import json
+import re
+import shlex
 
 from load import SCRIPT, Load
 from processes import check, output, run, say, wait_for
@@ -10,11 +12,14 @@ ZONE_LABEL = "kubernetes.io/os"
 
 
 class Release:
-    def __init__(self, options):
-        self.image, self.chart = options.image, options.root / "deploy/helm"
+    def __init__(self, folder, options):
+        self.folder, self.image, self.chart = folder, options.image, options.root / "deploy/helm"
+        page = (options.root / "docs/kubernetes.md").read_text()
+        blocks = re.findall(r"```\n(.*?)```", page, re.DOTALL)
+        self.blocks = dict(zip(["install", "user", "update", "scale", "backup", "restore"], blocks, strict=True))
         self.kubectl_words = ["kubectl", "--context", options.kubernetes, "--namespace", options.name]
         self.helm_words = ["helm", "--kube-context", options.kubernetes, "--namespace", options.name]
-        self.values = {"image": options.image, "backup.claim": "backups", "zoneLabel": ZONE_LABEL}
+        self.values = {"backup.claim": "backups", "zoneLabel": ZONE_LABEL}
         self.values |= {"storage.size": "1Gi", "resources.requests.cpu": "50m", "resources.requests.memory": "128Mi"}
 
     def kubectl(self, *words, **options):
@@ -23,13 +28,23 @@ class Release:
     def create(self, kind, name, spec):
         self.kubectl("create", "-f", "-", input=json.dumps({"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}))
 
-    def upgrade_command(self, values, timeout="10m"):
-        self.values |= values
-        settings = [f"--set={name}={value}" for name, value in self.values.items()]
-        return [*self.helm_words, "upgrade", "--install", "kv", self.chart, "--timeout", timeout, *settings]
+    def shell(self, script, values={}):
+        """A command that runs a script like those of the page. `helm` also sets these values, and installs with ours."""
+        options = lambda values: shlex.join(f"--set={name}={value}" for name, value in values.items())
+        helm = f'command {shlex.join(self.helm_words)} "$@"'
+        tools = f"""
+            cd {shlex.quote(str(self.folder))}
+            kubectl() {{ command {shlex.join(self.kubectl_words)} "$@"; }}
+            helm() {{ if [ "$1" = install ]; then {helm} {options(self.values)}; else {helm} {options(values)}; fi; }}
+        """
+        script = script.replace("IMAGE", self.image).replace("deploy/helm", shlex.quote(str(self.chart)))
+        return ["bash", "-eo", "pipefail", "-c", tools + script]
 
-    def upgrade(self, values):
-        output(self.upgrade_command(values), timeout=1_300)
+    def follow(self, script):
+        return output(self.shell(script), timeout=1_300)
+
+    def scaling_to(self, nodes):
+        return self.blocks["scale"].replace("nodes=5", f"nodes={nodes}")
 
     def admin(self, *words):
         return self.kubectl("exec", "kv-1", "-c", "kv", "--", "kv-admin", *words)
@@ -58,12 +73,12 @@ class Release:
 
 
 def start_load(release):
-    """A client with a role of its own. It reaches the nodes through their service."""
+    """A client with the token of the page's user. It reaches the nodes through their service."""
+    release.follow(release.blocks["user"])
     release.admin("auth", "role", "load", "--write", "strong/load/", "--write", "eventual/load/")
-    release.admin("auth", "user", "load", "--role", "load")
-    release.kubectl("create", "secret", "generic", "load", "--from-file=token=/dev/stdin", input=release.admin("auth", "token", "load"))
+    release.admin("auth", "user", "app", "--role", "app", "--role", "load")
     variables = {"KV_ADDR": "https://kv:7101", "KV_CA_FILE": "/mnt/ca.crt", "KV_TOKEN_FILE": "/mnt/token"}
-    sources = [{"secret": {"name": "load"}}, {"secret": {"name": "kv-tls", "items": [{"key": "ca.crt", "path": "ca.crt"}]}}]
+    sources = [{"secret": {"name": "app"}}, {"secret": {"name": "kv-tls", "items": [{"key": "ca.crt", "path": "ca.crt"}]}}]
     container = {
         "name": "load",
         "image": release.image,
@@ -98,7 +113,7 @@ def update_while_a_pod_is_ill(processes, release, load):
     wait_for("kv-0 not to be ready", lambda: not release.pods()["kv-0"][1])
     load.wait()
     with load.during("all pods are updated while kv-0 hangs", failures_max=2):
-        before, helm = release.pods(), processes.start("helm", release.upgrade_command({"env.KV_LOG": "info"}))
+        before, helm = release.pods(), processes.start("helm", release.shell(release.blocks["update"], {"env.KV_LOG": "info"}))
 
         def has_ended():
             nonlocal fewest
@@ -110,7 +125,7 @@ def update_while_a_pod_is_ill(processes, release, load):
         check(helm.returncode == 0, processes.log("helm").read_text())
         release.wait_until_ready(3)
         check(all(uid != before[name][0] for name, (uid, _) in release.pods().items()), "a pod was not replaced")
-        first = next(line for line in release.kubectl("logs", "job/kv-update").splitlines() if "replacing" in line)
+        first = next(line for line in processes.log("helm").read_text().splitlines() if "replacing" in line)
         check(first == "replacing kv-0", f"the update began with {first}")
         say(f"Kubernetes counted at least {fewest} pods as ready")
 
@@ -120,7 +135,7 @@ def roll_back_a_bad_update(release, load):
         before = release.pods()
         # The second attempt must not take the first one's broken pod as done.
         for _ in range(2):
-            helm = run([*release.upgrade_command({}, timeout="45s"), "--set=env.KV_THREADS=many"])
+            helm = run(release.shell(release.blocks["update"].replace("30m", "45s"), {"env.KV_THREADS": "many"}))
             check(helm.returncode != 0, "the update succeeded")
             untouched = before.items() & release.pods().items()
             check(len(untouched) == 2, f"the update left {len(untouched)} pods alone")
@@ -133,7 +148,7 @@ def refuse_to_shrink(release, load):
     """The last of four members hangs, so it cannot hand its data over."""
     release.signal("kv-3", "STOP")
     wait_for("kv-3 not to be ready", lambda: not release.pods()["kv-3"][1])
-    helm = run([*release.upgrade_command({}), "--set=nodes=3"], timeout=700)
+    helm = run(release.shell(release.scaling_to(3)), timeout=700)
     check(helm.returncode != 0, "the cluster shrank without the data of kv-3")
     check("so all pods stay" in release.kubectl("logs", "job/kv-shrink"), "the job does not say why it failed")
     check("deletionTimestamp" not in release.kubectl("get", "pvc", "data-kv-3", "-o", "json"), "the claim is deleted")
@@ -147,7 +162,7 @@ def refuse_to_shrink(release, load):
 def scale(release, load):
     for nodes in [5, 3, 4]:
         with load.during(f"the cluster goes to {nodes} nodes", failures_max=0):
-            release.upgrade({"nodes": nodes})
+            release.follow(release.scaling_to(nodes))
             release.wait_until_ready(nodes)
             load.wait_until_healthy(nodes)
 
@@ -156,15 +171,13 @@ def back_up_and_restore(release, load):
     saved = load.writes()
     release.kubectl("create", "job", "--from=cronjob/kv-backup", "backup")
     release.kubectl("wait", "--for=condition=Complete", "job/backup", "--timeout=240s")
+    release.follow(release.blocks["backup"] + "kubectl exec -i kv-0 -- kv backup --verify - < latest.backup")
     release.kubectl("delete", "pod/load", "job/backup")
-    output([*release.helm_words, "uninstall", "kv"])
-    release.kubectl("delete", "pvc", "-l", "app.kubernetes.io/instance=kv")
-    release.upgrade({"restore": "true", "nodes": 3})
-    kubectl = " ".join(release.kubectl_words)
-    latest = f"{kubectl} exec kv-backups -- sh -c 'cat $(ls -d kv-* | tail -1)'"
+    *reinstall, send = release.blocks["restore"].splitlines()
+    release.follow("\n".join(reinstall))
     wait_for("kv-0 to wait for a backup", lambda: "reading a backup" in release.kubectl("logs", "kv-0", "-c", "kv"), 180)
     release.kubectl("wait", "--for=condition=Ready", "pod/kv-backups", "--timeout=120s")
-    output(["bash", "-ec", f"set -o pipefail; {latest} | {kubectl} exec -i kv-0 -c kv -- sh -c 'cat >/tmp/restore'"])
+    release.follow(f"kubectl exec kv-backups -- sh -c 'cat $(ls -d kv-* | tail -1)' > latest.backup\n{send}")
     release.wait_until_ready(3)
     load.check_kept(saved)
     release.kubectl("delete", "pods", "-l", "app.kubernetes.io/name=kv")
@@ -174,11 +187,11 @@ def back_up_and_restore(release, load):
 
 
 def chart(processes, options):
-    release = Release(options)
+    release = Release(processes.folder, options)
     release.kubectl("create", "namespace", options.name)
     try:
         release.create("PersistentVolumeClaim", "backups", {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}})
-        release.upgrade({})
+        check("3 members" in release.follow(release.blocks["install"]), "the status does not show the members")
         release.wait_until_ready(3)
         check("linux" in release.admin("members"), "the members have no zone")
         load = start_load(release)

@@ -123,12 +123,19 @@ fn the_transaction_in_the_manual_succeeds_once() {
 #[ignore = "needs Python"]
 fn the_application_in_the_readme_counts_its_runs() {
     let cluster = Cluster::start(3);
-    let (_, rest) = include_str!("../../README.md").split_once("```python\n").unwrap();
+    let (text, rest) = include_str!("../../README.md").split_once("```python\n").unwrap();
+    let install = text.split('`').find(|it| it.starts_with("pip install")).unwrap();
+    assert_contains(include_str!("../../docs/clients.md"), install);
+    let (packages, mut pip) = (cluster.folder.path().join("packages"), python_with_client());
+    // The environment of the tests has the dependencies, so pip needs no network.
+    pip.arg("-m").args(install.split(' ')).args(["--no-build-isolation", "--no-deps", "--target"]);
+    pip.arg(&packages).current_dir(ROOT).run().ok();
     let (program, _) = rest.split_once("```").unwrap();
     let program =
         program.replace("127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103", &addresses(&cluster));
     for count in ["1\n", "2\n"] {
-        assert_eq!(python_with_client().args(["-c", &program]).run().ok(), count);
+        let mut python = python_with_client();
+        assert_eq!(python.env("PYTHONPATH", &packages).args(["-c", &program]).run().ok(), count);
     }
 }
 

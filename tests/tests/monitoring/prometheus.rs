@@ -6,13 +6,19 @@ use std::{env, fs};
 
 use kv_native::local::Process;
 use kv_tests::{Cluster, Execute, call, eventually, free_address};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const ALERTS: &str = include_str!("../../../deploy/monitoring/alerts.yml");
 
 /// `cargo xtask test --full` names the folder with the programs. Otherwise, they must be on the PATH.
 fn program(name: &str) -> Command {
     Command::new(PathBuf::from(env::var_os("KV_PROMETHEUS").unwrap_or_default()).join(name))
+}
+
+/// The job for Prometheus, and the lines that it gains with TLS and users.
+fn jobs_in_the_manual() -> [&'static str; 2] {
+    let blocks = include_str!("../../../docs/monitoring.md").split("```");
+    Vec::from_iter(blocks.filter_map(|it| it.strip_prefix("yaml"))).try_into().expect("two blocks")
 }
 
 #[test]
@@ -43,10 +49,14 @@ fn every_query_of_the_dashboard_returns_data_from_a_real_cluster() {
         3,
         &["--tls-cert", &format!("{files}.pem"), "--tls-key", &format!("{files}.key")],
     );
-    let targets: Vec<&String> = cluster.nodes.iter().map(|node| &node.address).collect();
-    let job = json!({ "job_name": "kv", "scrape_interval": "1s", "static_configs": [{ "targets": targets }] });
-    fs::write(cluster.folder.path().join("config"), json!({ "scrape_configs": [job] }).to_string())
-        .unwrap();
+    let [job, with_tls] = jobs_in_the_manual();
+    let job = cluster.nodes.iter().zip(7101..).fold(job.to_owned(), |job, (node, port)| {
+        job.replace(&format!("\"127.0.0.1:{port}\""), &format!("\"{}\"", node.address))
+    });
+    let config = cluster.folder.path().join("config");
+    fs::write(&config, format!("{job}{with_tls}")).unwrap();
+    program("promtool").args(["check", "config", "--syntax-only"]).arg(&config).run().ok();
+    fs::write(&config, format!("{job}    scrape_interval: 1s\n")).unwrap();
     let (address, mut prometheus) = (free_address(), program("prometheus"));
     prometheus.args([
         "--config.file=config",
