@@ -101,9 +101,9 @@ fn row(argument: &Arg) -> String {
     let help = argument.get_long_help().or_else(|| argument.get_help());
     let mut text = sentence(&help.unwrap_or_else(|| panic!("{argument} has no help")).to_string());
     if argument.get_action().takes_values() {
-        let values = argument.get_possible_values();
-        text +=
-            &list("Values", values.iter().filter(|it| !it.is_hide_set()).map(|it| it.get_name()));
+        let mut values = argument.get_possible_values();
+        values.retain(|it| !it.is_hide_set() && !argument.is_hide_possible_values_set());
+        text += &list("Values", values.iter().map(|it| it.get_name()));
         text += &list("Default", argument.get_default_values().iter().map(|it| it.display()));
     }
     text += &list("Variable", argument.get_env().map(|it| it.display()));
