@@ -33,8 +33,11 @@ impl Group {
         if granted {
             self.core.draw_deadline(now);
         } else if is_transfer && self.core.leader.is_none() && self.core.vote.is_none() {
-            // The leader has resigned in favour of a replica that lacks entries, so there is nobody to wait for.
-            self.core.deadline = now;
+            // The leader has resigned in favour of a replica that lacks entries. Others may still elect that one, but
+            // then they hear from it within a round trip. Standing any sooner would depose it.
+            let half = self.core.limits.election_timeout.0 / 2;
+            let pause = Micros(half + self.core.rng.below(half / 2 + 1));
+            self.core.deadline = self.core.deadline.min(now + pause);
         }
         self.core.send(from, After::State, RaftBody::VoteReply { granted });
     }

@@ -174,12 +174,15 @@ impl Groups {
         }
     }
 
-    /// Gives up the groups that this node leads, where a better node can take over. See [`Group::retreat`].
+    /// Gives up the groups that this node leads, where a better node can take over; see [`Group::retreat`]. In the other
+    /// groups, it stands for election last.
     pub fn retreat(&mut self, now: Mono, is_better: impl Fn(NodeId) -> bool) {
         for (id, group) in self.groups.iter_mut() {
             if let Some(successor) = group.successor(&is_better) {
                 group.retreat(now, successor);
                 self.touched.insert(*id);
+            } else if !group.is_leader() {
+                group.stand_last();
             }
         }
     }

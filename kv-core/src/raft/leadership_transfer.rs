@@ -1,6 +1,6 @@
 //! Handing over: a leader that should not lead any more chooses its successor (Ongaro's dissertation, 3.10).
 
-use super::core::After;
+use super::core::{After, Core};
 use super::progress::Flow;
 use super::{Group, Role};
 use crate::model::id::{NodeId, Replica, Term};
@@ -76,6 +76,13 @@ impl Group {
             self.core.retreat =
                 Retreat { term, rests_until: after(REST_AFTER_TRANSFER), yields_until: now };
         }
+    }
+
+    /// Lets the others stand first if the leader falls silent. Their timers run for less than two election timeouts.
+    pub(super) fn stand_last(&mut self) {
+        let Core { retreat, last_contact, limits, .. } = &mut self.core;
+        let last = *last_contact + Micros(limits.election_timeout.0.saturating_mul(2));
+        retreat.yields_until = retreat.yields_until.max(last);
     }
 
     /// Whether this replica leads, and is transferring its leadership.
