@@ -52,6 +52,12 @@ fn damage_that_is_found_during_the_final_reads_has_time_to_be_repaired() {
 
 #[test]
 #[ignore = "slow"]
+fn the_final_reads_wait_for_a_causal_replica_that_still_lacks_writes() {
+    check_seeds("causal lag", vec![4_090], &Plan { varied: true, ..Plan::default() });
+}
+
+#[test]
+#[ignore = "slow"]
 fn there_is_no_violation_while_settings_change_all_the_time() {
     let plan = Plan { settings_every: Some(Micros::from_millis(50)), ..Plan::default() };
     check_seeds("changing settings", seeds(80).into_iter().step_by(8).collect(), &plan);

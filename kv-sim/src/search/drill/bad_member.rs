@@ -1,13 +1,15 @@
 //! One bad member does not slow the rest, and leaders do not bounce. Each request is judged while the fault lasts.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::cluster::health::Problem;
 use kv_core::model::Keyspace;
-use kv_core::model::id::{GroupId, ShardId};
+use kv_core::model::id::{GroupId, ShardId, Term};
 use kv_core::model::release::ClusterVersion;
+use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::primitives::rng::Ratio;
 
@@ -52,14 +54,16 @@ impl Flaw {
         // In a healthy cluster too, a read waits for its own node's sync if anti-entropy has just written there.
         let usual = usual.longest(cluster)?.map(|took| took.max(cluster.world.config().sync));
 
-        let (grace, mut settled) = (cluster.span(10_000, 10).as_millis() / STEP_MS, Vec::new());
-        for step in 0..grace + 120 {
+        let (mut grace, mut step) = (Grace::new(cluster, victim), 0);
+        while grace.lasts(cluster, step) {
             self.set(cluster, victim, self.shows_at(cluster, step * STEP_MS))?;
-            if step == grace {
-                settled = leaders(cluster)?;
-            }
-            let load = if step < grace { &mut early } else { &mut late };
-            load.step(cluster, Some(victim), is_busy || grace <= step);
+            early.step(cluster, Some(victim), is_busy);
+            step += 1;
+        }
+        let settled = leaders(cluster)?;
+        for step in step..step + 120 {
+            self.set(cluster, victim, self.shows_at(cluster, step * STEP_MS))?;
+            late.step(cluster, Some(victim), true);
         }
         let last = leaders(cluster)?;
         let diagnosis = cluster.world.diagnosis((victim + 1) % 3).ok_or("there is no diagnosis")?;
@@ -116,6 +120,43 @@ impl Flaw {
             Self::Pauses | Self::CrashLoop => {}
         }
         Ok(())
+    }
+}
+
+/// The time that the others get to take over from a bad member.
+struct Grace {
+    victim: u16,
+    usual: Micros,
+    /// The elections in which two of the others have stood, and nobody leads. Raft leaves these to chance.
+    split_votes: BTreeSet<(GroupId, Term)>,
+}
+
+impl Grace {
+    /// More split votes than these are no bad luck.
+    const SPLIT_VOTES_MAX: usize = 3;
+
+    fn new(cluster: &Cluster, victim: u16) -> Self {
+        Self { victim, usual: cluster.span(10_000, 10), split_votes: BTreeSet::new() }
+    }
+
+    /// Call this at every step. Each split vote of a group adds the longest time until the next election.
+    fn lasts(&mut self, cluster: &Cluster, step: u64) -> bool {
+        let others = cluster.running().into_iter().filter(|node| *node != self.victim);
+        let views: Vec<_> = others.filter_map(|node| cluster.world.view(node)).collect();
+        let mut candidacies = BTreeSet::new();
+        for group in views.iter().flat_map(|view| &view.groups) {
+            let election = (group.group, group.term);
+            if group.leader.is_some() {
+                self.split_votes.remove(&election);
+            } else if group.vote == Some(group.me) && !candidacies.insert(election) {
+                self.split_votes.insert(election);
+            }
+        }
+        let count = |group| self.split_votes.iter().filter(|it| it.0 == group).count();
+        let splits = self.split_votes.iter().map(|it| count(it.0)).max().unwrap_or_default();
+        let timeout = views.first().map_or(0, |it| it.settings.get(Setting::ElectionTimeoutMs));
+        let added = 2 * timeout * splits.min(Self::SPLIT_VOTES_MAX) as u64;
+        step < (self.usual.as_millis() + added) / STEP_MS
     }
 }
 

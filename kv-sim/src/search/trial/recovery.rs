@@ -121,6 +121,8 @@ impl Trial {
             && (0..world.nodes())
                 .filter_map(|node| world.node(node))
                 .all(|it| it.inspect().hints().is_empty())
+            // The values may be equal while a replica lacks writes that clients have seen.
+            && (0..world.nodes()).filter_map(|node| world.view(node)).all(|it| it.causal_lag == 0)
             && end_state::equal(world, &self.eventual_keys()).is_ok()
             && causal::check(world, &self.history).is_none()
     }
