@@ -34,6 +34,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use super::leadership_transfer::Retreat;
 use super::succession::Succession;
 use super::{Group, Limits, RaftEvent, ReadError, ReadId};
 use crate::io::outbox::Outbox;
@@ -182,7 +183,7 @@ impl Groups {
                 group.retreat(now, successor);
                 self.touched.insert(*id);
             } else if !group.is_leader() {
-                group.stand_last();
+                Retreat::stand_last(&mut group.core);
             }
         }
     }

@@ -27,6 +27,12 @@ impl Retreat {
     pub(super) fn yields_until(self) -> Mono {
         self.yields_until
     }
+
+    /// Lets the others stand first if the leader falls silent. Their timers run for less than two election timeouts.
+    pub(super) fn stand_last(Core { retreat, last_contact, limits, .. }: &mut Core) {
+        let last = *last_contact + Micros(limits.election_timeout.0.saturating_mul(2));
+        retreat.yields_until = retreat.yields_until.max(last);
+    }
 }
 
 impl Group {
@@ -76,13 +82,6 @@ impl Group {
             self.core.retreat =
                 Retreat { term, rests_until: after(REST_AFTER_TRANSFER), yields_until: now };
         }
-    }
-
-    /// Lets the others stand first if the leader falls silent. Their timers run for less than two election timeouts.
-    pub(super) fn stand_last(&mut self) {
-        let Core { retreat, last_contact, limits, .. } = &mut self.core;
-        let last = *last_contact + Micros(limits.election_timeout.0.saturating_mul(2));
-        retreat.yields_until = retreat.yields_until.max(last);
     }
 
     /// Whether this replica leads, and is transferring its leadership.
