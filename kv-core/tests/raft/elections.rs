@@ -1,9 +1,11 @@
 //! How long a group is without a leader, in simulated time, and whether a healthy leader stays.
 
-use kv_core::model::id::GroupId;
-use kv_core::model::time::Micros;
+use kv_core::model::id::{Era, GroupId, Incarnation, Index, LogPosition, NodeId, Replica, Term};
+use kv_core::model::message::raft::{Membership, RaftBody, RaftMessage};
+use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::rng::Rng;
-use kv_core::raft::RaftEvent;
+use kv_core::raft::groups::Groups;
+use kv_core::raft::{Group, Limits, Opened, RaftEvent};
 
 use super::harness::{Cluster, Config};
 
@@ -37,6 +39,34 @@ fn a_crashed_leader_is_replaced_quickly() {
     println!("median {} µs, worst {} µs; election timeout {timeout} µs", times[100], times[199]);
     assert!(times[100] <= 2 * timeout, "median: {}", times[100]);
     assert!(times[199] <= 4 * timeout, "worst: {}", times[199]);
+}
+
+/// How many milliseconds a follower waits after the last heartbeat, until it gives up on its leader.
+fn patience(seed: u64, is_impaired: bool) -> u64 {
+    let all @ [me, leader, _] =
+        [1, 2, 3].map(|it| Replica { node: NodeId(it), incarnation: Incarnation(1) });
+    let opened = Opened::new(GROUP, me, Membership::of(all), LogPosition::default());
+    let mut groups = Groups::default();
+    groups.insert(Group::open(opened, Limits::default(), seed, Mono(0)));
+    let body = RaftBody::Heartbeat { commit: Index(0), leader_commit: Index(0), read: 0 };
+    let (to, term) = (me.incarnation, Term(1));
+    groups.step(Mono(0), leader, vec![RaftMessage { group: GROUP, era: Era(0), to, term, body }]);
+    if is_impaired {
+        groups.retreat(Mono(0), |_| true);
+    }
+    let follower = groups.touch(GROUP).unwrap();
+    let gives_up = |millis: &u64| {
+        follower.tick(Mono(0) + Micros::from_millis(*millis));
+        follower.leader().is_none()
+    };
+    (0..10_000).find(gives_up).expect("the follower stands")
+}
+
+#[test]
+fn an_impaired_member_stands_last() {
+    let slowest = (0..20).map(|seed| patience(seed, false)).max();
+    let quickest_impaired = (0..20).map(|seed| patience(seed, true)).min();
+    assert!(slowest < quickest_impaired, "{slowest:?} and {quickest_impaired:?} ms");
 }
 
 /// One of five replicas, not the leader, fails and returns in every possible way, 100 times. Returns the
