@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::RequestError;
 use kv_core::model::event::EventKind;
-use kv_core::model::id::{FileId, FileKind};
+use kv_core::model::id::{FileId, FileKind, ShardId, Term};
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
@@ -379,4 +379,34 @@ fn one_full_disk_of_three_does_not_affect_clients() {
             assert!(exists(&mut world, &key), "{key} with a full n{}", full + 1);
         }
     }
+}
+
+/// An impaired member would pass the leadership on at once, perhaps back to the full one. Writes wait meanwhile.
+#[test]
+fn a_leader_with_a_full_disk_does_not_hand_over_to_an_impaired_member() {
+    for follower in [1, 2] {
+        let mut world = cluster_with(7, 3, 2);
+        let (term, full) = term_and_leader(&world);
+        let (impaired, healthy) = ((full + follower) % 3, (full + 3 - follower) % 3);
+        world.act(Action::Slow { node: impaired, wait: Micros::from_millis(200) }).unwrap();
+        act(&mut world, "workload clients=2 per_second=10");
+        pass(&mut world, 10_000);
+        // Its disk recovers, so that its log is as long as any. It remains on probation.
+        world.act(Action::Slow { node: impaired, wait: world.config().sync }).unwrap();
+        act(&mut world, "workload clients=1 per_second=0");
+        pass(&mut world, 1_000);
+        assert!(world.trace_since(0).any(|entry| entry.event.kind == EventKind::Impaired));
+
+        world.act(Action::Fill { node: full, free: 1_000 }).unwrap();
+        let put = ClientOperation::put(Keyspace::Strong, "k".into(), vec![b'v'; 500_000].into());
+        request(&mut world, put).0.unwrap();
+        assert_eq!(term_and_leader(&world), (Term(term.0 + 1), healthy));
+    }
+}
+
+/// The term and the leader of the first shard, as the first node knows them.
+fn term_and_leader(world: &World) -> (Term, u16) {
+    let mut groups = world.view(0).unwrap().groups.into_iter();
+    let group = groups.find(|it| it.group == ShardId(0).group()).unwrap();
+    (group.term, world.index_of(group.leader.unwrap().node).unwrap())
 }

@@ -88,8 +88,8 @@ impl SpaceGuard {
         }
     }
 
-    /// Transfers the leadership of a shard to a replica that has not just returned it. Returns false if no other
-    /// replica has free space either.
+    /// Transfers the leadership of a shard to a replica that has not just returned it, and if possible to one that is
+    /// not impaired. Returns false if no other replica has free space either.
     fn transfer_leadership_once(&mut self, env: &mut Env<'_>, shard: ShardId) -> bool {
         let Some(group) = env.groups.get(shard.group()) else { return false };
         let timeout = env.settings.span(Setting::ElectionTimeoutMs);
@@ -109,7 +109,8 @@ impl SpaceGuard {
                 && !env.peers.full().contains(&node)
                 && !successors.contains(&node)
         };
-        let Some(next) = group.successor(has_space) else { return false };
+        let preferred = group.successor(|node| has_space(node) && env.peers.prefers(node));
+        let Some(next) = preferred.or_else(|| group.successor(has_space)) else { return false };
         successors.push(next.node);
         self.transferred.insert(shard, Transferred { at: now, term, successors });
         transfer_leadership(env, shard, |node| node == next.node)
