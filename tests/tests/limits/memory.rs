@@ -92,8 +92,16 @@ fn a_proxy_stays_within_its_budget() {
         .expect(200);
     let mut proxy = NodeProcess::proxy(node.folder(), &[&node.address]);
     proxy.add_arguments(&[BUDGET]).start().wait_healthy();
-    let is_served =
-        || proxy.post("/query", br#"[{"encoding":"string","data":"small"}]"#).is(200).map(drop);
+    // To the server, the attacker and this client are one. On a slow machine it may refuse both, but the proxy may not.
+    let is_served = || {
+        eventually("the server takes the query", || {
+            let before = refusals(&node, "overload");
+            match proxy.post("/query", br#"[{"encoding":"string","data":"small"}]"#).is(200) {
+                Err(error) if refusals(&node, "overload") > before => Err(error),
+                result => Ok(result.map(drop)),
+            }
+        })
+    };
     let attacks = attacks(&node.get("/openapi.json").json()).into_iter();
     for attack in attacks.filter(|attack| ["/set", "/fetch", "/query"].contains(&&*attack.path)) {
         // The server answers each read before the proxy knows its size, which takes long in a test build.
