@@ -132,7 +132,7 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     let playground = Playground::start(args)?;
     let _gateway = gateway::serve(Arc::clone(&playground), &files, listener)?;
     if let Some(page) = page {
-        // This is how "Real cluster" finds the console.
+        // This is how the page's link finds the console.
         serve_page(page.route("/play.json", get(Json(json!({ "console_port": console })))), args)
             .await?;
     }
