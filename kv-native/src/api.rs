@@ -14,6 +14,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, WebSocketUpgrade};
+use axum::http::header::SEC_WEBSOCKET_KEY;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -128,14 +129,16 @@ async fn unknown_path(method: Method, uri: Uri, headers: HeaderMap) -> Response 
 }
 
 /// Refuses a method that a path does not have.
-pub(crate) async fn wrong_method(method: Method, uri: Uri) -> Response {
+pub(crate) async fn wrong_method(method: Method, uri: Uri, headers: HeaderMap) -> Response {
     if method == Method::OPTIONS {
         // The answer is the `Allow` header, which the router adds.
         return StatusCode::NO_CONTENT.into_response();
     }
-    let message = format!(
-        "{method} is not allowed on {}; the Allow header lists the allowed methods",
-        uri.path()
-    );
+    let path = uri.path();
+    let message = if headers.contains_key(SEC_WEBSOCKET_KEY) {
+        format!("{path} does not serve WebSockets; use a method that the Allow header lists")
+    } else {
+        format!("{method} is not allowed on {path}; the Allow header lists the allowed methods")
+    };
     Failure::new(Code::MethodNotAllowed, message).into()
 }

@@ -51,7 +51,7 @@ pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
         return Err(unusable(folder, "its manifest was changed").into_kind(Kind::Violation));
     }
     let text = format!(
-        "the backup is intact{}\nsaved    from cluster {} by release {}, at {}\nkeys     {}\nbesides  {} leases, {} users, {} roles, and the settings\n",
+        "the backup is intact{}\nsaved    from cluster {} by release {}, at {}\nkeys     {}\nbesides  leases: {}, users: {}, roles: {}, and the settings\n",
         manifest.warning(),
         manifest.cluster,
         manifest.release,

@@ -1,7 +1,7 @@
 //! Refusals. Clients of etcd compare their codes and whole texts.
 
-use kv_tests::Cluster;
 use kv_tests::etcd::Etcd;
+use kv_tests::{Cluster, call};
 use serde_json::{Value, json};
 
 use super::{cluster, lease, put};
@@ -71,6 +71,9 @@ fn each_refusal_has_the_code_and_text_of_etcd_and_changes_nothing() {
 fn strange_requests_get_a_short_answer() {
     let cluster = cluster(1, &[]);
     let (node, etcd) = (&cluster.nodes[0], Etcd::at(&cluster.nodes[0]));
+    let handshake = [("upgrade", "websocket"), ("sec-websocket-key", "AAAAAAAAAAAAAAAAAAAAAA==")];
+    let refused = call("GET", &node.url("/v3/watch"), &handshake, None);
+    assert_eq!(refused.says(501, "does not serve WebSockets").header("allow"), "POST");
     put(etcd, "b", "v");
     let reversed = json!({ "key": "c", "range_end": "a" });
     assert_eq!(etcd.call("kv/range", reversed.clone()).unwrap()["count"], Value::Null);
