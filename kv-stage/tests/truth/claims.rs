@@ -46,7 +46,10 @@ impl<'a> Moment<'a> {
                 nodes.iter().all(|node| self.has_changed(*node, *change))
             }
             &Claim::Cable { ends: (a, b), is_cut, is_one_way } => {
-                world.is_cut(a, b) == is_cut && (is_one_way || world.is_cut(b, a) == is_cut)
+                // A script may repair a cable and cut it again within one frame.
+                let both = [Action::Reconnect { from: a, to: b }, Action::Cut { from: a, to: b }];
+                is_one_way && both.iter().all(|action| self.actions().any(|it| it == action))
+                    || world.is_cut(a, b) == is_cut && (is_one_way || world.is_cut(b, a) == is_cut)
             }
             Claim::Split(side) => side
                 .iter()

@@ -16,6 +16,8 @@ pub(super) struct Watcher {
     context: String,
     /// The actions, the events and the marks up to the last look.
     seen: (usize, u64, u32),
+    /// The frame of the last look, and the actions before it. One sentence may tell of several clicks in a frame.
+    frame: (u32, usize),
     /// The claims of this run that were true once, and stay so.
     past: Vec<Claim>,
     shown: Vec<Claim>,
@@ -28,6 +30,7 @@ impl Watcher {
     pub(super) fn begin(&mut self, tape: &Tape, context: String) {
         (self.context, self.seen, self.past, self.shown) =
             (context, (0, 0, 0), Vec::new(), Vec::new());
+        self.frame = (tape.frame(), 0);
         self.look(tape);
     }
 
@@ -80,6 +83,9 @@ impl Watcher {
     fn look(&mut self, tape: &Tape) {
         let now = (tape.world().actions().len(), tape.world().trace_len(), tape.marks());
         let (actions, events, marks) = std::mem::replace(&mut self.seen, now);
+        if self.frame.0 != tape.frame() {
+            self.frame = (tape.frame(), actions);
+        }
         let shown = tape.claims();
         if marks == now.2 && shown == self.shown {
             return;
@@ -89,7 +95,7 @@ impl Watcher {
         let mut new: Vec<_> = marked.map(|it| it.claim).collect();
         self.past.extend(new.iter().filter(|it| !matches!(it, Claim::Tally(_))).cloned());
         new.extend(shown.iter().filter(|it| !self.past.contains(it)).cloned());
-        let moment = Moment::new(tape, (actions, events));
+        let moment = Moment::new(tape, (self.frame.1, events));
         for claim in new {
             let sentence = claim.sentence().text;
             if !moment.bears_out(&claim) {
