@@ -46,10 +46,7 @@ impl<'a> Moment<'a> {
                 nodes.iter().all(|node| self.has_changed(*node, *change))
             }
             &Claim::Cable { ends: (a, b), is_cut, is_one_way } => {
-                // A script may repair a cable and cut it again within one frame.
-                let both = [Action::Reconnect { from: a, to: b }, Action::Cut { from: a, to: b }];
-                is_one_way && both.iter().all(|action| self.actions().any(|it| it == action))
-                    || world.is_cut(a, b) == is_cut && (is_one_way || world.is_cut(b, a) == is_cut)
+                world.is_cut(a, b) == is_cut && (is_one_way || world.is_cut(b, a) == is_cut)
             }
             Claim::Split(side) => side
                 .iter()
@@ -102,6 +99,17 @@ impl<'a> Moment<'a> {
             }
             Claim::Broken(violation) => self.is_broken(violation),
         }
+    }
+
+    /// Whether two claims tell, in the right order, that a cable changed and changed back within this frame.
+    pub(super) fn was_undone(&self, claim: &Claim, later: &Claim) -> bool {
+        let &Claim::Cable { ends: (from, to), is_cut, is_one_way: true } = claim else {
+            return false;
+        };
+        let (cut, repair) = (Action::Cut { from, to }, Action::Reconnect { from, to });
+        let (first, second) = if is_cut { (cut, repair) } else { (repair, cut) };
+        *later == Claim::Cable { ends: (from, to), is_cut: !is_cut, is_one_way: true }
+            && self.actions().skip_while(|it| **it != first).any(|it| *it == second)
     }
 
     fn has_copies(&self, groups: &[(Vec<u16>, Vec<String>)]) -> bool {

@@ -96,9 +96,10 @@ impl Watcher {
         self.past.extend(new.iter().filter(|it| !matches!(it, Claim::Tally(_))).cloned());
         new.extend(shown.iter().filter(|it| !self.past.contains(it)).cloned());
         let moment = Moment::new(tape, (self.frame.1, events));
-        for claim in new {
+        for (at, claim) in new.iter().enumerate() {
             let sentence = claim.sentence().text;
-            if !moment.bears_out(&claim) {
+            let was_undone = new[at + 1..].iter().any(|later| moment.was_undone(claim, later));
+            if !was_undone && !moment.bears_out(claim) {
                 self.false_ones.insert(format!(
                     "{sentence} ({}; frame {})",
                     self.context,
