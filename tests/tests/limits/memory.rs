@@ -12,6 +12,7 @@ use kv_tests::{
 use serde_json::{Value, json};
 
 use super::attacker::{self, Attack};
+use super::outsiders::log_in;
 use super::{LARGE, MIB, metric, refusals};
 use crate::test_or_soak;
 
@@ -92,16 +93,10 @@ fn a_proxy_stays_within_its_budget() {
         .expect(200);
     let mut proxy = NodeProcess::proxy(node.folder(), &[&node.address]);
     proxy.add_arguments(&[BUDGET]).start().wait_healthy();
-    // To the server, the attacker and this client are one. On a slow machine it may refuse both, but the proxy may not.
-    let is_served = || {
-        eventually("the server takes the query", || {
-            let before = refusals(&node, "overload");
-            match proxy.post("/query", br#"[{"encoding":"string","data":"small"}]"#).is(200) {
-                Err(error) if refusals(&node, "overload") > before => Err(error),
-                result => Ok(result.map(drop)),
-            }
-        })
-    };
+    // Without its token, the server would take this client and the attacker for one.
+    let (bearer, query) = (log_in(&node), br#"[{"encoding":"string","data":"small"}]"#);
+    let is_served =
+        || proxy.call("POST", "/query", &[("authorization", &bearer)], query).is(200).map(drop);
     let attacks = attacks(&node.get("/openapi.json").json()).into_iter();
     for attack in attacks.filter(|attack| ["/set", "/fetch", "/query"].contains(&&*attack.path)) {
         // The server answers each read before the proxy knows its size, which takes long in a test build.
