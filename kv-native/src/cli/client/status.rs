@@ -53,7 +53,7 @@ pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
 pub(super) fn members_text(list: &MemberList) -> String {
     let has_placements =
         list.members.iter().any(|member| member.weight != 1 || !member.zone.is_empty());
-    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST CONTACT", "RELEASE"];
+    let mut heading = vec!["MEMBER", "ADDRESS", "STATE", "LAST HEARTBEAT", "RELEASE"];
     if has_placements {
         heading.extend(["WEIGHT", "ZONE"]);
     }
@@ -110,16 +110,16 @@ fn member_cells(member: &MemberStatus) -> Vec<String> {
         (false, _) => "suspected",
     };
     let leaving = if member.leaving { ", being removed" } else { "" };
-    let last_contact = match member.silent_ms {
+    let last_heartbeat = match member.silent_ms {
         Some(silent) => format!("{silent} ms ago"),
         None if member.this_node => String::new(),
-        None => "never".into(),
+        None => "none yet".into(),
     };
     vec![
         member.name.clone(),
         member.address.clone(),
         format!("{state}{leaving}"),
-        last_contact,
+        last_heartbeat,
         member.release.clone(),
     ]
 }
