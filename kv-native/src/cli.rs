@@ -181,15 +181,13 @@ enum Command {
         #[arg(value_parser = backup_path())]
         dir: PathBuf,
     },
-    /// List the live settings, show one, or change one
+    /// List the live settings, show one, or change some
     Settings {
         #[command(flatten)]
         at: AtArgs,
-        /// Name of the setting
-        name: Option<String>,
-        /// New value, for the whole cluster
-        #[arg(allow_negative_numbers = true)]
-        value: Option<String>,
+        /// A setting to show, or settings and their new values for the whole cluster, such as replicas 5 read_quorum 4
+        #[arg(value_name = "NAME [VALUE]", allow_negative_numbers = true)]
+        words: Vec<String>,
     },
     /// Prepare a secure cluster on several hosts: secret, certificates, password and systemd units
     ///
@@ -414,9 +412,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Compact(at) => client::compact(&at),
         Command::Trust { at, shard, .. } => client::trust(&at, shard),
         Command::Restore { at, dir } => backup::import(&at, &dir),
-        Command::Settings { at, name, value } => {
-            client::settings(&at, name.as_deref(), value.as_deref())
-        }
+        Command::Settings { at, words } => client::settings(&at, &words),
         Command::Secret { file } => secret(file.as_deref()),
         Command::Init(args) => init::run(&args),
         Command::Ready { at, wait } => client::ready(&at, wait),

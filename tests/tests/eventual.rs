@@ -244,6 +244,11 @@ fn the_client_commands_work() {
     assert!(done(&["settings", "blocking_read_repair", "false"]).contains("= false"));
     assert!(failed(2, &["settings", "read_quorum", "99"]).contains("from 1 to 9"));
     assert!(failed(2, &["settings", "nonsense"]).contains("no setting"));
+    assert!(failed(2, &["settings", "read_quorum", "4"]).contains("in the same change"));
+    assert!(failed(2, &["settings", "read_quorum", "4", "replicas"]).contains("one value"));
+    assert!(failed(2, &["settings", "replicas", "4", "replicas", "5"]).contains("one value"));
+    assert_eq!(done(&["settings", "read_quorum", "4", "replicas", "4"]).lines().count(), 3);
+    assert!(done(&["settings", "read_quorum"]).starts_with("read_quorum = 4 nodes"));
     assert!(done(&["status"]).contains("this node"));
     assert!(failed(2, &["get", "--keyspace", "nowhere", "k"]).contains("eventual, causal, strong"));
     assert!(failed(8, &["get", "--addr", "127.0.0.1:1", "k"]).contains("--addr"));

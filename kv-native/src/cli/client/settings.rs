@@ -3,7 +3,7 @@
 use kv_client::http::Method;
 use kv_client::http::Request;
 use kv_core::model::error::Code;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::args::AtArgs;
 use super::members::until_complete;
@@ -13,27 +13,47 @@ use crate::cli::{Exit, report};
 
 const PATH: &str = "/v1/settings";
 
-/// Runs `kv settings`.
-pub(crate) fn settings(at: &AtArgs, name: Option<&str>, value: Option<&str>) -> Result<(), Exit> {
+/// Runs `kv settings`, with no words, with one name, or with pairs of a name and a value.
+pub(crate) fn settings(at: &AtArgs, words: &[String]) -> Result<(), Exit> {
+    let changes = if words.len() > 1 { Some(changes(words)?) } else { None };
     at.run(|client| {
-        let all: SettingsTable = match name.zip(value) {
-            Some((name, value)) => {
-                // The node knows which values are valid, and explains it.
-                let value: Value = serde_json::from_str(value).unwrap_or_else(|_| value.into());
-                let request = Request::new(Method::PATCH, PATH).json(&json!({ name: value }));
+        let mut shown: SettingsTable = match &changes {
+            Some(changes) => {
+                let request = Request::new(Method::PATCH, PATH).json(changes);
                 until_complete(client, &request, client.call(&request)?)?.parse()?
             }
             None => client.fetch(&Request::get(PATH))?,
         };
-        let Some(name) = name else { return report(&all, &table(&all.settings).to_string()) };
-        match all.settings.iter().find(|row| row.name == name) {
-            Some(row) => report(row, &details(row)),
-            None => {
+        shown.settings.retain(|row| words.is_empty() || words.contains(&row.name));
+        match (&shown.settings[..], words) {
+            ([], [name, ..]) => {
                 Err(Exit::misuse(format!("there is no setting {name:?}; kv settings lists them"))
                     .with("code", Code::InvalidSetting))
             }
+            ([row], _) => report(row, &details(row)),
+            (rows, _) => report(&shown, &table(rows).to_string()),
         }
     })
+}
+
+/// Turns pairs of a name and a value into an object. The node knows which of them are valid, and explains it.
+fn changes(words: &[String]) -> Result<Value, Exit> {
+    let mut changes = Map::new();
+    for pair in words.chunks(2) {
+        match pair {
+            [name, value] if !changes.contains_key(name) => {
+                let value = serde_json::from_str(value).unwrap_or_else(|_| value.as_str().into());
+                changes.insert(name.clone(), value);
+            }
+            _ => {
+                return Err(Exit::misuse(format!(
+                    "{:?} needs exactly one value; nothing was changed. Write NAME VALUE for each setting",
+                    pair[0]
+                )));
+            }
+        }
+    }
+    Ok(changes.into())
 }
 
 fn table(rows: &[SettingRow]) -> Table {
