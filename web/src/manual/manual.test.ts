@@ -59,6 +59,7 @@ test.each([
   ['--token-file', 'reference/commands/#row---token-file'],
   ['unknown_path', 'reference/errors/#row-unknown_path'],
   ['kv_requests_total', 'reference/metrics/#row-kv_requests_total'],
+  ['backup', 'backup/'],
   ['how do I replace a machine', 'replace/'],
 ])('"%s" leads to %s first', (query, address) => {
   expect(find(query)[0]?.address).toContain(`manual/${address}`);
