@@ -54,7 +54,9 @@ impl Answer {
         if self.status == status {
             return Ok(self);
         }
-        Err(format!("status {} instead of {status}: {}", self.status, self.text()))
+        // The body of a partial answer does not say what has failed.
+        let reason = self.header("kv-error");
+        Err(format!("status {} instead of {status}: {}{reason}", self.status, self.text()))
     }
 }
 
