@@ -21,7 +21,7 @@ pub struct Record {
     pub values: Vec<Bytes>,
     /// For each value, how much longer it lives. `None` if it has no end, or that of its lease.
     pub lifetimes: Vec<Option<Duration>>,
-    /// In `eventual`: whether a client has deleted the key without having seen these values.
+    /// In `eventual`: whether the owners still know that a client deleted the key without seeing these values.
     pub concurrent_delete: bool,
     /// In `strong`: the revision of the last write.
     pub revision: Option<u64>,

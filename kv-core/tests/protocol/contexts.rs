@@ -37,25 +37,50 @@ fn a_write_replaces_the_last_write_of_its_client() {
     }
 }
 
-#[test]
-fn a_read_shows_a_concurrent_delete_until_a_write_has_seen_it() {
-    let mut net = Net::cluster(3);
-    let read = |net: &mut Net| match net.ask(1, get("k")) {
+/// Whether a key shows a concurrent delete, and the basis for the next write.
+fn read(net: &mut Net, key: &str) -> (bool, Basis) {
+    match net.ask(1, get(key)) {
         Ok(Reply::Eventual(EventualReply::Read { has_concurrent_delete, context, .. })) => {
             (has_concurrent_delete, Basis::Context(context))
         }
         other => panic!("{other:?}"),
-    };
+    }
+}
+
+#[test]
+fn a_read_shows_a_concurrent_delete_until_a_write_has_seen_it() {
+    let mut net = Net::cluster(3);
     net.write(0, put_with("k", "first".into(), Basis::ReadFirst));
-    let (_, basis) = read(&mut net);
+    let (_, basis) = read(&mut net, "k");
     let (key, options) = ("k".into(), Default::default());
     net.write(0, EventualRequest::Delete { key, basis: basis.clone(), options }.into());
-    assert!(!read(&mut net).0, "the key is simply absent");
+    assert!(!read(&mut net, "k").0, "the key is simply absent");
     net.write(2, put_with("k", "concurrent".into(), basis));
-    let (has_delete, basis) = read(&mut net);
+    let (has_delete, basis) = read(&mut net, "k");
     assert!(has_delete);
     net.write(2, put_with("k", "later".into(), basis));
-    assert!(!read(&mut net).0);
+    assert!(!read(&mut net, "k").0);
+}
+
+/// A removed tombstone looks like a replaced write. Only a value is sure to stand beside a concurrent put.
+#[test]
+fn a_value_outlasts_the_tombstone_of_a_concurrent_delete() {
+    let mut net = Net::cluster(3);
+    let [deleted, marked] = ["deleted", "marked"].map(|key| {
+        net.write(0, put_with(key, "in".into(), Basis::ReadFirst));
+        read(&mut net, key).1
+    });
+    let (key, options) = ("deleted".into(), Default::default());
+    net.write(0, EventualRequest::Delete { key, basis: deleted.clone(), options }.into());
+    net.write(0, put_with("marked", "out".into(), marked.clone()));
+    net.run(60_000);
+    assert_eq!(net.view(0).repairs.tombstones, 0);
+
+    net.write(2, put_with("deleted", "refreshed".into(), deleted));
+    net.write(2, put_with("marked", "refreshed".into(), marked));
+    assert!(!read(&mut net, "deleted").0);
+    assert_eq!(values(&net.ask(1, get("deleted"))), ["refreshed"]);
+    assert_eq!(values(&net.ask(1, get("marked"))), ["refreshed", "out"]);
 }
 
 fn write(

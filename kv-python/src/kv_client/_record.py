@@ -22,7 +22,7 @@ class Record:
     lifetimes: list[float | None] = field(default_factory=list)
     """For each value, how many more seconds it lives. None if it has no end, or that of its lease."""
     concurrent_delete: bool = False
-    """In `eventual`: whether a client has deleted the key without having seen these values."""
+    """In `eventual`: whether the owners still know that a client deleted the key without seeing these values."""
     revision: int | None = None
     """In `strong`: the revision of the last write."""
     created: int | None = None

@@ -55,7 +55,7 @@ pub(crate) struct EventualRecord {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(crate) siblings: Option<Vec<Sibling>>,
-    /// Whether a client has deleted the key without having seen these values.
+    /// Whether the owners still know that a client deleted the key without seeing these values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) concurrent_delete: bool,
     /// In scans and watches: the same values again, for clients of release 0.3.0.
