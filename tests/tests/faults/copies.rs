@@ -103,9 +103,7 @@ fn read(node: &NodeProcess, key: &str) -> Result<Found, String> {
     let receipt: Value = serde_json::from_str(answer.header("kv-receipt")).unwrap();
     let dots = receipt["dots"].as_array().unwrap().iter();
     let dots = dots.map(|dot| dot.as_str().and_then(parse_dot).unwrap()).collect();
-    // Owners remove tombstones at different times, so only some may still know of a concurrent delete.
-    let body = answer.text().replace(r#","concurrent_delete":true"#, "");
-    Ok(Found { dots, body })
+    Ok(Found { dots, body: answer.text() })
 }
 
 /// Checks that no acknowledged write of a key is lost, and that nothing is back that was replaced or deleted.
