@@ -12,6 +12,7 @@ use kv_tests::{
 use serde_json::{Value, json};
 
 use super::attacker::{self, Attack};
+use super::outsiders::log_in;
 use super::{LARGE, MIB, metric, refusals};
 use crate::test_or_soak;
 
@@ -87,22 +88,15 @@ fn millions_of_empty_operations_in_one_message_take_little_memory() {
 #[test]
 #[ignore = "depends on real time limits"]
 fn a_proxy_stays_within_its_budget() {
-    let nodes = [(); 2].map(|()| NodeProcess::single(&[]));
-    let mut proxy = NodeProcess::proxy(nodes[0].folder(), &[&nodes[0].address, &nodes[1].address]);
-    proxy.add_arguments(&[BUDGET]).start().wait_healthy();
-    let server_of = |key: &str| {
-        let owners = proxy.get(&format!("/locate?key={key}")).expect(200).json();
-        nodes.iter().find(|node| owners["servers"][0] == *node.address).unwrap()
-    };
-    let node = server_of("large");
+    let node = NodeProcess::single(&[]);
     node.put_large("/v1/eventual/keys/large", &vec![b'7'; test_or_soak(MIB, VALUE_BYTES)])
         .expect(200);
-    // A test build may need longer for the attacker's reads than the proxy waits. So this key is on the other server.
-    let mut keys = (0..).map(|number| format!("small{number}"));
-    let small = keys.find(|key| server_of(key).address != node.address).unwrap();
-    server_of(&small).put(&format!("/v1/eventual/keys/{small}"), b"v").expect(200);
-    let query = json!([{ "encoding": "string", "data": small }]).to_string();
-    let is_served = || proxy.post("/query", query.as_bytes()).is(200).map(drop);
+    let mut proxy = NodeProcess::proxy(node.folder(), &[&node.address]);
+    proxy.add_arguments(&[BUDGET]).start().wait_healthy();
+    // Without its token, the server would take this client and the attacker for one.
+    let (bearer, query) = (log_in(&node), br#"[{"encoding":"string","data":"small"}]"#);
+    let is_served =
+        || proxy.call("POST", "/query", &[("authorization", &bearer)], query).is(200).map(drop);
     let attacks = attacks(&node.get("/openapi.json").json()).into_iter();
     for attack in attacks.filter(|attack| ["/set", "/fetch", "/query"].contains(&&*attack.path)) {
         // The server answers each read before the proxy knows its size, which takes long in a test build.
@@ -117,8 +111,6 @@ fn a_proxy_stays_within_its_budget() {
                 count => Err(format!("{count} are")),
             });
         }
-        is_served().unwrap();
-        wait_for("the server has answered the attacker", 1, || metric(node, "kv_connections_busy"));
         check(&proxy, &attack, is_served, connections);
     }
     assert!(refusals(&proxy, "memory") >= CLIENTS);

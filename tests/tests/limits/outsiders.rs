@@ -20,11 +20,17 @@ pub(super) fn secured() -> (TempDir, NodeProcess, String) {
     let mut node = NodeProcess::new(folder.path(), "n1", &["--secret-file", &secret]);
     node.limit_files(256);
     node.start().wait_healthy();
+    let bearer = log_in(&node);
+    node.put("/v1/auth/enabled", b"true").expect(200);
+    (folder, node, bearer)
+}
+
+/// Adds an administrator, and returns the value of her `Authorization` header.
+pub(super) fn log_in(node: &NodeProcess) -> String {
     let ann = json!({ "password": "correct horse", "roles": ["root"] }).to_string();
     node.put("/v1/auth/users/ann", ann.as_bytes()).expect(200);
     let token = node.post("/v1/auth/login", LOGIN).expect(200).json();
-    node.put("/v1/auth/enabled", b"true").expect(200);
-    (folder, node, format!("Bearer {}", token["token"].as_str().unwrap()))
+    format!("Bearer {}", token["token"].as_str().unwrap())
 }
 
 #[test]
