@@ -55,8 +55,7 @@ pub(super) fn values_of(object: &Object, now: Wall) -> Vec<ReadValue> {
 /// The values of a key, and whether a delete stands beside them.
 pub(crate) fn record_of(key: Bytes, object: &Object, now: Wall) -> Record {
     let values = values_of(object, now);
-    let has_concurrent_delete =
-        !values.is_empty() && object.siblings().any(|(_, sibling)| sibling.value.is_none());
+    let has_concurrent_delete = !values.is_empty() && object.concurrent_deletes().next().is_some();
     Record { key, values, has_concurrent_delete }
 }
 

@@ -19,6 +19,8 @@ impl ClusterVersion {
     pub const WITHDRAWALS: Self = Self(4);
     /// Lets a scan of `causal` take and return a context.
     pub const SCAN_CONTEXTS: Self = Self(4);
+    /// Lets the owners of a key in `eventual` compare the deletes beside its values.
+    pub const COMPARED_DELETES: Self = Self(4);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(3);
     /// The newest version that this release supports. New clusters begin with it.

@@ -372,7 +372,8 @@ impl Object {
     #[must_use]
     pub fn would_change(&self, other: &Self, seen: &Clock) -> bool {
         let knows = |dot: Dot| self.knows(dot) || seen.covers(dot);
-        let is_replaced = |dot: Dot| other.clock.covers(dot) && !other.siblings.contains(dot);
+        let is_sibling = |dot: Dot| other.clock.covers(dot) && other.siblings.contains(dot);
+        let is_replaced = |dot: Dot| other.knows(dot) && !is_sibling(dot);
         !other.siblings.keys().all(knows) || self.siblings().any(|(dot, _)| is_replaced(dot))
     }
 
@@ -451,6 +452,12 @@ impl Object {
     /// The writes whose values are still there.
     pub fn live(&self) -> impl Iterator<Item = Dot> {
         self.siblings.iter().filter(|(_, sibling)| sibling.value.is_some()).map(|(dot, _)| dot)
+    }
+
+    /// The deletes that stand beside a value.
+    pub fn concurrent_deletes(&self) -> impl Iterator<Item = Dot> {
+        let deletes = self.siblings().filter(|(_, it)| it.value.is_none() && self.is_live());
+        deletes.map(|(dot, _)| dot)
     }
 
     /// Whether two copies have seen the same events and hold the same siblings. Stamps are ignored,
@@ -555,6 +562,25 @@ mod tests {
         assert_eq!(there.siblings.len(), 2, "the clock covers the replaced write");
     }
 
+    /// Both copies know of every write that the other one holds, but only one knows what was replaced.
+    #[test]
+    fn a_copy_would_lose_a_sibling_that_another_one_only_knows_to_be_replaced() {
+        let [mut here, mut there, mut third] = [(); 3].map(|()| Object::default());
+        here.write(&Context::default(), dot(1, 1), value("first", 1));
+        let own = Context::default().after_write(b"k", dot(1, 1));
+        there.write(&own, dot(2, 1), value("second", 2));
+        third.write(&context_of(&there), dot(3, 1), value("third", 3));
+        here.merge(&third);
+        there.merge(&third);
+        assert_eq!(
+            (dots(&here), dots(&there)),
+            ([dot(1, 1), dot(3, 1)].into(), [dot(3, 1)].into())
+        );
+        assert!(here.would_change(&there.outline(), &Clock::default()));
+        here.merge(&there);
+        assert_eq!(dots(&here), dots(&there));
+    }
+
     #[test]
     fn a_write_concurrent_with_a_delete_survives_the_merge() {
         let mut base = Object::default();
@@ -588,7 +614,7 @@ mod tests {
     #[test]
     fn a_copy_lacks_another_one_if_merging_changes_its_siblings_or_its_clock() {
         let mut rng = Rng::new(13);
-        for _ in 0..2_000 {
+        for _ in 0..20_000 {
             let copies = random_copies(&mut rng);
             let mut merged = copies[0].clone();
             let changes = merged.merge(&copies[1]);
@@ -597,6 +623,8 @@ mod tests {
             let same =
                 dots(&merged) == dots(&copies[0]) && copies[0].clock().includes(merged.clock());
             assert!(lacks || same);
+            let would_change = copies[0].would_change(&copies[1], &Clock::default());
+            assert!(would_change || dots(&merged) == dots(&copies[0]));
             assert!(!copies[0].lacks(&copies[0], &Clock::default()));
             assert!(!merged.lacks(&copies[0], &Clock::default()));
             assert!(!merged.lacks(&copies[1].outline(), &Clock::default()));
@@ -614,9 +642,10 @@ mod tests {
                 let from = copies[rng.below(3) as usize].clone();
                 copies[at].merge(&from);
             } else {
-                let seen = match rng.below(3) {
+                let seen = match rng.below(4) {
                     0 => context_of(&copies[at]),
-                    1 => last.clone(),
+                    1 => context_of(&copies[rng.below(3) as usize]),
+                    2 => last.clone(),
                     _ => Context::default(),
                 };
                 counters[at] += 1;

@@ -297,6 +297,8 @@ pub enum Bug {
     TrimLogged,
     /// Scans go on jumping over a range of removed keys after one of them was written again.
     GapHidesNewKey,
+    /// Merkle trees leave out the deletes that stand beside values.
+    DeletesNotCompared,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -381,7 +383,7 @@ impl Bugs {
 
 impl Bug {
     /// The bugs in the `eventual` keyspace, and in the outbox and storage below it.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::AcknowledgeBeforeSync,
         Self::ReadBeforeSync,
         Self::QuorumOneTooSmall,
@@ -403,6 +405,7 @@ impl Bug {
         Self::ComparedDuringWrite,
         Self::SpareReaderCounts,
         Self::DifferentCopyCalledEqual,
+        Self::DeletesNotCompared,
     ];
 
     /// The bugs in Raft, and in the log below it.

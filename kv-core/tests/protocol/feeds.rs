@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use kv_core::model::message::Message;
 use kv_core::model::request::eventual::watch::{FeedPosition, WatchRequest};
-use kv_core::model::request::eventual::{EventualReply, EventualRequest};
+use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::model::version::Context;
 
 use super::calls::{get, is_store, put, values, with_quorums};
 use super::damaged_tables::{damage_tables, filled};
@@ -43,6 +44,16 @@ fn a_read_is_recorded_only_if_it_repairs_an_owner() {
         net.write(0, put("k", "v"));
         assert!(recorded(&mut net, read).is_empty());
     }
+}
+
+#[test]
+fn a_delete_that_leaves_a_concurrent_value_is_recorded() {
+    let mut net = Net::cluster(3);
+    net.write(0, put("k", "v"));
+    let (key, basis) = ("k".into(), Basis::Context(Context::default()));
+    let delete = EventualRequest::Delete { key, basis, options: Default::default() };
+    assert_eq!(recorded(&mut net, |net| net.write(1, delete.into())), ["k"]);
+    assert_eq!(values(&net.ask(0, get("k"))), ["v"]);
 }
 
 #[test]

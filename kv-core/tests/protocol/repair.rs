@@ -7,11 +7,11 @@ use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::request::Reply;
-use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Object;
 
-use super::calls::{delete, get, is_store, put, set, values, with, write_keys};
+use super::calls::{delete, get, is_store, put, put_with, set, values, with, write_keys};
 use super::net::{Net, id};
 
 fn configure(net: &mut Net, changes: &[(Setting, u64)]) {
@@ -115,6 +115,55 @@ fn a_deleted_key_leaves_nothing_behind_and_does_not_return() {
     // The key can be used again.
     net.write(2, put("k", "w"));
     assert_eq!(values(&net.ask(1, get("k"))), ["w"]);
+}
+
+/// A cluster without hints in which `k` has a value, and the basis of a client that has read it.
+fn read_by_a_client() -> (Net, Basis) {
+    let mut net = Net::cluster(3);
+    configure(&mut net, &[(Setting::HintedHandoff, 0), (Setting::AntiEntropyIntervalMs, 1_000)]);
+    net.write(0, put("k", "v"));
+    let Ok(Reply::Eventual(EventualReply::Read { context, .. })) = net.ask(0, get("k")) else {
+        panic!("the key cannot be read");
+    };
+    (net, Basis::Context(context))
+}
+
+/// How many siblings of `k` each node holds, deletes included.
+fn siblings(net: &Net) -> [usize; 3] {
+    [0, 1, 2].map(|index| net.object(index, b"k").map_or(0, |object| object.siblings().count()))
+}
+
+#[test]
+fn an_owner_that_missed_a_concurrent_delete_gets_it() {
+    let (mut net, basis) = read_by_a_client();
+    net.hold(|it| it.to == id(2) && is_store(it));
+    net.write(0, delete("k"));
+    net.lose_held();
+    net.write(2, put_with("k", "concurrent".into(), basis));
+    assert_eq!(siblings(&net), [2, 2, 1]);
+    net.run(10_000);
+    assert_eq!(siblings(&net), [2, 2, 2]);
+    assert!((0..3).all(|index| net.view(index).repairs.differences == 0));
+}
+
+#[test]
+fn all_owners_drop_a_concurrent_delete_whose_tombstone_one_has_removed() {
+    let (mut net, basis) = read_by_a_client();
+    net.write(0, delete("k"));
+    net.run(10);
+    net.crash(2);
+    net.run(10_000);
+    net.hold(|it| it.message.name() == "roots");
+    net.start_linked(2);
+    net.run(100);
+    net.write(2, put_with("k", "concurrent".into(), basis));
+    assert_eq!(siblings(&net), [1, 1, 2]);
+    net.lose_held();
+    net.run(10_000);
+    assert_eq!(siblings(&net), [1, 1, 1]);
+    assert!(
+        (0..3).all(|index| holds(&net, index, "k") && net.view(index).repairs.differences == 0)
+    );
 }
 
 #[test]

@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::id::{Index, ShardId};
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, Queue};
 
@@ -171,7 +172,8 @@ pub(super) fn renewals_are_needed(run: &Evidence<'_>) -> Option<Violation> {
     run.violation(Guarantee::Recovery, format!("n{node} takes its intact folder for outdated"))
 }
 
-/// Checks that all owners of each key store the same values. A deleted key may still have a tombstone.
+/// Checks that all owners of each key store the same values, and the same deletes beside them. A deleted key may
+/// still have a tombstone.
 pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
     let Some(layout) = world.view(0).and_then(|view| view.layout) else {
         return Ok(());
@@ -182,12 +184,12 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
         // otherwise.
         let mut held = (0..world.nodes())
             .filter(|node| owners.contains(&world.node_id(*node)) && !world.is_lost(*node, key))
-            .map(|node| (node, live(world.object(node, key))));
+            .map(|node| (node, compared(world.object(node, key), layout.version)));
         let Some((one, values)) = held.next() else { continue };
         if let Some((other, _)) = held.find(|(_, other)| *other != values) {
             let (one, other) = (one + 1, other + 1);
             return Err(format!(
-                "n{one} and n{other} store different values of {}",
+                "n{one} and n{other} store different siblings of {}",
                 key.escape_ascii()
             ));
         }
@@ -195,7 +197,11 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
     Ok(())
 }
 
-/// The writes whose values a copy holds.
-fn live(object: Option<Object>) -> Vec<Dot> {
-    object.iter().flat_map(Object::live).collect()
+/// The writes in a copy on which the owners must agree.
+fn compared(object: Option<Object>, version: ClusterVersion) -> Vec<Dot> {
+    let Some(object) = object.filter(Object::is_live) else { return Vec::new() };
+    match version < ClusterVersion::COMPARED_DELETES {
+        true => object.live().collect(),
+        false => object.siblings().map(|(dot, _)| dot).collect(),
+    }
 }

@@ -309,7 +309,7 @@ impl Replica {
         for change in &changes.summaries {
             env.store.note_dead(change.freed_bytes());
             self.trees.change(change);
-            if change.affects_values() {
+            if change.is_visible() {
                 self.feed.push(env, &change.key);
             }
         }

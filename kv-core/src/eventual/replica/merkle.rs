@@ -5,7 +5,11 @@
 //!
 //! A leaf is the exclusive or of the hashes of its keys, so a write changes it without reading the other
 //! keys. Leaves can be combined to any smaller number of buckets, and the number can therefore change at any
-//! time. Only live values count, so it makes no difference whether a tombstone has been removed yet.
+//! time.
+//!
+//! A tree covers what a read shows: the live values, and the deletes beside them. So it makes no difference
+//! whether a tombstone has been removed yet. Those deletes have hashes of their own, because they count only
+//! from [`ClusterVersion::COMPARED_DELETES`] on.
 //!
 //! After a start, the trees are built from the store, partition by partition. A write to a partition that is
 //! being built counts if the construction has already passed its key.
@@ -18,9 +22,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::model::id::PartitionId;
+use crate::model::release::ClusterVersion;
 use crate::model::time::Wall;
-use crate::model::version::Object;
+use crate::model::version::{Dot, Object};
 use crate::primitives::hash::{self, Rolling};
+use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
 
 /// The number of leaves of a tree, and the maximum number of buckets.
@@ -36,7 +42,9 @@ const TOMBSTONES_MAX: usize = 10_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
     /// The hash of the key and its live values; zero if there are none.
-    hash: u64,
+    values: u64,
+    /// The same for the deletes beside those values.
+    deletes: u64,
     /// Whether there is an object without a live value.
     is_tombstone: bool,
     /// When the last value ends, if all of them do.
@@ -48,15 +56,26 @@ pub(crate) struct Summary {
 impl Summary {
     pub(crate) fn of(key: &[u8], object: Option<&Object>) -> Self {
         let Some(object) = object else { return Self::default() };
-        let bytes = (key.len() + object.value_bytes()) as u64;
-        if !object.is_live() {
-            return Self { hash: 0, is_tombstone: true, expires: None, bytes };
+        Self {
+            values: hash_of(key, object.live()),
+            deletes: hash_of(key, object.concurrent_deletes()),
+            is_tombstone: !object.is_live(),
+            expires: object.expires(),
+            bytes: (key.len() + object.value_bytes()) as u64,
         }
-        let mut hash = Rolling::default();
-        hash.update(key);
-        object.live().for_each(|dot| hash.take(&dot));
-        Self { hash: hash.value(), is_tombstone: false, expires: object.expires(), bytes }
     }
+}
+
+/// The hash of a key with some of its writes; zero if there are none.
+fn hash_of(key: &[u8], dots: impl Iterator<Item = Dot>) -> u64 {
+    let mut dots = dots.peekable();
+    if dots.peek().is_none() {
+        return 0;
+    }
+    let mut hash = Rolling::default();
+    hash.update(key);
+    dots.for_each(|dot| hash.take(&dot));
+    hash.value()
 }
 
 /// A change of one object.
@@ -69,14 +88,14 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Whether the key has different values, and not just different metadata.
-    pub(super) fn affects_values(&self) -> bool {
-        self.before.hash != self.after.hash
+    /// Whether a read would show the change.
+    pub(super) fn is_visible(&self) -> bool {
+        (self.before.values, self.before.deletes) != (self.after.values, self.after.deletes)
     }
 
     /// Whether the key has no value afterwards.
     pub(super) fn is_delete(&self) -> bool {
-        self.after.hash == 0
+        self.after.values == 0
     }
 
     /// By how many bytes the object has shrunk.
@@ -85,12 +104,32 @@ impl Change {
     }
 }
 
+/// The leaves and the root of a tree.
+#[derive(Clone, Debug, Default)]
+struct Hashes {
+    /// Empty until the first change.
+    leaves: Arc<Vec<u64>>,
+    root: u64,
+}
+
+impl Hashes {
+    /// Replaces the hash of one key.
+    fn replace(&mut self, leaf: usize, before: u64, after: u64) {
+        let difference = before ^ after;
+        if difference != 0 {
+            let leaves = Arc::make_mut(&mut self.leaves);
+            leaves.resize(LEAVES, 0);
+            leaves[leaf] ^= difference;
+            self.root ^= difference;
+        }
+    }
+}
+
 /// The tree of one partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree {
-    /// Empty as long as the partition is.
-    leaves: Arc<Vec<u64>>,
-    root: u64,
+    values: Hashes,
+    deletes: Hashes,
     /// The keys of tombstones that are still stored.
     tombstones: BTreeSet<Bytes>,
     /// Whether there were too many tombstones to remember all of them.
@@ -104,8 +143,15 @@ pub(crate) struct Tree {
 
 impl Tree {
     /// The hash of the whole partition.
-    pub(crate) fn root(&self) -> u64 {
-        self.root
+    pub(crate) fn root(&self, version: ClusterVersion) -> u64 {
+        self.compared(version).fold(0, |all, hashes| all ^ hashes.root)
+    }
+
+    /// The hashes that all members of a cluster with this version compute.
+    fn compared(&self, version: ClusterVersion) -> impl Iterator<Item = &Hashes> {
+        let has_deletes =
+            ClusterVersion::COMPARED_DELETES <= version && !is_injected(Bug::DeletesNotCompared);
+        [&self.values].into_iter().chain(has_deletes.then_some(&self.deletes))
     }
 
     /// The keys of tombstones that are still stored, up to a limit.
@@ -133,14 +179,14 @@ impl Tree {
     }
 
     /// The hashes of the buckets. Their number is a power of two, at most [`LEAVES`].
-    pub(crate) fn buckets(&self, number: usize) -> Vec<u64> {
+    pub(crate) fn buckets(&self, number: usize, version: ClusterVersion) -> Vec<u64> {
         debug_assert!(is_valid(number));
         let mut buckets = vec![0; number];
-        for (leaf, hash) in self.leaves.iter().enumerate() {
+        for (leaf, hash) in self.compared(version).flat_map(|it| it.leaves.iter().enumerate()) {
             buckets[leaf * number / LEAVES] ^= hash;
         }
         invariant!(
-            buckets.iter().fold(0, |all, hash| all ^ hash) == self.root,
+            buckets.iter().fold(0, |all, hash| all ^ hash) == self.root(version),
             "the buckets add up to the root"
         );
         buckets
@@ -165,14 +211,9 @@ impl Tree {
                 self.forgotten_end = Some(self.forgotten_end.map_or(last.0, |end| end.min(last.0)));
             }
         }
-        let difference = before.hash ^ after.hash;
-        if difference != 0 {
-            let leaves = Arc::make_mut(&mut self.leaves);
-            leaves.resize(LEAVES, 0);
-            leaves[leaf] ^= difference;
-            self.root ^= difference;
-        }
-        let is_live = |summary: Summary| u64::from(summary.hash != 0);
+        self.values.replace(leaf, before.values, after.values);
+        self.deletes.replace(leaf, before.deletes, after.deletes);
+        let is_live = |summary: Summary| u64::from(summary.values != 0);
         self.live = (self.live + is_live(after)).saturating_sub(is_live(before));
         if !after.is_tombstone {
             self.tombstones.remove(key);
@@ -308,8 +349,8 @@ impl Trees {
         );
         for tree in self.complete.values() {
             invariant!(
-                tree.live > 0 || tree.root == 0,
-                "only live values count for the hash of a tree"
+                tree.live > 0 || (tree.values.root, tree.deletes.root) == (0, 0),
+                "only keys with live values count for the hash of a tree"
             );
             invariant!(tree.expiring.len() as u64 <= tree.live, "only live values expire");
             invariant!(
@@ -332,10 +373,11 @@ mod tests {
     use super::*;
     use crate::model::id::Incarnation;
     use crate::model::time::Stamp;
-    use crate::model::version::{Context, Dot, Sibling};
+    use crate::model::version::{Context, Sibling};
     use crate::primitives::rng::Rng;
 
     const PARTITIONS: u16 = 8;
+    const VERSION: ClusterVersion = ClusterVersion::NEWEST;
 
     fn key(number: u64) -> Bytes {
         Bytes::from(alloc::format!("key {number}"))
@@ -363,7 +405,10 @@ mod tests {
             let before = Summary::of(&key, objects.get(&key));
             let object = objects.entry(key.clone()).or_default();
             let value = (rng.below(3) > 0).then(|| Bytes::from_static(b"v"));
-            let seen = Context::of(&key, object.clock().clone());
+            let seen = match rng.below(4) {
+                0 => Context::default(),
+                _ => Context::of(&key, object.clock().clone()),
+            };
             let dot = Dot { actor: Incarnation(1), counter };
             object.write(&seen, dot, Sibling { stamp: Stamp(counter), value, expires: None });
             let after = Summary::of(&key, Some(object));
@@ -388,12 +433,28 @@ mod tests {
         assert!(!trees.are_due());
         for (partition, tree) in trees.iter() {
             let expected = build(&objects, partition);
-            assert_eq!(tree.root(), expected.root());
+            assert_eq!(tree.root(VERSION), expected.root(VERSION));
             assert_eq!(tree.live(), expected.live());
             assert_eq!(tree.tombstones(), expected.tombstones());
             for buckets in [1, 16, 256, LEAVES] {
-                assert_eq!(tree.buckets(buckets), expected.buckets(buckets));
+                assert_eq!(tree.buckets(buckets, VERSION), expected.buckets(buckets, VERSION));
             }
+        }
+    }
+
+    /// Otherwise, members of two releases would find a difference that no repair removes.
+    #[test]
+    fn a_delete_beside_a_value_counts_only_once_all_members_count_it() {
+        let partition = PartitionId(crate::model::ring::partition_of(&key(0), PARTITIONS));
+        let mut object = Object::default();
+        let trees = [(1, Some(Bytes::from_static(b"v"))), (2, None)].map(|(counter, value)| {
+            let sibling = Sibling { stamp: Stamp(1), value, expires: None };
+            object.write(&Context::default(), Dot { actor: Incarnation(1), counter }, sibling);
+            build(&[(key(0), object.clone())].into(), partition)
+        });
+        for (version, are_equal) in [(ClusterVersion(3), true), (ClusterVersion(4), false)] {
+            assert_eq!(trees[0].root(version) == trees[1].root(version), are_equal);
+            assert_eq!(trees[0].buckets(16, version) == trees[1].buckets(16, version), are_equal);
         }
     }
 
@@ -414,7 +475,8 @@ mod tests {
         objects.insert(changed.clone(), value(1_000));
         let after = build(&objects, partition);
         for buckets in [1, 2, 16, 128, LEAVES] {
-            let (before, after) = (before.buckets(buckets), after.buckets(buckets));
+            let (before, after) =
+                (before.buckets(buckets, VERSION), after.buckets(buckets, VERSION));
             let differ: Vec<usize> = (0..buckets).filter(|at| before[*at] != after[*at]).collect();
             assert_eq!(differ, [bucket_of(&changed, PARTITIONS, buckets)]);
         }

@@ -43,7 +43,7 @@ pub enum AntiEntropy {
 pub struct Root {
     /// The partition that the Merkle tree covers.
     pub partition: PartitionId,
-    /// The hash of all live values in it.
+    /// The hash of all live values in it, and of the deletes beside them.
     pub hash: u64,
     /// What the sender has seen of the partition. Empty if the receiver does not need to know.
     pub seen: Clock,
