@@ -11,13 +11,14 @@ use std::time::Duration;
 use axum::http::Method;
 use futures_util::future::join_all;
 use kv_core::model::error::Code;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::placement::Placement;
 use super::remote::RemotePairs;
 use super::server::{Answer, Load, Server};
-use crate::api::compat::pairs::{Element, Encoding, Found, Pair, json};
+use crate::api::compat::pairs::{Element, Encoding, Found, Pair, Wanted, json};
 use crate::api::http::Failure;
 
 /// For how long failed keys are sent to other servers. It counts from the end of the first attempt, because a
@@ -26,8 +27,8 @@ const FAILOVER_TIME: Duration = Duration::from_secs(3);
 
 /// What a list consists of.
 pub(super) trait Item: Serialize + Send + Sync {
-    /// The method and path of the request for a list.
-    const REQUEST: (Method, &'static str);
+    /// The method and path of the request for a list, if this is wanted of reads.
+    fn request(wanted: Wanted) -> (Method, &'static str);
 
     fn key(&self) -> &Element;
 
@@ -35,12 +36,14 @@ pub(super) trait Item: Serialize + Send + Sync {
     fn may_repeat(failure: &Failure) -> bool;
 
     /// What an answer says about each key; `None` if it is not an answer to such a request.
-    fn parse(answer: &Answer) -> Option<Found>;
+    fn parse(answer: &Answer, wanted: Wanted) -> Option<Found>;
 }
 
 /// Pairs are stored.
 impl Item for Pair {
-    const REQUEST: (Method, &'static str) = (Method::PUT, "/set");
+    fn request(_: Wanted) -> (Method, &'static str) {
+        (Method::PUT, "/set")
+    }
 
     fn key(&self) -> &Element {
         &self.key
@@ -50,7 +53,7 @@ impl Item for Pair {
         !failure.is_unknown() && !failure.status().is_client_error()
     }
 
-    fn parse(answer: &Answer) -> Option<Found> {
+    fn parse(answer: &Answer, _: Wanted) -> Option<Found> {
         #[derive(Deserialize)]
         struct Stored {
             keys_failed: Vec<Element>,
@@ -69,7 +72,9 @@ impl Item for Pair {
 
 /// Keys are read.
 impl Item for Element {
-    const REQUEST: (Method, &'static str) = (Method::POST, "/fetch");
+    fn request(wanted: Wanted) -> (Method, &'static str) {
+        (Method::POST, if wanted == Wanted::Values { "/fetch" } else { "/query" })
+    }
 
     fn key(&self) -> &Element {
         self
@@ -79,29 +84,37 @@ impl Item for Element {
         !failure.status().is_client_error()
     }
 
-    fn parse(answer: &Answer) -> Option<Found> {
-        #[derive(Deserialize)]
-        struct Row {
-            key: Element,
-            /// `null` if the server could not read the key.
-            value: Option<Shown>,
-        }
+    fn parse(answer: &Answer, wanted: Wanted) -> Option<Found> {
         /// Without both fields, the key is absent.
         #[derive(Deserialize)]
         struct Shown {
             encoding: Option<Encoding>,
             data: Option<String>,
         }
-        let rows: Vec<Row> = serde_json::from_slice(&answer.body).ok()?;
-        let value = |Row { key, value }: Row| match value {
-            None => Some((key, Err(answer.partial_failure()))),
-            Some(Shown { encoding: Some(encoding), data: Some(data) }) => {
-                Some((key, Ok(Self::new(encoding, data))))
-            }
-            Some(_) => None,
-        };
-        Some(rows.into_iter().filter_map(value).collect())
+        match wanted {
+            Wanted::Values => rows(answer, |it: Shown| Some(Self::new(it.encoding?, it.data?))),
+            Wanted::Presence => rows(answer, |it: bool| it.then(|| Self::string(String::new()))),
+        }
     }
+}
+
+/// Parses the answer to a read. `value_of` returns `None` for an absent key.
+fn rows<T: DeserializeOwned>(
+    answer: &Answer,
+    value_of: impl Fn(T) -> Option<Element>,
+) -> Option<Found> {
+    #[derive(Deserialize)]
+    struct Row<T> {
+        key: Element,
+        /// `null` if the server could not read the key.
+        value: Option<T>,
+    }
+    let rows: Vec<Row<T>> = serde_json::from_slice(&answer.body).ok()?;
+    let found = |Row { key, value }| match value {
+        None => Some((key, Err(answer.partial_failure()))),
+        Some(value) => Some((key, Ok(value_of(value)?))),
+    };
+    Some(rows.into_iter().filter_map(found).collect())
 }
 
 /// An item, and the servers that it has not been sent to.
@@ -170,10 +183,10 @@ impl RemotePairs {
     ) -> (Batch<&'a I>, Result<Found, Failure>) {
         let server = &batch.load.server;
         let body = json(&batch.items.iter().map(|waiting| waiting.item).collect::<Vec<_>>());
-        let (method, path) = I::REQUEST;
+        let (method, path) = I::request(self.wanted);
         let found = match self.call(server, method, path, body.into()).await {
             Ok(answer) if answer.status.is_success() => {
-                I::parse(&answer).ok_or_else(|| answer.failure(server))
+                I::parse(&answer, self.wanted).ok_or_else(|| answer.failure(server))
             }
             Ok(answer) => Err(answer.failure(server)),
             Err(failure) => Err(failure),
@@ -228,18 +241,26 @@ mod tests {
     #[test]
     fn the_answer_to_a_write_names_only_the_keys_that_failed() {
         let body = r#"[{"keys_added":3,"keys_failed":[{"encoding":"string","data":"a"},{"encoding":"string","data":"b"}],"keys_unknown":[{"encoding":"string","data":"b"}]}]"#;
-        let found = Pair::parse(&answer(body)).unwrap();
+        let found = Pair::parse(&answer(body), Wanted::Values).unwrap();
         let unknown = |data| found[&key(data)].as_ref().map_err(Failure::is_unknown);
         assert_eq!((found.len(), unknown("a"), unknown("b")), (2, Err(false), Err(true)));
-        assert!(Pair::parse(&answer(r#"{"status":"ok"}"#)).is_none());
+        assert!(Pair::parse(&answer(r#"{"status":"ok"}"#), Wanted::Values).is_none());
     }
 
     #[test]
     fn the_answer_to_a_read_has_values_absent_keys_and_unknown_ones() {
         let body = r#"[{"key":{"encoding":"string","data":"a"},"value":{"encoding":"string","data":"1"}},{"key":{"encoding":"string","data":"b"},"value":{}},{"key":{"encoding":"string","data":"c"},"value":null}]"#;
-        let found = Element::parse(&answer(body)).unwrap();
+        let found = Element::parse(&answer(body), Wanted::Values).unwrap();
         assert_eq!(found[&key("a")].as_ref().ok(), Some(&key("1")));
         assert!(!found.contains_key(&key("b")) && found[&key("c")].is_err());
+    }
+
+    #[test]
+    fn the_answer_to_a_query_has_present_keys_absent_keys_and_unknown_ones() {
+        let body = r#"[{"key":{"encoding":"string","data":"a"},"value":true},{"key":{"encoding":"string","data":"b"},"value":false},{"key":{"encoding":"string","data":"c"},"value":null}]"#;
+        let found = Element::parse(&answer(body), Wanted::Presence).unwrap();
+        assert!(found[&key("a")].is_ok() && found[&key("c")].is_err());
+        assert!(!found.contains_key(&key("b")));
     }
 
     #[test]

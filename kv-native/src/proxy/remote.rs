@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::key_migration::Moves;
 use super::server::{Answer, Server};
 use super::{Proxy, mark};
-use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position};
+use crate::api::compat::pairs::{Element, Found, Page, Pair, PairStore, Position, Wanted};
 use crate::api::http::Failure;
 use crate::api::http::names::CONTEXT;
 use crate::server::connections::Peer;
@@ -27,6 +27,8 @@ pub(super) struct RemotePairs {
     /// The headers of the requests to servers: the client's token, which they check.
     headers: HeaderMap,
     reservation: Reservation,
+    /// What its reads ask the servers for.
+    pub(super) wanted: Wanted,
 }
 
 impl FromRequestParts<Arc<Proxy>> for RemotePairs {
@@ -43,7 +45,7 @@ impl FromRequestParts<Arc<Proxy>> for RemotePairs {
         let reservation = parts.extensions.get().cloned();
         let reservation =
             reservation.unwrap_or_else(|| Reservation::own(&proxy.connections.limits));
-        Ok(Self { proxy: Arc::clone(proxy), headers, reservation })
+        Ok(Self { proxy: Arc::clone(proxy), headers, reservation, wanted: Wanted::Values })
     }
 }
 

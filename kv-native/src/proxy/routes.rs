@@ -31,7 +31,10 @@ use axum::http::header::CONTENT_TYPE;
 /// Answers the requests to a proxy.
 pub(super) fn handler(proxy: Arc<Proxy>) -> Handler {
     let read = |wanted| {
-        move |from: RemotePairs, body: Body| async move { pairs::read(&from, wanted, body).await }
+        move |mut from: RemotePairs, body: Body| async move {
+            from.wanted = wanted;
+            pairs::read(&from, wanted, body).await
+        }
     };
     let router = Router::new()
         .route("/set", put(async |to: RemotePairs, body: Body| pairs::set(&to, body).await))

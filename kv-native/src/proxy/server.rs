@@ -85,7 +85,7 @@ impl Server {
             return Err(RequestError::Busy.into());
         };
         let is_short = body.len() <= SHORT;
-        let is_read = method == Method::GET || path == "/fetch";
+        let is_read = matches!(method, Method::GET | Method::POST);
         let request = Request::builder().method(method).uri(path).header(HOST, &self.address);
         let request =
             headers.iter().fold(request, |request, (name, value)| request.header(name, value));

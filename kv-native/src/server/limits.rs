@@ -10,13 +10,14 @@
 //!
 //! All of this happens before the request changes anything. No handler takes part: bodies pass through
 //! [`connections`](super::connections), and calls through the [`Handle`](super::driver::Handle).
-//! `docs/limits.md` has the figures, and [`kv_core::requests::admission`] the rules.
+//! Afterwards, large replies take [`Turns`]. `docs/limits.md` has the figures, and [`kv_core::requests::admission`] the rules.
 
 mod budget;
 mod logins;
 mod pool;
 mod refusals;
 mod reservation;
+mod turns;
 mod waiting;
 mod windows;
 
@@ -34,6 +35,7 @@ pub(crate) use logins::Logins;
 pub(crate) use pool::{Permit, Pool};
 pub(crate) use refusals::{Cause, Refusals};
 pub(crate) use reservation::{Reservation, Shortage, WatchMemory, with_copies};
+pub(crate) use turns::Turns;
 pub(crate) use waiting::now;
 pub(crate) use windows::{Admitted, Windows};
 

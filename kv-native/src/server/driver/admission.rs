@@ -35,6 +35,7 @@ impl Handle {
         let mut attempts = Attempts::new(request, retry_policy, usual, start);
         async move {
             let result = self.attempt(&mut attempts, retry_policy).await;
+            self.shared.turns.wait(result.as_ref().map_or(0, Reply::bytes)).await;
             if let Some(Gate { keyspace: Some(keyspace), kind }) = attempts.gate() {
                 let operation = match kind {
                     Kind::Read => OperationLabel::Read,

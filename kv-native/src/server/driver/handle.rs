@@ -27,7 +27,7 @@ use super::published::Published;
 use super::queues::{Arrival, ClientRequest, Control, Queues};
 use super::users::CurrentUntil;
 use crate::server::clock::{SystemClock, duration};
-use crate::server::limits::{Limits, Reservation, Windows};
+use crate::server::limits::{Limits, Reservation, Turns, Windows};
 use crate::server::meter::Meter;
 
 /// The capacity of a bounded queue. When it is full, the sender waits.
@@ -56,6 +56,7 @@ pub(super) struct Shared {
     pub(super) status: Published<PublishedState>,
     pub(super) current_until: Arc<CurrentUntil>,
     pub(super) windows: Arc<Windows>,
+    pub(super) turns: Turns,
     inquiries: Inquiries,
     meter: Arc<Meter>,
 }
@@ -156,6 +157,7 @@ impl Handle {
             status,
             current_until: Arc::new(CurrentUntil::new(clock)),
             windows,
+            turns: Turns::default(),
             inquiries,
             meter: Arc::default(),
         };

@@ -118,7 +118,10 @@ impl Element {
                 stored.iter().map(|byte| format!("{byte:08b}")).collect(),
             );
         };
-        if let Ok(string) = serde_json::from_str(text) {
+        // The parser would read all of a long number before it says that this is no string.
+        if text.trim_start().starts_with('"')
+            && let Ok(string) = serde_json::from_str(text)
+        {
             return Self::string(string);
         }
         let written = text.starts_with('{').then(|| serde_json::from_str::<Self>(text).ok());
