@@ -62,7 +62,11 @@ class Driver:
         self.events = self.keyspaces[keyspace].watch(prefix, current=True)
 
     def next(self):
-        return pairs(next(self.events).records)
+        self.event = next(self.events)
+        return pairs(self.event.records)
+
+    def position(self):
+        return self.event.id
 
     def move(self, source, value, target):
         then = [Step.delete(source), Step.put(target, value), Step.get(target)]

@@ -95,6 +95,7 @@ impl InRust {
                 Value::Null
             }
             ("next", []) => pairs(&self.watch.as_mut().unwrap().next().unwrap()?.records),
+            ("position", []) => json!(self.watch.as_ref().unwrap().position()),
             _ => self.coordinate(name, words)?,
         })
     }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
 
+use kv_core::model::id::NodeId;
+use kv_core::model::request::eventual::watch::Cursor;
 use kv_tests::{Cluster, NodeProcess, eventually};
 use serde_json::{Value, json};
 
@@ -101,11 +103,18 @@ pub(super) fn a_causal_scan_never_misses_what_its_client_has_seen(language: Lang
     }
 }
 
+/// The feed of n1 that a watch of `eventual` would continue in, unless its position still has a gap there.
+fn feed_of_first_node(watcher: &Driver) -> Option<u64> {
+    let (position, first) = (watcher.ok(&["position"]), NodeId::of_name("n1"));
+    let cursor = Cursor::from_text(position.as_str().unwrap().split_once('.').unwrap().0).unwrap();
+    (!cursor.has_gap(first)).then_some(cursor.position(first).feed)
+}
+
 pub(super) fn watches_miss_nothing_while_each_node_is_killed(language: Language) {
     let mut cluster = Cluster::start(3);
     let all = addresses(&cluster);
     let (writer, mut watchers) = (language.client(&all), Vec::new());
-    for keyspace in ["eventual", "strong"] {
+    for keyspace in ["strong", "eventual"] {
         writer.ok(&["put", keyspace, "flags/0", "on"]);
         // One prefix has a value, one has none yet, and the empty one selects all keys.
         for prefix in ["flags/", "later/", ""] {
@@ -116,19 +125,29 @@ pub(super) fn watches_miss_nothing_while_each_node_is_killed(language: Language)
             watchers.push((keyspace, prefix, watcher, copy));
         }
     }
+    let first_feed = feed_of_first_node(&watchers.last().unwrap().2).unwrap();
     kill_each(&mut cluster, |at| {
         let (old, mut expected) = (format!("flags/{at}"), Pairs::new());
         let new = ["flags", "later"].map(|it| format!("{it}/{}", at + 1));
+        let put =
+            |keyspace| new.iter().for_each(|it| _ = writer.surely(&["put", keyspace, it, "on"]));
         for keyspace in ["eventual", "strong"] {
             writer.surely(&["delete", keyspace, &old]);
-            new.iter().for_each(|key| _ = writer.surely(&["put", keyspace, key, "on"]));
+            put(keyspace);
         }
         let keys = (1..=at + 1).map(|it| format!("later/{it}")).chain([new[0].clone()]);
         expected.extend(keys.map(|key| (key, vec!["on".to_owned()])));
         for (keyspace, prefix, watcher, copy) in &mut watchers {
             let mut expected = expected.clone();
             expected.retain(|key, _| key.starts_with(*prefix));
-            while *copy != expected {
+            // A watch ends if the last owner is killed before the client's position has passed the restart of another.
+            let must_pass_restart = *keyspace == "eventual" && at == 1;
+            let is_behind = || feed_of_first_node(watcher).is_none_or(|it| it == first_feed);
+            while *copy != expected || must_pass_restart && is_behind() {
+                // Only an event brings a later position.
+                if *copy == expected {
+                    put(keyspace);
+                }
                 let before = copy.clone();
                 copy.extend(pairs(watcher.ok(&["next"])));
                 copy.retain(|_, values| !values.is_empty());
