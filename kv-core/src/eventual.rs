@@ -37,7 +37,7 @@
 //! - **A write replaces only values that its context covers, or that equal its own.** `Object::write` decides that,
 //!   and `kv-sim/src/check/consistency/versions.rs` checks the answers.
 //! - **Merging is commutative, associative and idempotent,** so owners that exchange their copies end up equal. A test
-//!   in `model/version.rs` checks this on random copies.
+//!   in `model/version/tests.rs` checks this on random copies.
 //!
 //! # Parts
 //!
