@@ -9,7 +9,7 @@ use crate::page::{self, Profile};
 use crate::{shell, workspace};
 
 /// The commit of the release before this one.
-const EARLIER: &str = "76cc916279cab118a5334475ff44e81e034d3f37";
+const EARLIER: &str = "be1c55701cbed29aed539be91d465a9c675e489d";
 
 /// Runs the test of a rolling upgrade with both releases.
 pub(crate) fn run() -> Result<()> {

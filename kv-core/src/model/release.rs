@@ -22,9 +22,9 @@ impl ClusterVersion {
     /// Lets the owners of a key in `eventual` compare the deletes beside its values.
     pub const COMPARED_DELETES: Self = Self(4);
     /// The oldest version that this release supports.
-    pub const OLDEST: Self = Self(3);
+    pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.
-    pub const NEWEST: Self = Self::DELETE_ERRORS;
+    pub const NEWEST: Self = Self(5);
 }
 
 /// The program that a node runs. The default is this one.
