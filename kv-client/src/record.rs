@@ -78,8 +78,6 @@ struct Json {
     value_base64: Option<String>,
     ttl_ms: Option<u64>,
     siblings: Vec<Self>,
-    /// Release 0.3.0 has only this in its scans and watches of `eventual`.
-    values_base64: Vec<String>,
     concurrent_delete: bool,
     revision: Option<u64>,
     created: Option<u64>,
@@ -94,11 +92,8 @@ impl TryFrom<Json> for Record {
         let Json { key, ttl_ms, concurrent_delete, revision, created, version, lease, .. } = json;
         let siblings =
             json.siblings.into_iter().filter_map(|it| Some((it.value_base64?, it.ttl_ms)));
-        let mut all =
+        let all =
             Vec::from_iter(json.value_base64.map(|it| (it, ttl_ms)).into_iter().chain(siblings));
-        if all.is_empty() {
-            all.extend(json.values_base64.into_iter().map(|value| (value, ttl_ms)));
-        }
         let values = all.iter().map(|(value, _)| STANDARD.decode(value).map(Bytes::from));
         Ok(Self {
             key: percent_decode_str(&key).collect(),
@@ -131,7 +126,6 @@ mod tests {
         for (json, values) in [
             (json!({ "value_base64": "YQ==", "values_base64": ["YQ=="] }), &["a"][..]),
             (json!({ "siblings": siblings, "values_base64": ["YQ==", "Yg=="] }), &["a", "b"]),
-            (json!({ "values_base64": ["YQ==", "Yg=="] }), &["a", "b"]),
             (json!({ "deleted": true }), &[]),
         ] {
             let record = Record::deserialize(&json).unwrap();

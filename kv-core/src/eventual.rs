@@ -296,17 +296,9 @@ impl Eventual {
 
     /// The Merkle tree of a partition, with this number of buckets. `None` until it has been built.
     #[must_use]
-    pub fn tree(
-        &self,
-        layout: &Layout,
-        partition: PartitionId,
-        buckets: usize,
-    ) -> Option<TreeView> {
+    pub fn tree(&self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
         let tree = self.replica.trees().get(partition)?;
-        Some(TreeView {
-            root: tree.root(layout.version),
-            buckets: tree.buckets(buckets, layout.version),
-        })
+        Some(TreeView { root: tree.root(), buckets: tree.buckets(buckets) })
     }
 
     /// The number of live keys in a partition.

@@ -43,13 +43,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::model::causality::Version;
-use crate::model::error::{RequestError, Unavailable};
 use crate::model::message::Message;
-use crate::model::message::causal::CausalMessage;
-use crate::model::message::eventual::EventualMessage;
 use crate::model::message::raft::Manifest;
 use crate::model::release::ClusterVersion;
-use crate::model::request::causal::CausalRequest;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
 use crate::model::version::{Clock, Object};
@@ -164,25 +160,11 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
     }
 }
 
-/// The first supported cluster version whose nodes understand a message.
+/// The first supported cluster version whose nodes understand a message. The simulator checks that no earlier release
+/// gets it. So far, all supported versions have the same messages.
 #[must_use]
-pub fn version_of(message: &Message) -> ClusterVersion {
-    match message {
-        Message::Eventual(EventualMessage::Forwarded {
-            result:
-                Err(RequestError::Unavailable(
-                    Unavailable::Refilling | Unavailable::DeleteQuorum { .. },
-                )),
-            ..
-        }) => ClusterVersion::DELETE_ERRORS,
-        Message::Causal(CausalMessage::Forward { request, .. })
-            if matches!(**request, CausalRequest::ScanAfter(..)) =>
-        {
-            ClusterVersion::SCAN_CONTEXTS
-        }
-        Message::Withdraw { .. } => ClusterVersion::WITHDRAWALS,
-        _ => ClusterVersion::OLDEST,
-    }
+pub fn version_of(_message: &Message) -> ClusterVersion {
+    ClusterVersion::OLDEST
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

@@ -249,7 +249,6 @@ impl Requests {
         out: &mut Outbox,
     ) {
         self.users.follow_layout(now, layout, me, is_first);
-        self.withdrawals.set_version(layout.version);
         self.follow_users(now, keyspaces, out);
         if self.access.set_users(&layout.auth) {
             self.waiting.wake(Reason::Users, |_| true);

@@ -58,7 +58,7 @@ fn the_members_of_each_zone_store_equal_shares() {
 
 /// Each member computes them, whatever its release.
 #[test]
-fn the_rings_of_the_third_cluster_version_never_change() {
+fn the_rings_of_the_oldest_cluster_version_never_change() {
     let layout = grown("abcabcabd", ClusterVersion::OLDEST);
     let claimants = (0..64).filter_map(|at| layout.ring.claimant(PartitionId(at)));
     assert_eq!(

@@ -1,6 +1,6 @@
 //! This release opens the data folders and the backups of earlier ones. `tests/fixtures/` has a small one of each.
 //!
-//! `UPDATE=1` writes those of this release. That is allowed only until it is published.
+//! `UPDATE=1` writes those of this release, which is one of the steps of publishing it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,8 +12,11 @@ use serde_json::json;
 /// Fifty years.
 const TTL_MS: u64 = 1_576_800_000_000;
 
-/// The fixture with a data folder of cluster version 2.
+/// The fixture with a data folder and backups of cluster version 3.
 const TOO_OLD: &str = "too-old";
+
+/// The release before this one.
+const EARLIER: &str = "0.4.0";
 
 fn fixtures() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures")
@@ -21,11 +24,10 @@ fn fixtures() -> PathBuf {
 
 #[test]
 fn the_folders_and_backups_of_all_supported_releases_open() {
-    let own = fixtures().join(env!("CARGO_PKG_VERSION"));
     if std::env::var_os("UPDATE").is_some() {
-        write_fixture(&own);
+        write_fixture(&fixtures().join(env!("CARGO_PKG_VERSION")));
     }
-    assert!(own.exists(), "this release has no fixture; run the test with UPDATE=1");
+    assert!(fixtures().join(EARLIER).exists(), "the earlier release has no fixture");
     let releases = fs::read_dir(fixtures()).unwrap().map(|entry| entry.unwrap().path());
     for release in releases.filter(|release| !release.ends_with(TOO_OLD)) {
         let folder = tempfile::tempdir().unwrap();
@@ -44,27 +46,33 @@ fn the_folders_and_backups_of_all_supported_releases_open() {
 fn a_folder_that_is_too_old_is_refused_unchanged() {
     let folder = tempfile::tempdir().unwrap();
     let old = with_secret(folder.path(), "n1");
-    copy(&fixtures().join(TOO_OLD), &old.data);
+    copy(&fixtures().join(TOO_OLD).join("data"), &old.data);
     // A store that is opened removes such a table, because its root does not list it.
     fs::write(old.data.join("0000000000000009.sst"), "unfinished").unwrap();
     let before = contents(&old.data);
-    old.fails_to_start().says(1, "release 0.3.0, run kv upgrade finalize");
+    old.fails_to_start().says(1, "release 0.4.0, run kv upgrade finalize");
     assert_eq!(contents(&old.data), before);
 }
 
 #[test]
 fn a_backup_that_is_too_old_is_refused_unchanged() {
     let cluster = Cluster::start(1);
-    for manifest in [json!({ "format": 1 }), json!({ "format": 2, "release": "0.2.0" })] {
-        let (folder, backup) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        fs::write(backup.path().join("manifest.json"), manifest.to_string()).unwrap();
-        let (path, before) = (backup.path().to_str().unwrap(), contents(backup.path()));
-        cluster.nodes[0].kv(&["restore", path]).says(2, "release 0.3.0");
+    let old = fixtures().join(TOO_OLD);
+    let first_format = tempfile::tempdir().unwrap();
+    fs::write(first_format.path().join("manifest.json"), r#"{ "format": 1 }"#).unwrap();
+    let before = contents(&old.join("backup"));
+
+    for backup in [old.join("backup"), old.join("stream"), first_format.path().into()] {
+        let path = backup.to_str().unwrap();
+        cluster.nodes[0].kv(&["restore", path]).says(2, "release 0.4.0");
+
+        let folder = tempfile::tempdir().unwrap();
         let node = NodeProcess::new(folder.path(), "n1", &["--restore", path]);
-        node.fails_to_start().says(2, "release 0.3.0");
+        node.fails_to_start().says(2, "release 0.4.0");
         assert_eq!(contents(&node.data), BTreeMap::new());
-        assert_eq!(contents(backup.path()), before);
     }
+    assert_eq!(contents(&old.join("backup")), before);
+    cluster.nodes[0].get("/v1/strong/keys/city").expect(404);
 }
 
 /// The files in a folder, without the lock.

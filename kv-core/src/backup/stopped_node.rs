@@ -86,7 +86,7 @@ pub enum Unusable {
     /// This release does not know its formats.
     #[error(
         "its cluster has version {0}, which this release does not support; use the release that the node ran. \
-         For versions 1 and 2, use release 0.3.0"
+         For version 3, use release 0.4.0"
     )]
     Version(ClusterVersion),
 }

@@ -13,11 +13,10 @@ use super::timers::BUSY_TICK;
 use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::io::outbox::Outbox;
 use crate::model::causality::{PARTITIONS, Seen, Vector, partition_of};
-use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
+use crate::model::error::{RequestError, Unavailable, Unknown};
 use crate::model::id::{LogPosition, NodeId, PrefetchId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::causal::CausalMessage;
-use crate::model::release::ClusterVersion;
 use crate::model::request::causal::{Access, CausalPage, CausalReply, CausalRequest, Cursor};
 use crate::model::request::{Coverage, Reply, check_sizes};
 use crate::model::request::{ReplyLimit, Request};
@@ -132,11 +131,6 @@ impl Router {
                     return false;
                 }
                 partition_of(key)
-            }
-            CausalRequest::ScanAfter(..) if env.layout.version < ClusterVersion::SCAN_CONTEXTS => {
-                let version = ClusterVersion::SCAN_CONTEXTS;
-                fail(env.out, origin, Conflict::NotFinalized { version }.into());
-                return false;
             }
             CausalRequest::Scan(scan) | CausalRequest::ScanAfter(scan, _) => scan.start.partition,
             CausalRequest::Pin { partition, .. } => *partition,

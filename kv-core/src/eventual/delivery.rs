@@ -3,13 +3,11 @@
 use alloc::boxed::Box;
 
 use super::{Env, Outcome};
-use crate::model::error::Unavailable;
 use crate::model::id::{LogPosition, PartitionId};
 use crate::model::message::Message;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::request::Reply;
 use crate::model::time::Mono;
-use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::Origin;
 
 /// Sends an answer to a client or another node.
@@ -23,14 +21,8 @@ pub(super) fn deliver(
     match origin {
         Origin::Client(id) => env.out.reply(id, after, result.map(Reply::Eventual)),
         Origin::Peer(node, correlation) => {
-            let answer =
-                |result| Message::Eventual(EventualMessage::Forwarded { correlation, result });
-            let mut message = answer(result.map(Box::new));
-            if env.layout.version < crate::format::version_of(&message)
-                && !is_injected(Bug::VersionIgnored)
-            {
-                message = answer(Err(Unavailable::TooFewAnswers.into()));
-            }
+            let result = result.map(Box::new);
+            let message = Message::Eventual(EventualMessage::Forwarded { correlation, result });
             env.out.send(node, partition, after, message);
         }
         Origin::Batch { .. } | Origin::Nobody => {}

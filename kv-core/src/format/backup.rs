@@ -73,8 +73,7 @@ pub struct SavedKey {
 pub struct SavedValue {
     /// When it was written.
     pub stamp: Stamp,
-    /// How much longer it lives; `None` if it does not expire. Zero stands for a concurrent delete, which release
-    /// 0.3.0 never saved, and reads as a value that has expired.
+    /// How much longer it lives; `None` if it does not expire. Zero stands for a concurrent delete.
     pub ttl: Option<Micros>,
     /// The value itself.
     pub value: Bytes,

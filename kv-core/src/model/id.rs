@@ -75,7 +75,7 @@ impl MessageId {
         Self(durable_seq << Self::COUNT_BITS | (count % (1 << Self::COUNT_BITS)))
     }
 
-    /// The sequence number of a batch that the sender had made durable. Releases before 0.3.0 only count.
+    /// The sequence number of a batch that the sender had made durable.
     #[must_use]
     pub const fn durable_seq(self) -> u64 {
         self.0 >> Self::COUNT_BITS

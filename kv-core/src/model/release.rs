@@ -13,14 +13,6 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterVersion(pub u16);
 
 impl ClusterVersion {
-    /// Passes on why a delete of `eventual` cannot find out what it removes.
-    pub const DELETE_ERRORS: Self = Self(4);
-    /// Lets a node withdraw a write that it has forwarded.
-    pub const WITHDRAWALS: Self = Self(4);
-    /// Lets a scan of `causal` take and return a context.
-    pub const SCAN_CONTEXTS: Self = Self(4);
-    /// Lets the owners of a key in `eventual` compare the deletes beside its values.
-    pub const COMPARED_DELETES: Self = Self(4);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.
@@ -30,7 +22,7 @@ impl ClusterVersion {
 /// The program that a node runs. The default is this one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Release {
-    /// Its number, such as `0.3.0`. It is only for people.
+    /// Its number, such as `0.5.0`. It is only for people.
     pub name: String,
     /// The oldest cluster version that it supports.
     pub oldest: ClusterVersion,

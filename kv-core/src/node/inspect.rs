@@ -186,7 +186,7 @@ impl<'a> Inspector<'a> {
     /// The node's Merkle tree of a partition, with this number of buckets.
     #[must_use]
     pub fn merkle_tree(self, partition: PartitionId, buckets: usize) -> Option<TreeView> {
-        self.0.keyspaces.eventual.tree(self.0.cluster.layout()?, partition, buckets)
+        self.0.keyspaces.eventual.tree(partition, buckets)
     }
 
     /// The number of live eventual keys that the node stores in a partition.

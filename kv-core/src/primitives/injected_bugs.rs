@@ -203,8 +203,6 @@ pub enum Bug {
     DifferentCopyCalledEqual,
     /// A read never asks its spare readers.
     LateReadNotHedged,
-    /// A node sends a new kind of message before the upgrade is finalized.
-    VersionIgnored,
     /// The pages of a backup show the current state, and not the pinned one.
     PinIgnored,
     /// After a recovery, a shard goes on counting from the last revision that its survivor knows.
@@ -465,7 +463,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 68] = [
+    pub const PROMISES: [Self; 67] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -508,7 +506,6 @@ impl Bug {
         Self::WindowIgnoresLink,
         Self::RenewalBehindValues,
         Self::LateReadNotHedged,
-        Self::VersionIgnored,
         Self::PinIgnored,
         Self::RevisionsReused,
         Self::OutdatedReplicaServes,

@@ -22,7 +22,6 @@ use crate::model::auth::Caller;
 use crate::model::error::RequestError;
 use crate::model::id::{LogPosition, NodeId, PartitionId, RequestId};
 use crate::model::message::{CorrelationId, Message};
-use crate::model::release::ClusterVersion;
 use crate::model::request::{Reply, ReplyLimit, Request};
 use crate::model::time::{Micros, Mono};
 use crate::primitives::injected_bugs::{Bug, is_injected};
@@ -59,7 +58,6 @@ pub(crate) struct Forward {
 /// The writes of this node's clients whose rights must be checked again, until they come back or are answered.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Withdrawals {
-    version: ClusterVersion,
     wanted: BTreeMap<RequestId, Wanted>,
 }
 
@@ -71,10 +69,6 @@ struct Wanted {
 }
 
 impl Withdrawals {
-    pub(super) fn set_version(&mut self, version: ClusterVersion) {
-        self.version = version;
-    }
-
     pub(super) fn want(&mut self, id: RequestId, caller: &Caller) {
         self.wanted.entry(id).or_insert_with(|| Wanted { caller: caller.clone(), asked: None });
     }
@@ -101,7 +95,7 @@ impl Withdrawals {
                 return false;
             };
             if asked.as_ref().is_none_or(|(at, it, _)| *it != forward || *at + REPEAT <= now) {
-                ask_back(self.version, keyspace, forward, out);
+                ask_back(keyspace, forward, out);
                 *asked = Some((now, forward, write));
             }
             true
@@ -124,7 +118,7 @@ impl Withdrawals {
         self.wanted.remove(&id);
         keyspaces.withdraw(Whose::Client(id));
         if let Some((write, Some(forward))) = keyspaces.find_write(id) {
-            ask_back(self.version, write.keyspace(), forward, out);
+            ask_back(write.keyspace(), forward, out);
         }
     }
 
@@ -150,9 +144,9 @@ impl Write {
     }
 }
 
-fn ask_back(version: ClusterVersion, keyspace: Keyspace, forward: Forward, out: &mut Outbox) {
+fn ask_back(keyspace: Keyspace, forward: Forward, out: &mut Outbox) {
     let Forward { to, correlation, about } = forward;
-    if ClusterVersion::WITHDRAWALS <= version && !is_injected(Bug::ForwardNotWithdrawn) {
+    if !is_injected(Bug::ForwardNotWithdrawn) {
         out.send(to, about, LogPosition::START, Message::Withdraw { keyspace, correlation });
     }
 }

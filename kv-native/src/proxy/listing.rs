@@ -29,8 +29,16 @@ struct Records {
 #[derive(Deserialize)]
 struct Record {
     key: String,
-    /// The newest value comes first.
-    values_base64: Vec<String>,
+    /// Absent if the key has siblings.
+    value_base64: Option<String>,
+    /// The newest comes first.
+    #[serde(default)]
+    siblings: Vec<Sibling>,
+}
+
+#[derive(Deserialize)]
+struct Sibling {
+    value_base64: String,
 }
 
 impl RemotePairs {
@@ -117,6 +125,7 @@ impl RemotePairs {
 /// The pair in a record. `None` if the key cannot be written as an element.
 fn pair(record: &Record) -> Option<Pair> {
     let key = Element::of_key(&query::decoded(&record.key)?)?;
-    let value = STANDARD.decode(record.values_base64.first()?).ok()?;
+    let newest_sibling = record.siblings.first().map(|sibling| &sibling.value_base64);
+    let value = STANDARD.decode(record.value_base64.as_ref().or(newest_sibling)?).ok()?;
     Some(Pair { key, value: Element::of_value(&value) })
 }

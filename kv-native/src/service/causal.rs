@@ -8,7 +8,6 @@ use std::time::Instant;
 use bytes::Bytes;
 use kv_core::model::causality::{Actor, CausalContext, CausalDot};
 use kv_core::model::error::Unavailable;
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::admin::Certainty;
 use kv_core::model::request::causal::{
     Access, CausalPage, CausalReply, CausalRequest, CausalScan, KeyReply,
@@ -83,21 +82,16 @@ impl Causal<'_> {
         self.access_waiting(key, Access::Delete, found.context, wait).await.map(Some)
     }
 
-    /// Reads one page on a replica that has everything in the context, and returns the context that follows. Until an
-    /// upgrade from release 0.3.0 is finalized, only an empty context is accepted, and none is returned.
+    /// Reads one page on a replica that has everything in the context, and returns the context that follows.
     pub(crate) async fn scan_after(
         self,
         scan: CausalScan,
         context: CausalContext,
         timeout: Option<Micros>,
-    ) -> Result<(CausalPage, Option<CausalContext>), Error> {
-        let version = self.0.status().layout.as_ref().map(|layout| layout.version);
-        if version < Some(ClusterVersion::SCAN_CONTEXTS) && context == CausalContext::default() {
-            return Ok((self.scan(scan, timeout).await?, None));
-        }
+    ) -> Result<(CausalPage, CausalContext), Error> {
         let request = CausalRequest::ScanAfter(scan, context);
         match self.0.handle.request(Request::Causal { request, timeout }).await? {
-            Reply::Causal(CausalReply::PageAfter(page, context)) => Ok((page, Some(context))),
+            Reply::Causal(CausalReply::PageAfter(page, context)) => Ok((page, context)),
             other => Err(Error::unexpected(&other)),
         }
     }

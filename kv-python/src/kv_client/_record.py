@@ -42,8 +42,6 @@ class Record:
 
 def of_json(json: dict[str, Any]) -> Record:
     found = [it for it in [json, *json.get("siblings", [])] if it.get("value_base64") is not None]
-    # Release 0.3.0 has only this list in its scans and watches of `eventual`.
-    found = found or [{**json, "value_base64": it} for it in json.get("values_base64", [])]
     return Record(
         unquote_to_bytes(json.get("key", "")),
         [b64decode(it["value_base64"]) for it in found],

@@ -35,7 +35,7 @@ export interface Answer {
 
 interface Page {
   next: string | null;
-  records: { key: string; value_base64?: string; values_base64?: string[] }[];
+  records: { key: string; value_base64?: string; siblings?: { value_base64: string }[] }[];
 }
 
 const PAGE = 50;
@@ -48,11 +48,11 @@ export async function list(keyspace: Keyspace, prefix: string, cursor: string | 
   do {
     const options = `${isStale ? '&read=stale' : ''}${cursor === null ? '' : `&cursor=${encodeURIComponent(cursor)}`}`;
     const page: Page = await call(`v1/${keyspace}/keys?prefix=${encodeURIComponent(prefix)}&limit=${PAGE}${options}`);
-    for (const { key, value_base64 = '', values_base64 = [value_base64] } of page.records) {
+    for (const { key, value_base64 = '', siblings = [{ value_base64 }] } of page.records) {
       const bytes = Uint8Array.from(key.match(/%..|./g) ?? [], (it) =>
         it.length > 1 ? parseInt(it.slice(1), 16) : it.charCodeAt(0),
       );
-      keys.push({ key: bytes, values: values_base64.map(fromBase64) });
+      keys.push({ key: bytes, values: siblings.map((sibling) => fromBase64(sibling.value_base64)) });
     }
     cursor = page.next;
   } while (cursor !== null && keys.length === 0);

@@ -156,7 +156,7 @@ impl Comparisons {
                 true => replica.stored_clock(partition).cloned().unwrap_or_default(),
                 false => replica.seen(partition),
             };
-            roots.push(Root { partition, hash: tree.root(env.layout.version), seen });
+            roots.push(Root { partition, hash: tree.root(), seen });
         }
         if !roots.is_empty() {
             // The receiver may conclude that writes were replaced. So all of this must be durable first.
@@ -192,14 +192,14 @@ impl Comparisons {
         let mut skipped = None;
         for Root { partition, hash, seen } in later.iter().chain(earlier) {
             let Some(tree) = replica.trees().get(*partition) else { continue };
-            if tree.root(env.layout.version) == *hash {
+            if tree.root() == *hash {
                 self.differences.remove(&(from, *partition));
                 self.unconfirmed.remove(&(from, *partition));
                 replica.note_equal(env, *partition, from, seen);
             } else if different < env.settings.limit(PARTITIONS_MAX) {
                 different += 1;
                 let buckets = env.settings.get(Setting::MerkleBuckets) as usize;
-                let (partition, hashes) = (*partition, tree.buckets(buckets, env.layout.version));
+                let (partition, hashes) = (*partition, tree.buckets(buckets));
                 let message = AntiEntropy::Buckets { partition, hashes };
                 replica.traffic.send(env, from, Some(partition), LogPosition::START, message);
             } else {
@@ -224,7 +224,7 @@ impl Comparisons {
         else {
             return;
         };
-        let mine = tree.buckets(buckets, env.layout.version);
+        let mine = tree.buckets(buckets);
         let differ =
             |(number, hash): (u32, &u64)| (mine[number as usize] != *hash).then_some(number);
         let mut numbers: Vec<u32> = (0..).zip(theirs).filter_map(differ).collect();

@@ -8,8 +8,7 @@
 //! time.
 //!
 //! A tree covers what a read shows: the live values, and the deletes beside them. So it makes no difference
-//! whether a tombstone has been removed yet. Those deletes have hashes of their own, because they count only
-//! from [`ClusterVersion::COMPARED_DELETES`] on.
+//! whether a tombstone has been removed yet.
 //!
 //! After a start, the trees are built from the store, partition by partition. A write to a partition that is
 //! being built counts if the construction has already passed its key.
@@ -22,7 +21,6 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::model::id::PartitionId;
-use crate::model::release::ClusterVersion;
 use crate::model::time::Wall;
 use crate::model::version::{Dot, Object};
 use crate::primitives::hash::{self, Rolling};
@@ -63,6 +61,11 @@ impl Summary {
             expires: object.expires(),
             bytes: (key.len() + object.value_bytes()) as u64,
         }
+    }
+
+    /// What the object adds to its leaf.
+    fn hash(self) -> u64 {
+        if is_injected(Bug::DeletesNotCompared) { self.values } else { self.values ^ self.deletes }
     }
 }
 
@@ -128,8 +131,7 @@ impl Hashes {
 /// The tree of one partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree {
-    values: Hashes,
-    deletes: Hashes,
+    hashes: Hashes,
     /// The keys of tombstones that are still stored.
     tombstones: BTreeSet<Bytes>,
     /// Whether there were too many tombstones to remember all of them.
@@ -143,15 +145,8 @@ pub(crate) struct Tree {
 
 impl Tree {
     /// The hash of the whole partition.
-    pub(crate) fn root(&self, version: ClusterVersion) -> u64 {
-        self.compared(version).fold(0, |all, hashes| all ^ hashes.root)
-    }
-
-    /// The hashes that all members of a cluster with this version compute.
-    fn compared(&self, version: ClusterVersion) -> impl Iterator<Item = &Hashes> {
-        let has_deletes =
-            ClusterVersion::COMPARED_DELETES <= version && !is_injected(Bug::DeletesNotCompared);
-        [&self.values].into_iter().chain(has_deletes.then_some(&self.deletes))
+    pub(crate) fn root(&self) -> u64 {
+        self.hashes.root
     }
 
     /// The keys of tombstones that are still stored, up to a limit.
@@ -179,14 +174,14 @@ impl Tree {
     }
 
     /// The hashes of the buckets. Their number is a power of two, at most [`LEAVES`].
-    pub(crate) fn buckets(&self, number: usize, version: ClusterVersion) -> Vec<u64> {
+    pub(crate) fn buckets(&self, number: usize) -> Vec<u64> {
         debug_assert!(is_valid(number));
         let mut buckets = vec![0; number];
-        for (leaf, hash) in self.compared(version).flat_map(|it| it.leaves.iter().enumerate()) {
+        for (leaf, hash) in self.hashes.leaves.iter().enumerate() {
             buckets[leaf * number / LEAVES] ^= hash;
         }
         invariant!(
-            buckets.iter().fold(0, |all, hash| all ^ hash) == self.root(version),
+            buckets.iter().fold(0, |all, hash| all ^ hash) == self.root(),
             "the buckets add up to the root"
         );
         buckets
@@ -211,8 +206,7 @@ impl Tree {
                 self.forgotten_end = Some(self.forgotten_end.map_or(last.0, |end| end.min(last.0)));
             }
         }
-        self.values.replace(leaf, before.values, after.values);
-        self.deletes.replace(leaf, before.deletes, after.deletes);
+        self.hashes.replace(leaf, before.hash(), after.hash());
         let is_live = |summary: Summary| u64::from(summary.values != 0);
         self.live = (self.live + is_live(after)).saturating_sub(is_live(before));
         if !after.is_tombstone {
@@ -349,7 +343,7 @@ impl Trees {
         );
         for tree in self.complete.values() {
             invariant!(
-                tree.live > 0 || (tree.values.root, tree.deletes.root) == (0, 0),
+                tree.live > 0 || tree.root() == 0,
                 "only keys with live values count for the hash of a tree"
             );
             invariant!(tree.expiring.len() as u64 <= tree.live, "only live values expire");
@@ -377,7 +371,6 @@ mod tests {
     use crate::primitives::rng::Rng;
 
     const PARTITIONS: u16 = 8;
-    const VERSION: ClusterVersion = ClusterVersion::NEWEST;
 
     fn key(number: u64) -> Bytes {
         Bytes::from(alloc::format!("key {number}"))
@@ -433,18 +426,17 @@ mod tests {
         assert!(!trees.are_due());
         for (partition, tree) in trees.iter() {
             let expected = build(&objects, partition);
-            assert_eq!(tree.root(VERSION), expected.root(VERSION));
+            assert_eq!(tree.root(), expected.root());
             assert_eq!(tree.live(), expected.live());
             assert_eq!(tree.tombstones(), expected.tombstones());
             for buckets in [1, 16, 256, LEAVES] {
-                assert_eq!(tree.buckets(buckets, VERSION), expected.buckets(buckets, VERSION));
+                assert_eq!(tree.buckets(buckets), expected.buckets(buckets));
             }
         }
     }
 
-    /// Otherwise, members of two releases would find a difference that no repair removes.
     #[test]
-    fn a_delete_beside_a_value_counts_only_once_all_members_count_it() {
+    fn a_delete_beside_a_value_changes_the_tree() {
         let partition = PartitionId(crate::model::ring::partition_of(&key(0), PARTITIONS));
         let mut object = Object::default();
         let trees = [(1, Some(Bytes::from_static(b"v"))), (2, None)].map(|(counter, value)| {
@@ -452,10 +444,8 @@ mod tests {
             object.write(&Context::default(), Dot { actor: Incarnation(1), counter }, sibling);
             build(&[(key(0), object.clone())].into(), partition)
         });
-        for (version, are_equal) in [(ClusterVersion(3), true), (ClusterVersion(4), false)] {
-            assert_eq!(trees[0].root(version) == trees[1].root(version), are_equal);
-            assert_eq!(trees[0].buckets(16, version) == trees[1].buckets(16, version), are_equal);
-        }
+        assert_ne!(trees[0].root(), trees[1].root());
+        assert_ne!(trees[0].buckets(16), trees[1].buckets(16));
     }
 
     #[test]
@@ -475,8 +465,7 @@ mod tests {
         objects.insert(changed.clone(), value(1_000));
         let after = build(&objects, partition);
         for buckets in [1, 2, 16, 128, LEAVES] {
-            let (before, after) =
-                (before.buckets(buckets, VERSION), after.buckets(buckets, VERSION));
+            let (before, after) = (before.buckets(buckets), after.buckets(buckets));
             let differ: Vec<usize> = (0..buckets).filter(|at| before[*at] != after[*at]).collect();
             assert_eq!(differ, [bucket_of(&changed, PARTITIONS, buckets)]);
         }

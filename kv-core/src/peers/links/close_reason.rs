@@ -10,7 +10,6 @@ pub enum CloseReason {
     SameName = 4001,
     /// An older process uses the peer's data folder, or a copy of it.
     Copied = 4002,
-    // Release 0.3.0 acts on 4003, so that code must not be used again.
     /// Another machine with the peer's name still answers.
     NameTaken = 4010,
     /// The peer claims the place of a member, but does not answer at its address.

@@ -127,7 +127,7 @@ pub(super) async fn scan(call: Call) -> Result<Response, Failure> {
     };
     let records = page.records.into_iter().map(record).collect();
     let mut response = Json(CausalPage { records, next }).into_response();
-    context.iter().for_each(|context| add_context(&mut response, &call, context));
+    add_context(&mut response, &call, &context);
     Ok(response)
 }
 

@@ -87,14 +87,11 @@ impl Manifest {
 
     pub(super) fn read(folder: &Path) -> Result<Self, Exit> {
         let (path, json) = (path_in(folder), read_as::<Value>(folder)?);
-        let Some(format) = json["format"].as_u64() else {
+        if !json["format"].is_u64() {
             return Err(unusable(&path, "it is not the manifest of a backup of kv"));
-        };
-        let Some(advice) = advice_for_other_release(&json) else { return read_as(folder) };
-        Err(Exit::misuse(format!(
-            "{} cannot be used: another release of kv made it (format {format}); nothing was restored. {advice}",
-            path.display()
-        )))
+        }
+        check_release(&json, &path)?;
+        read_as(folder)
     }
 
     /// When the backup was started, for people.
@@ -156,17 +153,27 @@ impl Counts {
     }
 }
 
+/// Refuses the backup at `path` if its manifest shows that it is too old or too new.
+pub(super) fn check_release(json: &Value, path: &Path) -> Result<(), Exit> {
+    let Some(advice) = advice_for_other_release(json) else { return Ok(()) };
+    Err(Exit::misuse(format!(
+        "{} cannot be used: another release of kv made it; nothing was restored. {advice}",
+        path.display()
+    )))
+}
+
 /// What to do with the backup of this manifest, if it is too old or too new.
 pub(super) fn advice_for_other_release(json: &Value) -> Option<&'static str> {
-    match json["format"].as_u64()? {
-        ..FORMAT => {
-            Some("Import it into a cluster of release 0.3.0 with kv restore, and make a new backup")
-        }
-        FORMAT => json["release"]
-            .as_str()?
-            .starts_with("0.2.")
-            .then_some("Restore it with release 0.3.0, and make a new backup"),
-        _ => Some("Use the release that made it, or a later one"),
+    let format = json["format"].as_u64()?;
+    let release = json["release"].as_str().unwrap_or_default();
+    if FORMAT < format {
+        Some("Use the release that made it, or a later one")
+    } else if format < FORMAT || release.starts_with("0.2.") {
+        Some("Bring it to release 0.4.0 with the steps in docs/upgrades.md, and make a new backup")
+    } else if release.starts_with("0.3.") {
+        Some("Restore it with release 0.4.0, and make a new backup")
+    } else {
+        None
     }
 }
 

@@ -16,7 +16,7 @@ use kv_core::backup::{Item, Reader};
 use kv_core::format::backup::Description;
 use ring::digest::{self, SHA256};
 
-use super::manifest::{FORMAT, Manifest};
+use super::manifest::{Manifest, check_release};
 use super::stream::{self, NotCopied};
 use super::{STANDARD, create_private, hexadecimal, styled, unusable};
 use crate::cli::{Exit, Kind};
@@ -141,13 +141,10 @@ impl Backup {
                 scratch.display()
             )),
         })?;
-        let manifest =
-            serde_json::from_slice(&json).ok().filter(|it: &Manifest| it.format == FORMAT);
-        Ok(Self {
-            manifest: manifest.ok_or_else(|| damaged(name, "it is damaged"))?,
-            pages,
-            name: name.into(),
-        })
+        let json = serde_json::from_slice(&json).map_err(|_| damaged(name, "it is damaged"))?;
+        check_release(&json, name)?;
+        let manifest = serde_json::from_value(json).map_err(|_| damaged(name, "it is damaged"))?;
+        Ok(Self { manifest, pages, name: name.into() })
     }
 
     fn copy(place: &Path, scratch: &Path) -> Result<(File, Vec<u8>), NotCopied> {

@@ -8,7 +8,6 @@ use kv_core::model::error::{Code, RequestError};
 use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, key, put};
@@ -39,7 +38,6 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
     for node in (0..nodes).filter(|node| *node != last) {
         switch(cluster, node, NEW)?;
     }
-    fail_forwarded_delete(cluster, last)?;
     switch(cluster, last, NEW)?;
     finalize(cluster)?;
     write(cluster, &mut written)?;
@@ -56,26 +54,6 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         "the earlier release opens an upgraded folder: {refusal:?}"
     );
     Ok(())
-}
-
-/// Makes a node forward a delete whose read fails. Only the new release knows the exact error for that.
-fn fail_forwarded_delete(cluster: &mut Cluster, node: u16) -> Verdict {
-    cluster.settle()?;
-    let (layout, id) = (cluster.layout()?, cluster.world.node_id(node));
-    let owners_of = |key: &Bytes| layout.owners(layout.ring.partition_of(key));
-    // In a small cluster, the node owns all keys.
-    let Some(key) = (1_000..1_100).map(key).find(|key| !owners_of(key).contains(&id)) else {
-        return Ok(());
-    };
-    let owners = owners_of(&key);
-    let (down, all) = (cluster.index_of(owners[0]), Some(owners.len() as u32));
-    cluster.act(Action::Crash { node: down })?;
-    cluster.run_for(cluster.span(10_000, 20));
-    let options = QuorumOptions { read_quorum: all, owner_reads: all, ..QuorumOptions::default() };
-    let delete = EventualRequest::Delete { key, basis: Basis::ReadFirst, options };
-    let outcome = cluster.call(node, Request::Eventual(delete))?;
-    require!(outcome.is_err(), "a delete has read from an owner that is down");
-    cluster.act(Action::Restart { node: down })
 }
 
 /// Finalizes the upgrade, which must wait for a member that is down.

@@ -58,7 +58,7 @@ pub(crate) struct EventualRecord {
     /// Whether the owners still know that a client deleted the key without seeing these values.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) concurrent_delete: bool,
-    /// In scans and watches: the same values again, for clients of release 0.3.0.
+    /// In scans and watches: the same values again, for the proxy and the console of release 0.4.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, deprecated)]
     pub(crate) values_base64: Option<Vec<Base64>>,
