@@ -9,7 +9,6 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::id::{Index, ShardId};
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::version::{Dot, Object};
 use kv_core::node::{NodeView, Queue};
 
@@ -184,7 +183,7 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
         // otherwise.
         let mut held = (0..world.nodes())
             .filter(|node| owners.contains(&world.node_id(*node)) && !world.is_lost(*node, key))
-            .map(|node| (node, compared(world.object(node, key), layout.version)));
+            .map(|node| (node, compared(world.object(node, key))));
         let Some((one, values)) = held.next() else { continue };
         if let Some((other, _)) = held.find(|(_, other)| *other != values) {
             let (one, other) = (one + 1, other + 1);
@@ -198,10 +197,7 @@ pub(crate) fn equal(world: &Testbed, keys: &[Bytes]) -> Result<(), String> {
 }
 
 /// The writes in a copy on which the owners must agree.
-fn compared(object: Option<Object>, version: ClusterVersion) -> Vec<Dot> {
+fn compared(object: Option<Object>) -> Vec<Dot> {
     let Some(object) = object.filter(Object::is_live) else { return Vec::new() };
-    match version < ClusterVersion::COMPARED_DELETES {
-        true => object.live().collect(),
-        false => object.siblings().map(|(dot, _)| dot).collect(),
-    }
+    object.siblings().map(|(dot, _)| dot).collect()
 }
