@@ -2,28 +2,53 @@
 
 import dataclasses
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from enum import Enum
 from typing import TypeVar
+from urllib.parse import urlencode
 
-import httpx
-
+from ._arguments import Data, Span, as_bytes, as_word, encoded, ending, key_path
 from ._errors import Invalid
-from ._nodes import Nodes, Request
-from ._record import Data, Record, Span, as_bytes, encoded, key_path, lifetime_of, of_json, of_response
-from ._watch import Watch
+from ._nodes import Nodes
+from ._process import PerProcess
+from ._record import Record, of_json, of_response
+from ._watch import Event, Watch
+from ._wire import Request, Response
 
-V = TypeVar("V", bound=Data | None)
+
+class Delete(Enum):
+    """The type of `DELETE`, which the function of an update returns to delete its key."""
+
+    DELETE = "delete"
 
 
-def scan(call: Callable[[Request], httpx.Response], keyspace: str, prefix: Data) -> Iterator[Record]:
+DELETE = Delete.DELETE
+
+V = TypeVar("V", bound=Data | Delete)
+
+
+def new_value(result: Data | Delete) -> bytes | None:
+    """The value that an update stores, or None if it deletes its key."""
+    if result is None:
+        # A function that lacks its `return` must not delete anything.
+        raise TypeError("the new value is None; nothing was changed. Return a value, or kv_client.DELETE to delete")
+    return None if result is DELETE else as_bytes(result)
+
+
+def scan(call: Callable[[Request], Response], keyspace: str, prefix: Data) -> Iterator[Record]:
     """Reads a page when the last one is used up, each from any node, so the pages together are not a snapshot."""
-    path = first = f"/v1/{keyspace}/keys?prefix={encoded(prefix)}"
-    while True:
-        page = call(Request("GET", path)).json()
-        yield from map(of_json, page["records"])
-        if page.get("next") is None:
-            return
-        path = f"{first}&after={page['next']}"
+    first = f"/v1/{keyspace}/keys?prefix={encoded(prefix)}"
+
+    def records() -> Iterator[Record]:
+        path = first
+        while True:
+            page = call(Request("GET", path)).json()
+            yield from map(of_json, page["records"])
+            if page.get("next") is None:
+                return
+            path = f"{first}&after={page['next']}"
+
+    return records()
 
 
 class Eventual:
@@ -33,7 +58,7 @@ class Eventual:
         self._nodes = nodes
 
     def get(self, key: Data) -> Record:
-        """Reads a key. If it is absent, the record has no values."""
+        """Reads a key. If it is absent, the record is false."""
         return of_response(key, self._nodes.call(Request("GET", key_path("eventual", key))))
 
     def put(self, key: Data, value: Data, *, lifetime: Span | None = None) -> None:
@@ -44,43 +69,50 @@ class Eventual:
         """Removes whatever values the key has."""
         self._write(key, None, None, {})
 
-    def update(self, key: Data, function: Callable[[list[bytes]], V], *, lifetime: Span | None = None) -> V:
-        """Reads a key, and replaces its values by the result of a function; None deletes them.
+    def update(self, key: Data, function: Callable[[list[bytes]], V], *, lifetime: Span | None = None) -> V | None:
+        """Reads a key, replaces its values by the result of a function, and returns the new value.
 
-        The function must merge siblings, and is called once. Concurrent writes stay, as siblings for the next reader.
-        Without `lifetime`, the new value ends when the old ones would have.
+        The function must merge siblings, and is called once. It returns `DELETE` to delete them. Concurrent writes
+        stay, as siblings for the next reader. Without `lifetime`, the new value ends when the old ones would have.
         """
         read = self.get(key)
         value = function(read.values)
         self.replace(read, value, lifetime=lifetime)
-        return value
+        return None if value is DELETE else value
 
-    def replace(self, read: Record, value: Data | None, *, lifetime: Span | None = None) -> None:
+    def replace(self, read: Record, value: Data | Delete, *, lifetime: Span | None = None) -> None:
         """The second half of `update`: replaces or deletes exactly what `get` has returned."""
+        if not isinstance(read, Record):
+            raise TypeError(f"`replace` takes the record that `get` has returned, not {type(read).__name__}")
         if read.context is None:
-            raise Invalid("only a record from a get can be replaced; nothing was changed", "invalid_context")
-        self._write(read.key, value, lifetime_of(read) if lifetime is None else lifetime, {"kv-context": read.context})
+            problem = "only a record from a get in `eventual` can be replaced; nothing was changed"
+            raise Invalid(f"{problem}. Use `update` with its key", "invalid_context")
+
+        lifetime = read.lifetime if lifetime is None else lifetime
+        self._write(read.key, new_value(value), lifetime, {"kv-context": as_word(read.context, "the context")})
 
     def scan(self, prefix: Data = "") -> Iterator[Record]:
         """The keys with a prefix, in no useful order."""
         return scan(self._nodes.call, "eventual", prefix)
 
-    def watch(self, prefix: Data = "", *, current: bool = False) -> Watch:
-        """The changes of the keys with a prefix, from now on. Close changes may merge, and an event may repeat.
+    def watch(self, prefix: Data = "", *, current: bool = False, after: Event | str | bytes | None = None) -> Watch:
+        """The changes of the keys with a prefix: from now on, or `after` an event or its id.
 
-        With `current`, the first event has all current values.
+        Close changes may merge, and an event may repeat. With `current`, the first event has all current values.
         """
-        return Watch(self._nodes, "eventual", prefix, current)
+        return Watch(self._nodes, "eventual", prefix, current, after)
 
-    def _write(self, key: Data, value: Data | None, lifetime: Span | None, headers: dict[str, str]) -> None:
-        self._nodes.call(write_request("eventual", key, value, lifetime, headers))
+    def _write(self, key: Data, value: bytes | None, lifetime: Span | None, headers: dict[str, str]) -> None:
+        self._nodes.call(write_request("eventual", key, value, ending(lifetime, None), headers))
 
 
 class Causal:
     """One user's view of `causal`. No call sees less than the earlier ones, whichever node it reaches."""
 
     def __init__(self, nodes: Nodes, context: str) -> None:
-        self._nodes, self._context, self._turn = nodes, context.strip(), threading.Lock()
+        self._nodes = nodes
+        self._context = context
+        self._turn = PerProcess(threading.RLock)
 
     @property
     def context(self) -> str:
@@ -88,24 +120,29 @@ class Causal:
         return self._context
 
     def get(self, key: Data) -> Record:
-        """Reads a key. If it is absent, the record has no value."""
+        """Reads a key. If it is absent, the record is false."""
         return of_response(key, self._call(Request("GET", key_path("causal", key))))
 
     def put(self, key: Data, value: Data) -> None:
         """Stores a value, after everything that this handle has seen. Of concurrent writes, only one stays."""
-        self._call(write_request("causal", key, as_bytes(value), None, {}))
+        self._call(write_request("causal", key, as_bytes(value), {}, {}))
 
     def delete(self, key: Data) -> None:
         """Deletes a key, after everything that this handle has seen."""
-        self._call(write_request("causal", key, None, None, {}))
+        self._call(write_request("causal", key, None, {}, {}))
 
     def scan(self, prefix: Data = "") -> Iterator[Record]:
         """The keys with a prefix, in no useful order. Each page counts as a read of this handle."""
         return scan(self._call, "causal", prefix)
 
-    def _call(self, request: Request) -> httpx.Response:
-        # Only nodes can merge contexts, so calls take turns.
-        with self._turn:
+    def _call(self, request: Request) -> Response:
+        # Only nodes can merge contexts, so calls take turns. A signal handler would wait for its own thread for ever.
+        turn = self._turn.get()
+        if turn._is_owned():  # type: ignore[attr-defined]
+            problem = "a signal handler has interrupted a call of this handle; nothing was sent"
+            raise Invalid(f"{problem}. Give the handler its own, from `client.causal(handle.context)`", "usage")
+
+        with turn:
             headers = {"kv-context": self._context} if self._context else {}
             response = self._nodes.call(dataclasses.replace(request, headers=headers))
             self._context = response.headers.get("kv-context", self._context)
@@ -113,9 +150,10 @@ class Causal:
 
 
 def write_request(
-    keyspace: str, key: Data, value: Data | None, lifetime: Span | None, headers: dict[str, str]
+    keyspace: str, key: Data, value: bytes | None, options: Mapping[str, object], headers: Mapping[str, str]
 ) -> Request:
-    """A put, or a delete if there is no value."""
+    """A put with these options, or a delete if there is no value."""
+    path = key_path(keyspace, key)
     if value is None:
-        return Request("DELETE", key_path(keyspace, key), None, headers)
-    return Request("PUT", key_path(keyspace, key, lifetime), as_bytes(value), headers)
+        return Request("DELETE", path, None, headers)
+    return Request("PUT", f"{path}?{urlencode(options)}" if options else path, value, headers)

@@ -5,81 +5,66 @@ node has said that nothing was changed. A watch also moves on after `Compacted`,
 the changes.
 
 A frozen node still accepts connections, and a write to it would have an unknown outcome. So while there is another
-node to try, a node must pass a health check before it gets its first request.
+node to try, a node must pass a health check before it gets its first request, and whenever it is silent for long.
 """
 
 import re
 import ssl
 import time
-from collections.abc import Callable, Mapping
-from contextlib import closing
-from dataclasses import dataclass, field
-from urllib.request import getproxies, proxy_bypass
+from collections.abc import Callable
+from functools import partial
+from http import HTTPStatus
+from http.client import HTTPResponse
 
-import httpx
-
+from ._connections import Connections, Stream
 from ._errors import Compacted, Denied, Error, Invalid, T, Unavailable, lost, reported
+from ._wire import HEALTH_WAIT, Address, NoResponse, NotSent, Patience, Request, Response
 
-HEALTH_WAIT = 3.0
-CONNECT_WAIT = 5.0
-# Nodes send something every 10 seconds.
+HEALTH_CHECK = Request("GET", "/health?serializable=true", wait=HEALTH_WAIT, outlives_client=True)
+# After this silence, a stream counts as broken even if its node is healthy. Nodes send something every 10 seconds.
 SILENCE_MAX = 30.0
-
-
-@dataclass(frozen=True)
-class Request:
-    method: str
-    path: str
-    body: bytes | None = None
-    headers: Mapping[str, str] = field(default_factory=dict)
-    is_repeatable: bool = False
-    wait: float | None = None
-
-    @property
-    def is_write(self) -> bool:
-        return self.method != "GET" and not self.is_repeatable
+# Nodes refuse a request whose path and headers are longer, and may close its connection without saying so.
+HEAD_BYTES_MAX = 40 << 10
 
 
 class Nodes:
-    def __init__(self, addresses: list[str], token: str | None, tls: ssl.SSLContext | bool, timeout: float) -> None:
+    def __init__(self, addresses: list[str], token: str | None, trusted: str | None, timeout: float) -> None:
         if not addresses:
             raise Invalid("a client needs the address of at least one node", "usage")
-        if token is not None and not re.fullmatch(r"[!-~]+", token):
-            raise Invalid("the token is invalid; create one with kv auth token", "usage")
         self.timeout = timeout
-        self._urls = [_url(address.strip()) for address in addresses]
-        headers = {"authorization": f"Bearer {token}"} if token else {}
-        # Each watch keeps a connection, so a limit would let watches block all other calls.
-        limits = httpx.Limits(max_connections=None, max_keepalive_connections=16 * len(addresses))
-        self._http = httpx.Client(headers=headers, verify=tls, limits=limits)
+        self._urls = [_parse(address) for address in addresses]
+        self.connections = Connections(self._urls, token, trusted)
         # The node to try first, and whether it has served the last request. Threads replace the pair as a whole.
         self._preferred = (0, False)
 
-    def close(self) -> None:
-        self._http.close()
+    @property
+    def count(self) -> int:
+        return len(self._urls)
 
-    def call(self, request: Request) -> httpx.Response:
+    def call(self, request: Request) -> Response:
         """Tries until the timeout while the cluster is unavailable."""
         return retrying(self.timeout, lambda: self.call_once(request))
 
-    def call_once(self, request: Request) -> httpx.Response:
+    def call_once(self, request: Request) -> Response:
         """Makes at most one attempt at each node."""
+        if not request.outlives_client:
+            self.connections.check_open()
         return self._try_each(lambda url: self._send(url, request))
 
-    def stream(self, path: str) -> httpx.Response:
+    def stream(self, path: str, stream: Stream) -> HTTPResponse:
         """Opens a stream. The next request begins with another node, because a stream ends only after a failure."""
-        response = self._try_each(lambda url: self._send(url, Request("GET", path, wait=SILENCE_MAX), is_stream=True))
+        events = self._try_each(lambda url: self._open(url, Request("GET", path), stream))
         self._preferred = (self._preferred[0] + 1, False)
-        return response
+        return events
 
-    def _try_each(self, attempt: Callable[[str], httpx.Response]) -> httpx.Response:
+    def _try_each(self, attempt: Callable[[Address], T]) -> T:
         (first, is_healthy), count = self._preferred, len(self._urls)
         failures: list[Error] = []
         for index in range(first, first + count):
             url, is_attempted = self._urls[index % count], False
             try:
                 if not is_healthy and len(failures) + 1 < count:
-                    self._send(url, Request("GET", "/health?serializable=true", wait=HEALTH_WAIT))
+                    self._send(url, HEALTH_CHECK)
                 is_attempted = True
                 response = attempt(url)
             except Error as error:
@@ -98,34 +83,37 @@ class Nodes:
         main = max(reversed(failures), key=lambda it: (isinstance(it, Compacted), it.code not in silent))
         raise type(main)("; ".join(dict.fromkeys(map(str, failures))), main.code, main.fields)
 
-    def _send(self, url: str, request: Request, is_stream: bool = False) -> httpx.Response:
+    def _send(self, url: Address, request: Request) -> Response:
         # A node gets only a part of the timeout, so that there is time left for others.
         wait = request.wait or max(self.timeout / 3, HEALTH_WAIT)
-        deadline, limits = time.monotonic() + wait, httpx.Timeout(wait, connect=min(wait, CONNECT_WAIT))
-        try:
-            built = self._http.build_request(
-                request.method, url + request.path, content=request.body, headers=request.headers, timeout=limits
-            )
-            response = self._http.send(built, stream=True)
-            if is_stream and response.headers.get("content-type", "").startswith("text/event-stream"):
-                return response
-            response = _read(response, deadline)
-        except (httpx.InvalidURL, httpx.LocalProtocolError, UnicodeEncodeError) as error:
-            raise Invalid(f"the request is invalid: {error}; check the key and the context", "usage") from error
-        except (httpx.ConnectError, httpx.ConnectTimeout) as error:
-            raise _not_sent(url, error) from error
-        except httpx.HTTPError as error:
-            raise lost(f"{url} did not respond to the request ({error})", request.is_write) from error
-        if response.status_code <= httpx.codes.MULTIPLE_CHOICES and not is_stream:
+        patience = Patience(total=wait, is_answering=self._health_check(url))
+        response = _attempt(url, request, lambda: self.connections.exchange(url, request, patience))
+        if response.status <= HTTPStatus.MULTIPLE_CHOICES:
             return response
-        try:
-            failure = reported(response.json(), request.is_write)
-        except (ValueError, LookupError, TypeError, AttributeError):
-            # A gateway may have passed the request on before it gave up.
-            failure = lost(f"the response ({response.status_code}) of {url} is not from a node", request.is_write)
+
+        failure = _failure_in(response, url, request)
         if failure.code == "key_not_found":
             return response
         raise failure
+
+    def _open(self, url: Address, request: Request, stream: Stream) -> HTTPResponse:
+        patience = Patience(silence=SILENCE_MAX, is_answering=self._health_check(url))
+        response = _attempt(url, request, lambda: self.connections.open(stream, url, request, patience))
+        if isinstance(response, Response):
+            raise _failure_in(response, url, request)
+        return response
+
+    def _health_check(self, url: Address) -> Callable[[], bool] | None:
+        """A node that seems frozen is left early only if there are others to turn to."""
+        return partial(self._is_answering, url) if self.count > 1 else None
+
+    def _is_answering(self, url: Address) -> bool:
+        """Any status will do, because a node that reports a problem will also answer the waiting request."""
+        try:
+            self._send(url, HEALTH_CHECK)
+        except Error as error:
+            return error.code not in ("no_connection", "no_response")
+        return True
 
 
 def retrying(limit: float, call: Callable[[], T]) -> T:
@@ -141,33 +129,51 @@ def retrying(limit: float, call: Callable[[], T]) -> T:
         pause = min(2 * pause, 0.5)
 
 
-def _read(response: httpx.Response, deadline: float) -> httpx.Response:
-    """httpx limits only each read, so a body that trickles in would have no deadline."""
-    chunks = []
-    with closing(response):
-        for chunk in response.iter_raw():
-            if deadline < time.monotonic():
-                raise httpx.ReadTimeout("timed out")
-            chunks.append(chunk)
-    return httpx.Response(response.status_code, headers=response.headers, content=b"".join(chunks))
+def _attempt(url: Address, request: Request, send: Callable[[], T]) -> T:
+    """Says what a failure of the network means for a request."""
+    if len(request.path) + sum(map(len, request.headers.values())) > HEAD_BYTES_MAX:
+        raise Invalid("the key, the prefix or the context is far too long; nothing was sent", "usage")
+
+    try:
+        return send()
+    except NotSent as error:
+        raise _not_sent(url, error) from None
+    except NoResponse as error:
+        raise lost(f"{url} did not respond to the request ({error})", request.is_write) from None
+    except Unavailable as error:
+        # A call in a signal handler has failed. That says nothing about this request, which may have been sent.
+        raise lost(f"a signal handler has interrupted the request ({error})", request.is_write) from error
 
 
-def _url(address: str) -> str:
-    host = r"([\w.-]+|\[[0-9a-fA-F:.]+\])"
-    if not re.fullmatch(rf"{host}:\d+|https?://{host}(:\d+)?/?", address):
-        raise Invalid(f"{address!r} is not a valid address; write HOST:PORT, such as 127.0.0.1:7101", "usage")
-    return address.rstrip("/") if "://" in address else f"http://{address}"
+def _failure_in(response: Response, url: Address, request: Request) -> Error:
+    try:
+        return reported(response.json(), request.is_write)
+    except (ValueError, LookupError, TypeError, AttributeError):
+        # A gateway may have passed the request on before it gave up.
+        return lost(f"the response ({response.status}) of {url} is not from a node", request.is_write)
 
 
-def _not_sent(url: str, error: Exception) -> Error:
-    cause: BaseException | None = error
-    while cause and not isinstance(cause, ssl.SSLError):
-        cause = cause.__cause__ or cause.__context__
+def _parse(address: str) -> Address:
+    """With a scheme, the port may be left out."""
+    if not isinstance(address, str):
+        raise TypeError(f"an address must be a str such as '127.0.0.1:7101', not {type(address).__name__}")
+
+    name = r"(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?"
+    pattern = rf"(?:(?P<scheme>https?)://)?(?P<host>{name}|\[[0-9a-fA-F:.]+\])(?::(?P<port>\d{{1,5}}))?/?"
+    if parts := re.fullmatch(pattern, address.strip(), re.ASCII):
+        port = int(parts["port"] or {"http": 80, "https": 443, None: 0}[parts["scheme"]])
+        if 0 < port <= 65_535:
+            return Address(parts["host"].strip("[]"), port, parts["scheme"] == "https")
+    raise Invalid(f"{address!r} is not a valid address; write HOST:PORT, such as 127.0.0.1:7101", "usage")
+
+
+def _not_sent(url: Address, error: NotSent) -> Error:
     # The subclasses for a connection that has ended say nothing about trust.
-    if type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError):
+    if type(error.__cause__) in (ssl.SSLError, ssl.SSLCertVerificationError):
         advice = "Give the certificate of its authority as ca_file, or use http:// if the node has no TLS"
         return Denied(f"no trusted connection to {url}: {error}; nothing was sent. {advice}", "untrusted")
-    target = httpx.URL(url)
-    proxies = {} if proxy_bypass(target.host) else getproxies()
-    way = " through the proxy that the environment names" if {target.scheme, "all"} & proxies.keys() else ""
-    return Unavailable(f"{url} is not responding{way} ({error}); nothing was sent", "no_connection")
+
+    message = f"{url} is not responding ({error}); nothing was sent"
+    if url.port in (80, 443):
+        message += ". Nodes usually have the port 7101, which a URL must name"
+    return Unavailable(message, "no_connection")

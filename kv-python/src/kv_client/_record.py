@@ -1,20 +1,19 @@
-"""A key with its values, and the forms in which keys, values and times are sent."""
+"""A key with its values, as nodes send it."""
 
 from base64 import b64decode
 from dataclasses import dataclass, field, replace
-from datetime import timedelta
+from http import HTTPStatus
 from typing import Any
-from urllib.parse import quote, unquote_to_bytes
+from urllib.parse import unquote_to_bytes
 
-import httpx
-
-Data = str | bytes
-Span = float | timedelta
+from ._arguments import Data, as_bytes
+from ._errors import Conflict
+from ._wire import Response
 
 
 @dataclass(frozen=True)
 class Record:
-    """A key with its values, in one form for gets, scans, watches and transactions."""
+    """A key with its values, in one form for gets, scans, watches and transactions. It is false if there are none."""
 
     key: bytes
     values: list[bytes] = field(default_factory=list)
@@ -34,36 +33,47 @@ class Record:
     context: str | None = None
     """After a get in `eventual` or `causal`: what the client has seen."""
 
+    def __bool__(self) -> bool:
+        return bool(self.values)
+
     @property
     def value(self) -> bytes | None:
-        """The newest value, if there is any."""
+        """The value, or None if the key is absent. Siblings that differ raise a `Conflict` with the code `siblings`."""
+        if len(set(self.values)) > 1:
+            problem = f"concurrent writes have left {len(self.values)} values under the key {self.key!r}"
+            raise Conflict(f"{problem}; read them all from `values`, or merge them with `update`", "siblings")
         return self.values[0] if self.values else None
+
+    @property
+    def lifetime(self) -> float | None:
+        """How many more seconds the last of the values lives. None if there are none, or one has no end of its own."""
+        ends = [end for end in self.lifetimes if end is not None]
+        return max(ends) if ends and len(ends) == len(self.lifetimes) else None
 
 
 def of_json(json: dict[str, Any]) -> Record:
-    found = [it for it in [json, *json.get("siblings", [])] if it.get("value_base64") is not None]
+    found = [part for part in [json, *json.get("siblings", [])] if part.get("value_base64") is not None]
     return Record(
         unquote_to_bytes(json.get("key", "")),
-        [b64decode(it["value_base64"]) for it in found],
-        [None if it.get("ttl_ms") is None else it["ttl_ms"] / 1000 for it in found],
+        [b64decode(part["value_base64"]) for part in found],
+        [_lifetime(part.get("ttl_ms")) for part in found],
         json.get("concurrent_delete", False),
         *(json.get(name) for name in ["revision", "created", "version", "lease"]),
     )
 
 
-def of_response(key: Data, response: httpx.Response) -> Record:
+def of_response(key: Data, response: Response) -> Record:
     headers = response.headers
 
     def number(name: str) -> int | None:
         text = headers.get(name, "").strip('"')
         return int(text) if text.isdigit() else None
 
-    if response.status_code == httpx.codes.OK:
-        ttl_ms = number("kv-ttl")
+    if response.status == HTTPStatus.OK:
         record = Record(
             b"",
-            [response.content],
-            [None if ttl_ms is None else ttl_ms / 1000],
+            [response.body],
+            [_lifetime(number("kv-ttl"))],
             "kv-concurrent-delete" in headers,
             number("etag"),
             number("kv-created"),
@@ -71,36 +81,10 @@ def of_response(key: Data, response: httpx.Response) -> Record:
             headers.get("kv-lease"),
         )
     else:
-        record = of_json(response.json() if response.status_code == httpx.codes.MULTIPLE_CHOICES else {})
+        record = of_json(response.json() if response.status == HTTPStatus.MULTIPLE_CHOICES else {})
     return replace(record, key=as_bytes(key), context=headers.get("kv-context"))
 
 
-def lifetime_of(record: Record) -> float | None:
-    """How much longer the last of the values lives. None if there are none, or if one has no end of its own."""
-    ends = [it for it in record.lifetimes if it is not None]
-    return max(max(ends), 0.001) if ends and len(ends) == len(record.lifetimes) else None
-
-
-def as_bytes(data: Data) -> bytes:
-    if not isinstance(data, str | bytes):
-        raise TypeError(f"a key or a value must be str or bytes, not {type(data).__name__}")
-    return data.encode() if isinstance(data, str) else data
-
-
-def encoded(data: Data) -> str:
-    """One segment of a path, or the value of an option. httpx would resolve the keys `.` and `..` as paths."""
-    return quote(data, safe="").replace(".", "%2E")
-
-
-def seconds(span: Span) -> float:
-    return span.total_seconds() if isinstance(span, timedelta) else span
-
-
-def millis(span: Span) -> int:
-    if not 0 < seconds(span) < float("inf"):
-        raise ValueError(f"a lifetime must be positive and finite, not {span}")
-    return max(1, round(seconds(span) * 1000))
-
-
-def key_path(keyspace: str, key: Data, lifetime: Span | None = None) -> str:
-    return f"/v1/{keyspace}/keys/{encoded(key)}" + ("" if lifetime is None else f"?ttl_ms={millis(lifetime)}")
+def _lifetime(ttl_ms: int | None) -> float | None:
+    """Never zero, which a put would refuse."""
+    return None if ttl_ms is None else max(ttl_ms, 1) / 1000

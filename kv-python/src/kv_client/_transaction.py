@@ -1,10 +1,12 @@
 """The parts of a transaction in `strong`: conditions, steps, and what they have done."""
 
 from base64 import b64encode
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from ._record import Data, Record, as_bytes, encoded
+from ._arguments import Data, HasId, Span, as_bytes, encoded, ending
+from ._record import Record
 
 
 @dataclass(frozen=True)
@@ -23,19 +25,24 @@ class Compare:
         return cls({"key": encoded(key), "version": 0})
 
     @classmethod
-    def value(cls, key: Data, value: Data) -> "Compare":
-        """The key has this value."""
-        return cls(_pair(key, value))
+    def value(cls, key: Data, value: Data | None) -> "Compare":
+        """The key has this value. As in a record, None stands for an absent key, here and in the following tests."""
+        return cls.absent(key) if value is None else cls(_pair(key, value))
 
     @classmethod
-    def revision(cls, key: Data, revision: int) -> "Compare":
+    def revision(cls, key: Data, revision: int | None) -> "Compare":
         """The key was last written at this revision."""
-        return cls({"key": encoded(key), "revision": revision})
+        return cls({"key": encoded(key), "revision": _number(revision)})
 
     @classmethod
-    def created(cls, key: Data, revision: int) -> "Compare":
+    def created(cls, key: Data, revision: int | None) -> "Compare":
         """The key was created at this revision, and has existed since."""
-        return cls({"key": encoded(key), "created": revision})
+        return cls({"key": encoded(key), "created": _number(revision)})
+
+    @classmethod
+    def version(cls, key: Data, version: int | None) -> "Compare":
+        """The key was written so many times since it was created."""
+        return cls({"key": encoded(key), "version": _number(version)})
 
 
 @dataclass(frozen=True)
@@ -55,9 +62,9 @@ class Step:
         return cls({"get": {"prefix": encoded(prefix)}})
 
     @classmethod
-    def put(cls, key: Data, value: Data, *, lease: str | None = None) -> "Step":
-        """Stores a value. With the id of a lease, it ends with that lease."""
-        return cls({"put": _pair(key, value) | ({} if lease is None else {"lease": lease})})
+    def put(cls, key: Data, value: Data, *, lifetime: Span | None = None, lease: HasId | str | None = None) -> "Step":
+        """Stores a value. It ends after `lifetime`, with a lease that is given itself or by its id, or else never."""
+        return cls({"put": _pair(key, value) | ending(lifetime, lease)})
 
     @classmethod
     def delete(cls, key: Data) -> "Step":
@@ -72,10 +79,13 @@ class Step:
 
 @dataclass(frozen=True)
 class StepResult:
-    """How many keys one step has found, replaced or deleted, and the records of a get."""
+    """How many keys one step has found, replaced or deleted, and the records of a get. It is false if there were none."""
 
     count: int
     records: list[Record]
+
+    def __bool__(self) -> bool:
+        return self.count > 0
 
 
 @dataclass(frozen=True)
@@ -88,6 +98,30 @@ class Outcome:
 
     def __bool__(self) -> bool:
         return self.succeeded
+
+
+def listed(parts: Iterable[Compare] | Iterable[Step], kind: type[Compare | Step], name: str) -> list[dict[str, Any]]:
+    """The JSON of the argument `name` of a transaction."""
+    if not isinstance(parts, Iterable):
+        raise TypeError(f"`{name}` must be a list of {kind.__name__}, not {type(parts).__name__}")
+
+    checked = []
+    for part in parts:
+        if not isinstance(part, kind):
+            raise TypeError(f"`{name}` must be a list of {kind.__name__}, but it contains {type(part).__name__}")
+        checked.append(part.json)
+    return checked
+
+
+def _number(number: int | None) -> int:
+    """Nodes give an absent key the number 0."""
+    if number is None:
+        return 0
+    if isinstance(number, bool) or not isinstance(number, int):
+        raise TypeError(f"a revision or a version must be an int, not {type(number).__name__}")
+    if not 0 <= number < 2**64:
+        raise ValueError(f"{number} is not a revision or a version; take one from a record")
+    return number
 
 
 def _pair(key: Data, value: Data) -> dict[str, str]:

@@ -1,22 +1,28 @@
-"""Changes as they happen. If its stream breaks, a watch continues after the last complete event, at any node."""
+"""Changes as they happen. If its stream breaks, a watch continues after the last complete event, at any node.
+
+If no node has the changes since then, a watch that began with the current values reads them again. It remembers which
+keys it has reported, so that it can also report those that were deleted meanwhile.
+"""
 
 import json
+import threading
 import time
-from collections.abc import Generator, Iterator
-from contextlib import closing, suppress
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from http.client import HTTPResponse
+from typing import Any, NoReturn
 
-import httpx
-
-from ._errors import Compacted, Unavailable, lost, reported
+from ._arguments import Data, as_word, encoded
+from ._connections import Stream
+from ._errors import Compacted, Error, Unavailable, lost, reported
 from ._nodes import Nodes, retrying
-from ._record import Data, Record, encoded, of_json
+from ._process import PerProcess
+from ._record import Record, of_json
+from ._wire import NoResponse, read_line
 
 # A stream that lasted this many seconds has worked, even if nothing changed meanwhile.
-STABLE = 10.0
+STABLE = 1.0
 PAUSE = 0.2
-
-Messages = Generator[dict[str, str], None, None]
 
 
 @dataclass(frozen=True)
@@ -24,30 +30,88 @@ class Event:
     """Keys that have changed together: in `strong` by one revision, in `eventual` only one."""
 
     id: str
-    """The position after this event."""
+    """The position after this event. A later watch can continue `after` it."""
     records: list[Record]
-    """The new state of each key. A deleted key has no values."""
+    """The new state of each key. The record of a deleted key is false."""
+    is_current: bool = False
+    """Whether the records are all current values. If the watch has begun again, the keys that were deleted meanwhile
+    come first, and the single changes since the last event are lost."""
+
+
+@dataclass
+class _Reader:
+    """What one process needs to read a watch. A forked child continues with its own."""
+
+    stream: Stream = field(default_factory=Stream)
+    turn: Any = field(default_factory=threading.Lock)
+    """The mutex of the thread that reads."""
+    unread: HTTPResponse | None = None
+    """The rest of the stream. None while it is being read, so that an interrupted read is never continued."""
+    opened: float = 0.0
 
 
 class Watch(Iterator[Event]):
-    """An endless iterator over events. Use it in a `with` statement, or close it.
+    """An iterator over events, which ends only when it is closed. Use it in a `with` statement, or close it.
 
-    It raises `Compacted` if it would miss changes, and `Unavailable` if no node has continued it within the client's
-    timeout. A node that is silent for 30 seconds counts as lost.
+    It raises `Unavailable` if it has no stream for the client's timeout. If it would miss changes, it begins again if
+    it began with the current values, and otherwise raises `Compacted`. After any exception, the next call tries to
+    continue at its `position`.
     """
 
-    def __init__(self, nodes: Nodes, keyspace: str, prefix: Data, current: bool) -> None:
-        self._nodes, self._path = nodes, f"/v1/{keyspace}/watch?prefix={encoded(prefix)}"
-        self._messages, first = retrying(nodes.timeout, lambda: self._open(current))
-        self._events = self._follow(first, current)
+    def __init__(
+        self, nodes: Nodes, keyspace: str, prefix: Data, current: bool, after: Event | str | bytes | None
+    ) -> None:
+        if current and after is not None:
+            raise ValueError("a watch can begin with the current values or after an event, but not both")
+
+        self._nodes = nodes
+        self._path = f"/v1/{keyspace}/watch?prefix={encoded(prefix)}"
+        self._reader = PerProcess(_Reader)
+        self._is_closed = False
+        # The keys that exist according to the events so far, if the watch began with the current values.
+        self._keys: set[bytes] | None = set() if current else None
+
+        start = "&current=true" if current else ""
+        if after is not None:
+            start = "&after=" + encoded(as_word(getattr(after, "id", after), "the id of an event"))
+        try:
+            first = retrying(nodes.timeout, lambda: self._open(start))
+        except BaseException:
+            self.close()
+            raise
+
+        self._position = first.id
+        # The current values, until they are returned.
+        self._current = first if current else None
+
+    @property
+    def position(self) -> str:
+        """The id of the last event, or a later one if nothing has changed since. A watch can continue `after` it."""
+        return self._position
 
     def __next__(self) -> Event:
-        return next(self._events)
+        if self._is_closed:
+            raise StopIteration
+
+        reader = self._reader.get()
+        try:
+            with reader.turn:
+                return self._follow(reader)
+        except Error:
+            # Closing makes the thread that waits for an event fail.
+            if self._is_closed:
+                raise StopIteration from None
+            raise
+        finally:
+            if reader.stream.has_ended:
+                _disconnect_if_idle(reader)
 
     def close(self) -> None:
-        """Ends the watch. Call it from the thread that iterates."""
-        self._events.close()
-        self._messages.close()
+        """Ends the iteration in this process. Any thread or signal handler may do so, at any time."""
+        self._is_closed = True
+        reader = self._reader.get()
+        reader.stream.end()
+        _disconnect_if_idle(reader)
 
     def __enter__(self) -> "Watch":
         return self
@@ -55,59 +119,140 @@ class Watch(Iterator[Event]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _open(self, current: bool) -> tuple[Messages, Event]:
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a watch cannot be copied; begin another one with after=watch.position")
+
+    def _follow(self, reader: _Reader) -> Event:
+        """The next event, from as many streams as that takes."""
+        # The seconds without a stream, since the last one that worked.
+        outage = 0.0
+        # How many streams in a row have ended because their nodes lacked changes.
+        compacted_streams = 0
+
+        self._nodes.connections.check_open()
+        reader.stream.check_open()
+        if reader.unread is None and self._current is None:
+            self._reconnect(None, self._nodes.timeout)
+
+        while self._current is None:
+            try:
+                return self._read(reader)
+            except (Unavailable, Compacted) as cause:
+                reader.stream.check_open()
+                broken = time.monotonic()
+                compacted_streams = compacted_streams + 1 if isinstance(cause, Compacted) else 0
+                if STABLE <= broken - reader.opened:
+                    outage = 0.0
+                if self._nodes.timeout < outage:
+                    raise
+
+                # After missed changes, another node may still have them.
+                is_gone = compacted_streams >= self._nodes.count
+                time.sleep(PAUSE)
+                self._reconnect(cause if is_gone else None, self._nodes.timeout - outage)
+                outage += time.monotonic() - broken
+
+        event = self._current
+        self._remember(event)
+        self._current = None
+        return event
+
+    def _read(self, reader: _Reader) -> Event:
+        """The next event of the present stream."""
+        unread = reader.unread
+        reader.unread = None
+        while True:
+            message = _message(unread)
+            try:
+                records = _records(message)
+            except Error:
+                self._position = message.get("id", self._position)
+                raise
+
+            if not records:
+                self._position = message.get("id", self._position)
+                continue
+
+            # The position moves last, so that an interrupted read loses no event.
+            event = Event(message.get("id", self._position), records)
+            self._remember(event)
+            self._position = event.id
+            reader.unread = unread
+            return event
+
+    def _remember(self, event: Event) -> None:
+        """Notes which keys exist after an event."""
+        if self._keys is None:
+            return
+        for record in event.records:
+            if record:
+                self._keys.add(record.key)
+            else:
+                self._keys.discard(record.key)
+
+    def _reconnect(self, gone: Error | None, limit: float) -> None:
+        """Continues after the position. If that is `gone`, begins again with the current values, or raises."""
+        if gone is None:
+            try:
+                unread = retrying(limit, lambda: self._connect("&after=" + encoded(self._position)))
+                self._reader.get().unread = unread
+                return
+            except Compacted as error:
+                gone = error
+        if self._keys is None:
+            raise gone
+
+        try:
+            current = retrying(self._nodes.timeout, lambda: self._open("&current=true"))
+            deleted = self._keys - {record.key for record in current.records}
+            deletes = [Record(key) for key in sorted(deleted)]
+            self._current = Event(current.id, deletes + current.records, is_current=True)
+            self._position = current.id
+        except BaseException:
+            # The new stream must not be read without the current values that come before it.
+            self._reader.get().unread = None
+            raise
+
+    def _open(self, start: str) -> Event:
+        """Opens a stream, and reads it up to its first position."""
         # Current values that are cut off are dropped, because the next attempt may lack some that they had.
-        messages = _messages(self._nodes.stream(self._path + ("&current=true" if current else "")))
+        unread = self._connect(start)
         records: list[Record] = []
         while True:
-            message = next(messages)
+            message = _message(unread)
             records += _records(message)
             if "id" in message:
-                return messages, Event(message["id"], records)
+                self._reader.get().unread = unread
+                return Event(message["id"], records, message.get("event") == "current")
 
-    def _follow(self, first: Event, current: bool) -> Generator[Event, None, None]:
-        if current:
-            yield first
-        position, failing_since = first.id, None
-        while True:
-            opened = time.monotonic()
-            try:
-                with closing(self._messages):
-                    for message in self._messages:
-                        if message.get("id", position) != position:
-                            position, failing_since = message["id"], None
-                        if records := _records(message):
-                            yield Event(position, records)
-            except (Unavailable, Compacted):
-                now = time.monotonic()
-                if failing_since is None or STABLE <= now - opened:
-                    failing_since = now
-                left = failing_since + self._nodes.timeout - now
-                if left <= 0:
-                    raise
-            time.sleep(PAUSE)
-            self._reopen(position, left)
-
-    def _reopen(self, position: str, limit: float) -> None:
-        path = f"{self._path}&after={encoded(position)}"
-        self._messages = _messages(retrying(limit, lambda: self._nodes.stream(path)))
+    def _connect(self, start: str) -> HTTPResponse:
+        reader = self._reader.get()
+        reader.stream.check_open()
+        unread = self._nodes.stream(self._path + start, reader.stream)
+        reader.opened = time.monotonic()
+        return unread
 
 
-def _messages(response: httpx.Response) -> Messages:
-    """The fields of each complete server-sent event. It raises `Unavailable` at the end."""
-    message, rest = dict[str, str](), b""
-    with closing(response), suppress(httpx.HTTPError):
-        # `iter_lines` would also split at the line separators of Unicode, which JSON may contain.
-        for chunk in response.iter_bytes():
-            *lines, rest = (rest + chunk).split(b"\n")
-            for line in lines:
-                if line:
-                    name, _, value = line.decode().partition(": ")
-                    message[name] = value
-                else:
-                    yield message
-                    message = {}
-    raise lost("the connection to the node was lost", is_write=False)
+def _disconnect_if_idle(reader: _Reader) -> None:
+    """A thread that is reading does this itself when it stops."""
+    if reader.turn.acquire(blocking=False):
+        try:
+            reader.unread = None
+            reader.stream.disconnect()
+        finally:
+            reader.turn.release()
+
+
+def _message(unread: HTTPResponse) -> dict[str, str]:
+    """The fields of the next complete server-sent event. Raises `Unavailable` if there is none."""
+    message = {}
+    try:
+        while line := read_line(unread):
+            name, _, value = line.decode().partition(": ")
+            message[name] = value
+    except NoResponse:
+        raise lost("the connection to the node was lost", is_write=False) from None
+    return message
 
 
 def _records(message: dict[str, str]) -> list[Record]:

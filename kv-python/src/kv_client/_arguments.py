@@ -1,0 +1,90 @@
+"""Checks the arguments of calls before anything is sent, and brings them into the forms that nodes take."""
+
+import math
+import re
+from datetime import timedelta
+from numbers import Real
+from typing import Protocol
+from urllib.parse import quote
+
+from ._errors import Invalid
+
+Data = str | bytes | bytearray | memoryview
+Span = float | timedelta
+
+# Nodes count time in microseconds, with 64 bits. This is about 30,000 years.
+LIFETIME_MAX = 1e12
+
+
+class HasId(Protocol):
+    """A lease or an event, which can stand for its id."""
+
+    @property
+    def id(self) -> str: ...
+
+
+def as_bytes(data: Data) -> bytes:
+    if isinstance(data, str):
+        return data.encode()
+    if isinstance(data, bytes | bytearray | memoryview):
+        return bytes(data)
+    raise TypeError(f"a key or a value must be str or bytes, not {type(data).__name__}")
+
+
+def encoded(data: Data) -> str:
+    """One segment of a path, or the value of an option. A gateway would resolve the keys `.` and `..` as paths."""
+    return quote(as_bytes(data), safe="").replace(".", "%2E")
+
+
+def as_word(word: object, what: str) -> str:
+    """A token, a context or an id. Bytes are fine too, because that is how it comes back from a key."""
+    if not isinstance(word, str | bytes):
+        raise TypeError(f"{what} must be str or bytes, not {type(word).__name__}")
+
+    text = as_bytes(word).strip().decode("latin-1")
+    if not re.fullmatch(r"[!-~]+", text):
+        raise Invalid(f"{what} is invalid; nothing was sent. Pass it exactly as kv has returned it", "usage")
+    return text
+
+
+def lease_id(lease: HasId | str | bytes | int) -> str:
+    given = getattr(lease, "id", lease)
+    text = as_word(str(given) if isinstance(given, int) else given, "the id of a lease")
+    if not text.isdigit():
+        raise Invalid(f"{text!r} is not the id of a lease; nothing was sent. Pass what `lease` has returned", "usage")
+    return text
+
+
+def seconds(span: Span, what: str) -> float:
+    """A time that may be zero or infinite."""
+    if isinstance(span, timedelta):
+        span = span.total_seconds()
+    if isinstance(span, bool) or not isinstance(span, Real):
+        raise TypeError(f"{what} must be a number of seconds or a timedelta, not {type(span).__name__}")
+    if not span >= 0:
+        raise ValueError(f"{what} must be at least 0 seconds, not {span}")
+    return float(span) if span <= LIFETIME_MAX else math.inf
+
+
+def millis(lifetime: Span) -> int:
+    length = seconds(lifetime, "a lifetime")
+    if not 0 < length <= LIFETIME_MAX:
+        raise ValueError(f"a lifetime must be above 0 and at most {LIFETIME_MAX:g} seconds, not {lifetime}")
+    return max(1, round(length * 1000))
+
+
+def ending(lifetime: Span | None, lease: HasId | str | None) -> dict[str, int | str]:
+    """The options that say when a value ends."""
+    if lifetime is not None and lease is not None:
+        raise ValueError("a value can have a lifetime or a lease, but not both")
+    if lifetime is not None:
+        return {"ttl_ms": millis(lifetime)}
+    if lease is not None:
+        return {"lease": lease_id(lease)}
+    return {}
+
+
+def key_path(keyspace: str, key: Data) -> str:
+    if not as_bytes(key):
+        raise Invalid("a key must not be empty; nothing was sent", "invalid_key")
+    return f"/v1/{keyspace}/keys/{encoded(key)}"

@@ -1,0 +1,227 @@
+"""Leases, and the lock that is built on them. A lock is a key that ends with the lease of its holder."""
+
+import json
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from types import TracebackType
+from typing import TYPE_CHECKING, NoReturn
+
+from ._arguments import Data, Span, as_bytes, encoded, key_path, millis, seconds
+from ._errors import Conflict, Error, Invalid, NotFound, Unavailable, Unknown, repeat_if_unknown
+from ._nodes import Nodes
+from ._process import this_process
+from ._record import of_response
+from ._transaction import Compare, Step
+from ._wire import WAIT_MAX, Request
+
+if TYPE_CHECKING:
+    from ._strong import Strong
+
+# How often a client that waits looks whether a lock is free.
+POLL = 0.1
+
+
+class Lease:
+    """A lifetime that keys share. It ends unless it is renewed.
+
+    A forked child can put keys with it. To renew or revoke it there, ask for it with `Strong.lease_by_id`.
+    """
+
+    def __init__(self, nodes: Nodes, id: str) -> None:
+        self.id = id
+        self._nodes = nodes
+        self._process = this_process()
+        self._renewal = Request("POST", f"/v1/strong/leases/{id}/renew", is_repeatable=True)
+        self._revocation = Request("DELETE", f"/v1/strong/leases/{id}")
+
+    def __repr__(self) -> str:
+        return f"Lease(id={self.id!r})"
+
+    def renew(self) -> None:
+        """Gives the lease its whole lifetime again. Raises `NotFound` if it has ended."""
+        self._check_process()
+        self._nodes.call(self._renewal)
+
+    def revoke(self) -> None:
+        """Ends the lease, if it has not ended yet, and so deletes its keys."""
+        self._check_process()
+        _remove(self._nodes, self._revocation)
+
+    def _check_process(self) -> None:
+        if self._process != this_process():
+            problem = f"the lease {self.id} belongs to another process; nothing was changed"
+            raise Invalid(f"{problem}. To share it on purpose, use strong.lease_by_id(lease.id)", "inherited")
+
+
+def grant(nodes: Nodes, key: Data, lifetime: Span) -> Lease:
+    # A lease that nobody knows of ends without harm.
+    body = json.dumps({"key": encoded(key), "ttl_ms": millis(lifetime)}).encode()
+    granted = nodes.call(Request("POST", "/v1/strong/leases", body, is_repeatable=True))
+    return Lease(nodes, granted.json()["id"])
+
+
+class Lock:
+    """A lock that this process has taken, and may lose at any time, for example while it is paused.
+
+    `token` is the fencing token: greater than that of every earlier holder. Send it to other systems, which must
+    refuse a smaller one than they have seen. Keys that are put with `lease` end with the lock.
+    """
+
+    def __init__(self, strong: "Strong", key: bytes, token: int, lease: Lease) -> None:
+        self.key = key
+        self.token = token
+        self.lease = lease
+        self._strong = strong
+
+    def is_held(self) -> Compare:
+        """The condition that the lock is still held, for a transaction in the shard of its key."""
+        return Compare.created(self.key, self.token)
+
+    def put(self, key: Data, value: Data) -> int:
+        """Stores a value in the shard of the lock. If the lock is lost, raises a `Conflict` with `lock_lost`.
+
+        The lock's own key keeps its lease, so a holder can write its name there.
+        """
+        lease = self.lease if as_bytes(key) == self.key else None
+        outcome = self._strong.transact(when=[self.is_held()], then=[Step.put(key, value, lease=lease)])
+        if not outcome:
+            raise Conflict(f"the lock {self.key!r} is lost; nothing was changed. Take it again", "lock_lost")
+        return outcome.revision
+
+
+class Locking:
+    """What `Strong.lock` returns. It holds the lock during one `with` statement."""
+
+    def __init__(self, strong: "Strong", nodes: Nodes, key: Data, lifetime: Span, wait: Span) -> None:
+        self._key = as_bytes(key)
+        self._unused = [_hold(strong, nodes, self._key, millis(lifetime) / 1000, seconds(wait, "wait"))]
+
+    def __enter__(self) -> Lock:
+        try:
+            self._holding = self._unused.pop()
+        except IndexError:
+            raise Invalid("each `with` statement needs its own call of `lock`", "usage") from None
+        return self._holding.__enter__()
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
+        self._holding.__exit__(kind, error, at)
+
+    def __bool__(self) -> NoReturn:
+        # Otherwise `if strong.lock(...):` would always pass.
+        raise TypeError("only a `with` statement takes a lock; write `with strong.lock(...) as lock:`")
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise AttributeError(f"no {name!r} before the lock is taken; write `with strong.lock(...) as lock:`")
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a `with` statement cannot be copied; call `lock` again where it is needed")
+
+
+@contextmanager
+def _hold(strong: "Strong", nodes: Nodes, key: bytes, lifetime: float, wait: float) -> Iterator[Lock]:
+    deadline = time.monotonic() + wait
+    while True:
+        failure: Error = Conflict(f"another client holds the lock {key!r}; try again later", "lock_held")
+        if _is_free(strong, key):
+            # Leaving this block revokes the lease, and so also a claim with an unknown outcome.
+            with _kept_alive(nodes, grant(nodes, key, lifetime), lifetime) as lease:
+                claim = None
+                try:
+                    claim = strong.transact(when=[Compare.absent(key)], then=[Step.put(key, lease.id, lease=lease)])
+                except (NotFound, Unknown):
+                    advice = "Try again, with a longer lifetime if it is short"
+                    failure = Unavailable(f"the lock {key!r} was not taken in time. {advice}", "lock_late")
+
+                if claim:
+                    yield from _until_released(nodes, Lock(strong, key, claim.revision, lease))
+                    return
+
+        if deadline <= time.monotonic():
+            raise failure
+        time.sleep(POLL)
+
+
+def _is_free(strong: "Strong", key: bytes) -> bool:
+    found = strong.get(key)
+    if found and found.lease is None:
+        problem = f"the key {key!r} has a value without a lease, so it is not a lock; nothing was changed"
+        raise Invalid(f"{problem}. Delete it, or choose another key", "not_a_lock")
+    return not found
+
+
+def _until_released(nodes: Nodes, lock: Lock) -> Iterator[Lock]:
+    process = this_process()
+    try:
+        yield lock
+    except BaseException:
+        # The exception of the block matters more than a lost lock.
+        if process == this_process():
+            with suppress(Error):
+                _check_held(nodes, lock)
+        raise
+
+    if process == this_process():
+        _check_held(nodes, lock)
+
+
+def _check_held(nodes: Nodes, lock: Lock) -> None:
+    """Raises unless the lock was held until now. Revoking its lease then frees it."""
+    path = key_path("strong", lock.key)
+    try:
+        found = of_response(lock.key, nodes.call(Request("GET", path, outlives_client=True)))
+    except Unavailable as error:
+        problem = f"it is not known whether the lock {lock.key!r} was held to the end; it ends with its lifetime"
+        raise Unavailable(f"{problem}: {error}", error.code, error.fields) from None
+
+    if found.created != lock.token:
+        problem = f"the lock {lock.key!r} was lost before its release, so another client may have held it meanwhile"
+        raise Conflict(f"{problem}. Check the work that it should have protected", "lock_lost")
+
+    # A plain put has taken the key off its lease, so it would stay for ever.
+    if found.lease != lock.lease.id:
+        with suppress(Conflict):
+            _remove(nodes, Request("DELETE", path, None, {"if-match": f'"{found.revision}"'}, outlives_client=True))
+
+
+@contextmanager
+def _kept_alive(nodes: Nodes, lease: Lease, lifetime: float) -> Iterator[Lease]:
+    interval = min(lifetime / 4, WAIT_MAX)
+    # A frozen node must not take the whole lifetime.
+    renewal = replace(lease._renewal, wait=max(interval, POLL), outlives_client=True)
+    # Unlike setting an `Event`, releasing this is one step, which no signal can interrupt.
+    in_use = threading.Lock()
+
+    def keep_alive() -> None:
+        pause = interval
+        while not in_use.acquire(timeout=pause):
+            try:
+                nodes.call_once(renewal)
+                pause = interval
+            except NotFound:
+                return
+            except Error:
+                pause = POLL
+
+    try:
+        with in_use:
+            # A forked child has no such thread.
+            threading.Thread(target=keep_alive, name="kv-lock", daemon=True).start()
+            yield lease
+    finally:
+        # If this fails, the lease ends by itself.
+        if lease._process == this_process():
+            with suppress(Error):
+                _remove(nodes, replace(lease._revocation, outlives_client=True))
+
+
+def _remove(nodes: Nodes, request: Request) -> None:
+    """Sends a delete that does no harm twice, of something that may be gone already."""
+
+    def attempt() -> None:
+        with suppress(NotFound):
+            nodes.call(request)
+
+    repeat_if_unknown(attempt)

@@ -1,0 +1,199 @@
+"""One request and its response on a socket, within their time limits.
+
+The connections to a frozen node stay open, so a client only sees silence. After `SILENCE` seconds, it checks the node's
+health over another connection. If the node answers, the client waits on. Otherwise the request or stream fails.
+"""
+
+import io
+import json
+import math
+import socket
+import ssl
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from typing import Any
+
+CONNECT_WAIT = 5.0
+SILENCE = 5.0
+HEALTH_WAIT = 3.0
+# Sockets and mutexes refuse a time limit that is far longer than this day.
+WAIT_MAX = 86_400.0
+CHUNK_BYTES = 64 << 10
+
+
+class NotSent(Exception):
+    """No connection was made. The cause is the error of the network or of TLS."""
+
+
+class NoResponse(Exception):
+    """The request may have arrived, but no complete response has."""
+
+
+@dataclass(frozen=True)
+class Address:
+    host: str
+    port: int
+    is_tls: bool
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{'https' if self.is_tls else 'http'}://{host}:{self.port}"
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    body: bytes | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    is_repeatable: bool = False
+    wait: float | None = None
+    outlives_client: bool = False
+    """Whether a closed client still sends it, as it must to keep and release its locks."""
+
+    @property
+    def is_write(self) -> bool:
+        return self.method != "GET" and not self.is_repeatable
+
+
+@dataclass(frozen=True)
+class Response:
+    status: int
+    headers: Mapping[str, str]
+    """The names are in lower case."""
+    body: bytes
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+@dataclass(frozen=True)
+class Patience:
+    """How many seconds to wait: for the whole exchange, and for each next byte."""
+
+    total: float = math.inf
+    silence: float = WAIT_MAX
+    is_answering: Callable[[], bool] | None = None
+    """The health check for a silent node. Without one, the node gets all the time."""
+
+
+def connect(address: Address, tls: ssl.SSLContext | None, patience: Patience) -> socket.socket:
+    """Raises `NotSent` if that fails."""
+    wait = min(patience.total, CONNECT_WAIT)
+    with _failing_as(NotSent, wait):
+        sock = socket.create_connection((address.host, address.port), wait)
+        try:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+            return tls.wrap_socket(sock, server_hostname=address.host) if tls and address.is_tls else sock
+        except BaseException:
+            sock.close()
+            raise
+
+
+def send(sock: socket.socket, address: Address, request: Request, patience: Patience) -> HTTPResponse:
+    """Returns once the head of the response has arrived, or raises `NoResponse`. Only the caller closes the socket."""
+    http = HTTPConnection(address.host, address.port)
+    http.sock = _Wire(sock, patience)
+    with _reading():
+        http.request(request.method, request.path, request.body, request.headers)
+        return http.getresponse()
+
+
+def read_to_end(response: HTTPResponse) -> Response:
+    with _reading(), response:
+        headers = {name.lower(): value for name, value in response.getheaders()}
+        return Response(response.status, headers, response.read())
+
+
+def read_line(response: HTTPResponse) -> bytes:
+    """The next line of a stream, without its end. Raises `NoResponse` if there is none."""
+    with _reading():
+        line = response.readline()
+    if not line.endswith(b"\n"):
+        raise NoResponse("the stream has ended")
+    return line[:-1]
+
+
+class _Wire:
+    """A socket as `http.client` uses one, with time limits that a response cannot stretch by trickling in."""
+
+    def __init__(self, sock: socket.socket, patience: Patience) -> None:
+        self._sock = sock
+        self._patience = patience
+        self._deadline = time.monotonic() + patience.total
+
+    def sendall(self, data: bytes) -> None:
+        # A write that has timed out cannot be continued, so a health check would be of no use.
+        longest = SILENCE + HEALTH_WAIT if self._patience.is_answering else self._patience.silence
+        for start in range(0, len(data), CHUNK_BYTES):
+            wait = self._limit(longest)
+            with _failing_as(NoResponse, wait):
+                try:
+                    self._sock.sendall(data[start : start + CHUNK_BYTES])
+                except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
+                    # A node that refuses a large body stops reading it, but still sends its reason.
+                    return
+
+    def receive(self, buffer: Any) -> int:
+        is_answering = self._patience.is_answering
+        silence_ends = time.monotonic() + self._patience.silence
+        while True:
+            wait = self._limit(min(silence_ends - time.monotonic(), SILENCE if is_answering else math.inf))
+            try:
+                with _failing_as(NoResponse, wait):
+                    return self._sock.recv_into(buffer)
+            except NoResponse as error:
+                if not is_answering or wait < SILENCE or not isinstance(error.__cause__, TimeoutError):
+                    raise
+
+            if not is_answering():
+                raise NoResponse("it does not answer a health check either")
+
+    def makefile(self, _mode: str) -> io.BufferedReader:
+        return io.BufferedReader(_Reader(self), CHUNK_BYTES)
+
+    def close(self) -> None:
+        """`http.client` calls this before it reads the last response of a connection."""
+
+    def _limit(self, longest: float) -> float:
+        """Sets and returns the time limit of the next step."""
+        wait = min(longest, self._deadline - time.monotonic())
+        if wait <= 0:
+            raise NoResponse("timed out")
+        self._sock.settimeout(wait)
+        return wait
+
+
+class _Reader(io.RawIOBase):
+    def __init__(self, wire: _Wire) -> None:
+        self._wire = wire
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._wire.receive(buffer)
+
+
+@contextmanager
+def _reading() -> Iterator[None]:
+    try:
+        yield
+    except HTTPException as error:
+        raise NoResponse(str(error)[:100]) from error
+
+
+@contextmanager
+def _failing_as(failure: type[Exception], wait: float) -> Iterator[None]:
+    """Turns the errors of a socket whose time limit is `wait` into `failure`."""
+    began = time.monotonic()
+    try:
+        yield
+    except OSError as error:
+        # Without a number and before its time, it comes from a signal handler, such as the `TimeoutError` of an alarm.
+        if error.errno is None and time.monotonic() - began < 0.9 * wait:
+            raise
+        raise failure(str(error)) from error
