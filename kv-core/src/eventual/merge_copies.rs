@@ -23,7 +23,13 @@ impl Copy {
     /// Whether the replica would learn nothing from the merged object.
     pub(super) fn is_up_to_date(&self, merged: &Object) -> bool {
         match &self.object {
-            Some(object) => !object.lacks(merged, &self.seen),
+            Some(object) if object.is_live() => !object.lacks(merged, &self.seen),
+            // The deletes in a tombstone look replaced once another owner has removed its own tombstone. Dropping
+            // them would change nothing that a client sees, so only what the replica has not seen counts.
+            Some(tombstone) => {
+                let without_deletes = tombstone.without(|dot| tombstone.clock().covers(dot));
+                !without_deletes.lacks(merged, &self.seen)
+            }
             None => !Object::default().lacks(merged, &self.seen),
         }
     }

@@ -11,7 +11,9 @@ use kv_core::model::request::eventual::{Basis, EventualReply};
 use kv_core::model::settings::Setting;
 use kv_core::model::version::Object;
 
-use super::calls::{delete, get, is_store, put, put_with, set, values, with, write_keys};
+use super::calls::{
+    delete, get, is_store, put, put_with, set, values, with, with_quorums, write_keys,
+};
 use super::net::{Net, id};
 
 fn configure(net: &mut Net, changes: &[(Setting, u64)]) {
@@ -333,4 +335,26 @@ fn a_context_does_not_reveal_a_counter_whose_reservation_is_not_durable() {
     net.request(0, put("{t}b", "v"));
     let read = net.request(0, get("{t}c"));
     assert_eq!(net.answer(0, read), None);
+}
+
+/// Owners remove a tombstone one after the other. In a large cluster, many seconds lie in between.
+#[test]
+fn a_read_repairs_no_tombstone_that_only_another_owner_has_removed() {
+    let mut net = Net::cluster(3);
+    net.write(0, put("k", "v"));
+    net.write(0, delete("k"));
+    net.hold(|envelope| {
+        let compares =
+            matches!(envelope.message, Message::Eventual(EventualMessage::AntiEntropy(_)));
+        compares && envelope.to == id(2)
+    });
+    net.run_until(60_000, |net| net.object(0, b"k").is_none());
+    assert!(net.object(2, b"k").is_some());
+
+    let answer = net.ask(1, with_quorums(get("k"), Some(3), None));
+    let Ok(Reply::Eventual(EventualReply::Read { values, receipt, .. })) = answer else {
+        panic!("{answer:?}");
+    };
+    assert_eq!(values, []);
+    assert_eq!(receipt.repaired, []);
 }
