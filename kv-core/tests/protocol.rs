@@ -31,6 +31,7 @@ mod request_rules;
 mod requests;
 mod scan;
 mod slow_reads;
+mod stragglers;
 mod strong;
 mod undecodable;
 mod watch;

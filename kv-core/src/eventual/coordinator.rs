@@ -89,6 +89,11 @@ impl Coordinator {
     pub(super) fn check_invariants(&self) {
         self.open.check_invariants();
         self.hints.check_invariants();
+        for (_, operation) in self.open.iter() {
+            if let State::Write(write) = &operation.state {
+                write.check_invariants();
+            }
+        }
     }
 
     pub(super) fn operations(&self) -> usize {
@@ -177,6 +182,10 @@ impl Steps<'_, '_> {
             if let Some(operation) = self.open.get_mut(&correlation) {
                 operation.hedge(self.env, correlation);
             }
+        }
+        for correlation in self.open.select(|operation| matches!(operation.state, State::Write(_)))
+        {
+            self.check_write(correlation);
         }
         for correlation in self.open.select(|it| it.is_forwarded_to(peer)) {
             self.finish(correlation, Err(Unknown::LinkLost.into()));

@@ -87,7 +87,7 @@ impl Steps<'_, '_> {
                 self.hints.remember(self.env, owner, partition, core::slice::from_ref(key));
             }
         }
-        let mut write = Write::new(written, quorums, mem::take(receipt));
+        let mut write = Write::new(written, quorums, skipped, mem::take(receipt));
         write.ask(self.env, correlation, call, |node| Some(node) != skipped);
         *state = State::Write(write);
         self.check_write(correlation);

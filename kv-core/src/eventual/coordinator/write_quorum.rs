@@ -18,7 +18,9 @@ use crate::model::message::CorrelationId;
 use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Receipt};
 use crate::model::settings::{Setting, Settings};
+use crate::peers::View;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 
 /// A write that waits for its quorums. Its receipt lists those who have confirmed.
 #[derive(Clone, Debug)]
@@ -26,16 +28,23 @@ pub(super) struct Write {
     written: Written,
     /// The owners and, while the partition moves, the old owners, each with how many must confirm.
     quorums: Vec<Quorum>,
+    /// The [straggler](skipped_replica), for as long as the write does without it.
+    skipped: Option<NodeId>,
     refused: BTreeSet<NodeId>,
     receipt: Receipt,
 }
 
 impl Write {
     /// The coordinator's own copy counts at once.
-    pub(super) fn new(written: Written, quorums: Vec<Quorum>, mut receipt: Receipt) -> Self {
+    pub(super) fn new(
+        written: Written,
+        quorums: Vec<Quorum>,
+        skipped: Option<NodeId>,
+        mut receipt: Receipt,
+    ) -> Self {
         receipt.asked = [receipt.coordinator].into();
         receipt.acknowledged = [receipt.coordinator].into();
-        Self { written, quorums, refused: BTreeSet::new(), receipt }
+        Self { written, quorums, skipped, refused: BTreeSet::new(), receipt }
     }
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
@@ -66,9 +75,37 @@ impl Write {
             if !receipt.asked.contains(&node) {
                 receipt.asked.push(node);
             }
+            self.skipped.take_if(|skipped| *skipped == node);
             let message = self.message(correlation, env.layout.epoch);
             env.out.send(node, Some(call.plan.partition), call.after, message);
         }
+    }
+
+    /// Asks the straggler after all, if the others have refused or were lost.
+    fn ask_skipped_if_needed(
+        &mut self,
+        env: &mut Env<'_>,
+        correlation: CorrelationId,
+        call: &Call,
+    ) {
+        if let Some(skipped) = self.skipped
+            && !self.can_get_quorums(env.peers)
+        {
+            self.ask(env, correlation, call, |node| node == skipped);
+        }
+    }
+
+    /// Whether those that have confirmed, and those that were asked and may still do so, are enough.
+    fn can_get_quorums(&self, peers: &View) -> bool {
+        let Receipt { asked, acknowledged, .. } = &self.receipt;
+        let may_confirm = |node: &NodeId| {
+            asked.contains(node) && !self.refused.contains(node) && peers.may_answer(*node)
+        };
+        self.has_quorums_among(|node| acknowledged.contains(node) || may_confirm(node))
+    }
+
+    fn has_quorums_among(&self, among: impl Fn(&NodeId) -> bool) -> bool {
+        self.quorums.iter().all(|quorum| quorum.need <= quorum.count(&among))
     }
 
     fn message(&self, correlation: CorrelationId, epoch: Epoch) -> EventualMessage {
@@ -114,10 +151,11 @@ impl Write {
     }
 
     /// The answer, once the write has its quorums or can no longer get them.
-    fn outcome(&self) -> Option<Outcome> {
+    fn outcome(&self, peers: &View) -> Option<Outcome> {
         if !self.quorums.iter().all(|quorum| is_met(quorum, &self.receipt.acknowledged)) {
-            let is_lost = |it: &Quorum| it.count(|node| !self.refused.contains(node)) < it.need;
-            return self.quorums.iter().any(is_lost).then(|| Err(Unknown::ReplicasRefused.into()));
+            // A write that nobody has refused waits for lost links, because they often return at once.
+            let is_lost = !self.refused.is_empty() && !self.can_get_quorums(peers);
+            return is_lost.then(|| Err(Unknown::ReplicasRefused.into()));
         }
         let needed = self.quorums.iter().map(|quorum| quorum.need).max().unwrap_or_default();
         let (_, first) = &self.written.objects[0];
@@ -127,6 +165,15 @@ impl Write {
             siblings: u32::try_from(first.siblings().count()).unwrap_or(u32::MAX),
             receipt: Box::new(Receipt { needed, ..self.receipt.clone() }),
         }))
+    }
+
+    pub(super) fn check_invariants(&self) {
+        let Receipt { asked, acknowledged, .. } = &self.receipt;
+        let is_awaited = |node: &NodeId| asked.contains(node) && !self.refused.contains(node);
+        invariant!(
+            self.has_quorums_among(|node| acknowledged.contains(node) || is_awaited(node)),
+            "a write waits only for replicas that it has asked"
+        );
     }
 }
 
@@ -162,9 +209,9 @@ impl Steps<'_, '_> {
 
     /// Answers a write that has its quorums, or can no longer get them.
     pub(super) fn check_write(&mut self, correlation: CorrelationId) {
-        if let Some((_, State::Write(write))) = find(self.open, correlation)
-            && let Some(result) = write.outcome()
-        {
+        let Some((call, State::Write(write))) = find(self.open, correlation) else { return };
+        write.ask_skipped_if_needed(self.env, correlation, call);
+        if let Some(result) = write.outcome(self.env.peers) {
             self.finish(correlation, result);
         }
     }
@@ -192,11 +239,13 @@ pub(super) fn reachable_quorums(env: &Env<'_>, plan: &Plan) -> Result<Vec<Quorum
     Ok(quorums)
 }
 
-/// The straggler, if it is an owner that gets a hint instead of a copy. The others must be enough for the quorums,
-/// and for a second copy.
+/// The straggler, if it is an owner that gets a hint instead of a copy. The others that have room must be enough for
+/// the quorums, and for a second copy.
 pub(super) fn skipped_replica(env: &Env<'_>, plan: &Plan) -> Option<NodeId> {
     env.peers.skipped(|owner| {
-        let is_other = |node: &NodeId| *node != owner && env.peers.reachable().contains(node);
+        let is_other = |node: &NodeId| {
+            *node != owner && env.peers.can_reach(*node) && !env.peers.full().contains(node)
+        };
         let suffice = |quorum: &Quorum| quorum.need.max(2) <= quorum.count(is_other);
         env.layout.writers(plan.partition).contains(&owner)
             && quorums(env, plan, plan.quorums).iter().all(suffice)
