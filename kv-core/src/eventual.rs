@@ -91,7 +91,7 @@ use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualReply, EventualRequest};
 use crate::model::ring::layout::Layout;
 use crate::model::settings::Settings;
-use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp};
+use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp, Wall};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
@@ -133,6 +133,15 @@ pub struct Env<'a> {
     /// The source of stamps for new writes.
     pub clock: &'a mut HybridClock,
     pub out: &'a mut Outbox,
+}
+
+impl Env<'_> {
+    /// The time up to which expired values may be removed for good. `None` while it rests only on this node's clock,
+    /// although there are others to compare it with.
+    fn certain_time(&self) -> Option<Wall> {
+        let is_certain = self.time.is_compared || self.layout.members.len() == 1;
+        is_certain.then_some(self.time.earliest)
+    }
 }
 
 /// The machine of the eventual keyspace on one node.

@@ -16,6 +16,7 @@ mod cursors;
 mod damaged_shards;
 mod damaged_tables;
 mod detours;
+mod expired_siblings;
 mod feeds;
 mod followers;
 mod founding;

@@ -111,6 +111,8 @@ pub struct AgreedTime {
     pub earliest: Wall,
     /// It is at most this late. A lifetime that is counted from this time is certainly long enough.
     pub latest: Wall,
+    /// Whether the node has heard the time from another member. Until then, both readings are its own clock.
+    pub is_compared: bool,
 }
 
 /// A reading of the clock of a Raft log, in microseconds. It measures durations, not civil time: the

@@ -232,6 +232,11 @@ impl Sibling {
     pub fn value_at(&self, now: Wall) -> Option<&Bytes> {
         self.value.as_ref().filter(|_| self.expires.is_none_or(|end| now < end))
     }
+
+    /// When the value ends, if there is one and it does.
+    fn end(&self) -> Option<Wall> {
+        self.value.as_ref().and(self.expires)
+    }
 }
 
 /// What a replica stores under one key.
@@ -441,12 +446,16 @@ impl Object {
         self.live().next().is_some()
     }
 
-    /// When the last of the values ends. `None` if one of them never does, or if there are none.
+    /// When the first of the values ends. `None` if none of them does.
     #[must_use]
-    pub fn expires(&self) -> Option<Wall> {
-        let live = self.siblings().filter(|(_, sibling)| sibling.value.is_some());
-        let ends = live.map(|(_, sibling)| sibling.expires);
-        ends.reduce(|a, b| Some(a?.max(b?)))?
+    pub fn first_end(&self) -> Option<Wall> {
+        self.siblings.values().filter_map(Sibling::end).min()
+    }
+
+    /// Drops the values that have expired by now. The clock still covers them, so every copy that merges this one
+    /// takes them for replaced, and still knows what they have replaced.
+    pub fn drop_expired(&mut self, now: Wall) {
+        self.siblings.retain(|_, sibling| sibling.end().is_none_or(|end| now < end));
     }
 
     /// The writes whose values are still there.

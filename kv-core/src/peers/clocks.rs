@@ -78,13 +78,17 @@ impl Clocks {
             if is_trusted(now.wall, median) { now.wall } else { median }
         };
         let others = self.offsets.len();
-        AgreedTime { earliest: ranked(others / 2), latest: ranked(others.div_ceil(2)) }
+        AgreedTime {
+            earliest: ranked(others / 2),
+            latest: ranked(others.div_ceil(2)),
+            is_compared: others > 0,
+        }
     }
 
     /// By how many milliseconds this node's clock is ahead of most others, if it is wrong. With only one other
     /// clock, either may be the wrong one.
     pub(super) fn error_ms(&self, now: Now) -> Option<i64> {
-        let AgreedTime { earliest, latest } = self.agreed(now);
+        let AgreedTime { earliest, latest, .. } = self.agreed(now);
         let is_outvoted = now.wall < earliest || latest < now.wall;
         let other = if earliest == now.wall { latest } else { earliest };
         let is_wrong = is_outvoted || self.offsets.len() == 1 && other != now.wall;
@@ -109,7 +113,7 @@ mod tests {
             clocks.note(Mono(5), NodeId(node), Wall(wall * SECOND));
         }
         let now = Now { mono: Mono(5), wall: Wall(own * SECOND) };
-        let AgreedTime { earliest, latest } = clocks.agreed(now);
+        let AgreedTime { earliest, latest, .. } = clocks.agreed(now);
         (earliest.0 / SECOND, latest.0 / SECOND, clocks.error_ms(now))
     }
 

@@ -4,6 +4,9 @@
 //! other node. Later, the first owner that can be reached deletes it, as a client would that has read it. So
 //! writes that this owner has not seen survive, and the tombstone is removed like any other.
 //!
+//! If another value of the key stays, a delete would remain beside it. So the owner only drops the expired one from
+//! its copy, whose clock then says that it was replaced. Hints or anti-entropy bring that copy to the other owners.
+//!
 //! These times are compared with the time that the members agree on, so one wrong clock expires nothing early.
 
 use alloc::vec::Vec;
@@ -37,7 +40,8 @@ pub(super) fn delete_expired(
     coordinator: &mut Coordinator,
     waits: &mut Waits,
 ) -> bool {
-    let until = Wall(env.time.earliest.0.saturating_sub(GRACE.0));
+    let Some(now) = env.certain_time() else { return false };
+    let until = Wall(now.0.saturating_sub(GRACE.0));
     let write_quorum = env.settings.get(Setting::WriteQuorum);
     let mut expired: Vec<(PartitionId, Bytes)> = Vec::new();
     // Most partitions have none, so their owners need not be computed.
@@ -62,16 +66,41 @@ pub(super) fn delete_expired(
         return true;
     }
     for (partition, key) in &expired {
-        if let Ok(Some((object, _))) = load(env, *partition, key) {
-            let basis = Basis::Context(Context::of(key, object.clock().clone()));
-            let (key, options) = (key.clone(), QuorumOptions::default());
-            let delete = EventualRequest::Delete { key, basis, options };
-            coordinator.with(env, replica).start(Origin::Nobody, delete, None, ReplyLimit::ANY);
-        }
+        remove_expired(env, replica, coordinator, *partition, key, until);
     }
     // If the first one could not be deleted, for example because the disk is full, the others wait, too.
     let remains = |(partition, key): &(PartitionId, Bytes)| {
         replica.trees().get(*partition).is_some_and(|tree| tree.expired(until).any(|it| it == key))
     };
     expired.len() == env.settings.limit(STEP_KEYS) && !expired.first().is_some_and(remains)
+}
+
+/// Removes the values of one key that have ended by `until`. After a failure, a later step tries again.
+fn remove_expired(
+    env: &mut Env<'_>,
+    replica: &mut Replica,
+    coordinator: &mut Coordinator,
+    partition: PartitionId,
+    key: &Bytes,
+    until: Wall,
+) {
+    let Ok(Some((stored, _))) = load(env, partition, key) else { return };
+    let mut rest = stored.clone();
+    rest.drop_expired(until);
+
+    if !rest.is_live() {
+        let basis = Basis::Context(Context::of(key, stored.clock().clone()));
+        let options = QuorumOptions::default();
+        let delete = EventualRequest::Delete { key: key.clone(), basis, options };
+        coordinator.with(env, replica).start(Origin::Nobody, delete, None, ReplyLimit::ANY);
+        return;
+    }
+
+    if replica.store_unexpired(env, partition, key, &stored, &rest).is_ok() {
+        for owner in env.layout.writers(partition) {
+            if owner != replica.id() {
+                coordinator.hints.remember(env, owner, partition, core::slice::from_ref(key));
+            }
+        }
+    }
 }

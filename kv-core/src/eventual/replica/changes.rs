@@ -33,6 +33,8 @@ const VERSIONS_BYTES: usize = 128;
 pub(crate) struct Changes {
     pub(crate) batch: Batch,
     summaries: Vec<Change>,
+    /// Whether the changes only remove values, although others stay. Like deletes, they may use the disk's reserve.
+    only_removes: bool,
 }
 
 impl Changes {
@@ -124,6 +126,10 @@ impl Replica {
             };
             let before = Summary::of(&key, found.as_ref());
             let mut object = found.unwrap_or_default();
+            // No read shows expired values, so they must not count against the limits.
+            if let Some(now) = env.certain_time() {
+                object.drop_expired(now);
+            }
             // A key that is beyond the limit still takes writes that add no sibling.
             let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
             dot = dot_for(&object, dot);
@@ -231,6 +237,20 @@ impl Replica {
         Ok(None)
     }
 
+    /// Stores what is left of an object after some of its values have expired.
+    pub(crate) fn store_unexpired(
+        &mut self,
+        env: &mut Env<'_>,
+        partition: PartitionId,
+        key: &Bytes,
+        stored: &Object,
+        rest: &Object,
+    ) -> Result<LogPosition, Refusal> {
+        let mut changes = Changes { only_removes: true, ..Changes::default() };
+        changes.put(partition, key, Summary::of(key, Some(stored)), rest);
+        self.write_objects(env, &changes)
+    }
+
     /// Writes an object in place of one that cannot be read. That one may have contained writes that nobody
     /// else has, so this node no longer claims to have seen the whole partition.
     pub(crate) fn replace_damaged(
@@ -302,9 +322,10 @@ impl Replica {
 
     /// Writes objects to the store, and updates the Merkle trees.
     fn apply(&mut self, env: &mut Env<'_>, changes: &Changes) -> Result<LogPosition, StoreError> {
-        let at = match changes.summaries.iter().all(Change::is_delete) {
-            true => env.store.apply_deletes(&changes.batch, env.disk)?,
-            false => env.store.apply(&changes.batch, env.disk)?,
+        let at = if changes.only_removes || changes.summaries.iter().all(Change::is_delete) {
+            env.store.apply_deletes(&changes.batch, env.disk)?
+        } else {
+            env.store.apply(&changes.batch, env.disk)?
         };
         for change in &changes.summaries {
             env.store.note_dead(change.freed_bytes());

@@ -45,7 +45,7 @@ pub(crate) struct Summary {
     deletes: u64,
     /// Whether there is an object without a live value.
     is_tombstone: bool,
-    /// When the last value ends, if all of them do.
+    /// When the first value ends, if any does.
     expires: Option<Wall>,
     /// The size of the key and its values, in bytes.
     bytes: u64,
@@ -58,7 +58,7 @@ impl Summary {
             values: hash_of(key, object.live()),
             deletes: hash_of(key, object.concurrent_deletes()),
             is_tombstone: !object.is_live(),
-            expires: object.expires(),
+            expires: object.first_end(),
             bytes: (key.len() + object.value_bytes()) as u64,
         }
     }
@@ -137,7 +137,7 @@ pub(crate) struct Tree {
     /// Whether there were too many tombstones to remember all of them.
     more_tombstones: bool,
     live: u64,
-    /// The keys whose values expire, by the time when they do.
+    /// The keys with values that expire, by the time when the first one does.
     expiring: BTreeSet<(Wall, Bytes)>,
     /// The earliest end among those that were left out, because there were too many to remember all.
     forgotten_end: Option<Wall>,
@@ -187,7 +187,7 @@ impl Tree {
         buckets
     }
 
-    /// The keys whose values have expired by now.
+    /// The keys with a value that has expired by now.
     pub(crate) fn expired(&self, now: Wall) -> impl Iterator<Item = &Bytes> {
         let expired = self.expiring.iter().take_while(move |(end, _)| *end <= now);
         expired.map(|(_, key)| key)
