@@ -141,6 +141,7 @@ pub const DRILLS: &[Drill] = &[
     drill("access", "switching off and on", access::off_and_on),
     drill("access", "scan while users change", access::scan_while_users_change),
     drill("time", "wrong clock", time::wrong_clock),
+    drill("time", "expired siblings", time::expired_siblings),
     drill("time", "lifetime across leaders", time::across_leaders),
     drill("status", "safe to stop", safe_to_stop::random_states),
     drill("operations", "upgrade", upgrade::rolling),

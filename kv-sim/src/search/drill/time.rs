@@ -1,5 +1,6 @@
-//! Time: one wrong clock expires nothing early, and a change of leader hardly extends a lifetime.
+//! Time: one wrong clock expires nothing early, expired siblings go, and a change of leader hardly extends a lifetime.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -7,6 +8,7 @@ use kv_core::model::Keyspace;
 use kv_core::model::request::Request;
 use kv_core::model::request::eventual::{Basis, EventualRequest, QuorumOptions};
 use kv_core::model::time::Micros;
+use kv_core::model::version::Context;
 
 use super::cluster::Cluster;
 use super::keyspace::{get, key, request, value_in};
@@ -44,6 +46,64 @@ pub(super) fn wrong_clock(cluster: &mut Cluster) -> Verdict {
     let found = count_values(cluster, node)?;
     require!(found == 0, "{found} values are left after their time");
     Ok(())
+}
+
+/// Values expire beside others that stay, while one node is down and one clock is an hour ahead. All owners must end up
+/// with exactly the values that stay.
+pub(super) fn expired_siblings(cluster: &mut Cluster) -> Verdict {
+    let away = cluster.any_node();
+    let wrong = cluster.any_node();
+    let short = Micros::from_millis(cluster.rng.between(1, 10_000));
+    let long = Micros::from_millis(1_800_000);
+
+    // A node can tell that its clock is wrong only once it has heard the time from two others.
+    cluster.run_for(Micros::from_millis(3_000));
+    put_all(cluster, "replaced", &Basis::ReadFirst, None)?;
+    cluster.act(Action::Crash { node: away })?;
+    cluster.run_for(cluster.span(5_000, 10));
+
+    let beside = Basis::Context(Context::default());
+    put_all(cluster, "short", &Basis::ReadFirst, Some(short))?;
+    put_all(cluster, "long", &beside, Some(long))?;
+    put_all(cluster, "lasting", &beside, None)?;
+    cluster.act(Action::Jump { node: wrong, by: 3_600_000_000 })?;
+
+    // The node returns before, while or after the others remove the expired values.
+    let absence = Micros::from_millis(cluster.rng.below(30_000));
+    cluster.run_for(absence);
+    cluster.act(Action::Restart { node: away })?;
+    put_all(cluster, "lasting", &beside, None)?;
+
+    let limit = cluster.span(120_000, 100);
+    cluster.wait(limit, "all owners store exactly the values that stay", |cluster| {
+        (0..KEYS).map(key).all(|key| {
+            let owners = cluster.world.replicas(Keyspace::Eventual, &key);
+            owners.into_iter().all(|owner| stored(cluster, owner, &key) == ["lasting", "long"])
+        })
+    })
+}
+
+/// Writes a value to all keys of `eventual`.
+fn put_all(
+    cluster: &mut Cluster,
+    value: &'static str,
+    basis: &Basis,
+    ttl: Option<Micros>,
+) -> Verdict {
+    let options = QuorumOptions { ttl, ..QuorumOptions::default() };
+    for key in (0..KEYS).map(key) {
+        let put = EventualRequest::Put { key, value: value.into(), basis: basis.clone(), options };
+        cluster.insist(&put.into())?;
+    }
+    Ok(())
+}
+
+/// The different values that a node stores under a key, expired or not, in alphabetical order.
+fn stored(cluster: &Cluster, node: u16, key: &[u8]) -> Vec<Bytes> {
+    let object = cluster.world.object(node, key).unwrap_or_default();
+    let values: BTreeSet<Bytes> =
+        object.siblings().filter_map(|(_, sibling)| sibling.value.clone()).collect();
+    values.into_iter().collect()
 }
 
 /// The leader of a quiet shard crashes while a lifetime runs.
