@@ -19,8 +19,12 @@ use crate::clients::operations::OperationRecord;
 use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation, Verb};
 
-/// How many writes and reads each node gets.
+/// How many writes and reads each node of a small cluster gets.
 const ROUNDS: u16 = 4;
+
+/// How many nodes write at the same time. All write to one shard, and each value fills a memtable. Slow disks flush only
+/// about a dozen of them while a request waits, so they would rightly refuse more as busy, with or without a full disk.
+const WRITERS_MAX: u16 = 7;
 
 /// The request timeout during this check.
 const TIMEOUT_MS: u64 = 2_000;
@@ -51,8 +55,12 @@ impl Trial {
             return; // A node may need room to start, or to receive what it has missed.
         }
         let first = self.history.end();
-        for round in 0..ROUNDS {
-            (0..self.world.nodes()).for_each(|node| self.write_and_read(round, node));
+        // The nodes of a larger cluster take turns.
+        let groups = self.world.nodes().div_ceil(WRITERS_MAX);
+        for round in 0..ROUNDS.max(groups) {
+            for node in (round % groups..self.world.nodes()).step_by(groups.into()) {
+                self.write_and_read(round, node);
+            }
             self.pass_at_most(ANSWER_LIMIT, Self::has_all_answers);
         }
         let repeated = self.repeat_busy_writes(first);
