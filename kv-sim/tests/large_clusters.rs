@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use kv_core::model::time::Micros;
 use kv_core::raft::RaftRole;
+use kv_sim::nemesis::Nemesis;
+use kv_sim::trial::{self, Plan, Requirements, Schedule};
 use kv_sim::{Action, InFlight, SimConfig, World};
 
 use crate::pass;
@@ -129,4 +132,31 @@ fn a_member_that_is_cut_off_from_its_partners_finds_others() {
             assert!(all_trust, "outgoing: {outgoing}, incoming: {incoming}");
         }
     }
+}
+
+/// Slow disks flush only about a dozen of the values of that check in a second, however many nodes send them.
+#[test]
+#[ignore = "slow"]
+fn the_check_of_a_full_disk_does_not_overload_a_large_cluster() {
+    let sync = Micros::from_millis(20);
+    let mut world = World::new(SimConfig { nodes: NODES, sync, ..SimConfig::default() }).unwrap();
+    pass(&mut world, 5_000);
+    world.act(Action::Fill { node: 3, free: 0 }).unwrap();
+
+    let schedule = Schedule::of(&world.run());
+    let report = trial::of_schedule(&schedule, &Requirements::default()).unwrap();
+    assert_eq!(report.violation, None);
+    let is_put = |action: &Action| action.to_string().contains("strong_put");
+    let puts = report.run.actions.iter().filter(|timed| is_put(&timed.action)).count();
+    assert!(usize::from(NODES) <= puts, "only {puts} nodes were asked to write");
+}
+
+#[test]
+fn a_tenth_of_every_search_has_thirteen_nodes_or_more() {
+    let is_large = |seed: &u64| Nemesis::new(*seed, &Plan::default()).config().nodes >= 13;
+    for first in (0..1_000).step_by(10) {
+        assert_eq!((first..first + 10).filter(is_large).count(), 1, "from seed {first}");
+    }
+    // Some tests try only every eighth seed.
+    assert_eq!((0..80).step_by(8).filter(is_large).count(), 1);
 }

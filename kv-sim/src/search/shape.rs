@@ -16,6 +16,9 @@ pub(super) const REPLICAS: u64 = 3;
 /// The largest number of replicas while partitions move.
 const REPLICAS_MAX: u64 = 5;
 
+/// The sizes of clusters that are large with the usual limits. The smallest stops being so when it loses a member.
+const LARGE_SIZES: [u16; 4] = [13, 13, 14, 16];
+
 /// The cluster to attack, and which faults it must survive.
 pub(super) struct Shape {
     pub(super) config: SimConfig,
@@ -50,7 +53,9 @@ impl Shape {
         let replicas_max = if plan.moves { REPLICAS_MAX } else { REPLICAS };
         // Any two such quorums overlap, whatever the number of replicas is.
         let majority = replicas_max / 2 + 1;
-        let nodes = one_of(rng, &[1, 2, 3, 3, 4, 5, 5, 6, 7]);
+        let is_large = plan.nodes.is_none() && has_large_cluster(seed);
+        let sizes: &[u16] = if is_large { &LARGE_SIZES } else { &[1, 2, 3, 3, 4, 5, 5, 6, 7] };
+        let nodes = one_of(rng, sizes);
         let (partitions, mut shards) = one_of(rng, &[(8, 1), (16, 2), (32, 2)]);
         if plan.varied {
             shards = rng.between(1, 4) as u32;
@@ -87,6 +92,8 @@ impl Shape {
             },
         };
         let keeps_settings = plan.settings.is_some();
+        // Groups sleep and links close only without load, and an idle cluster costs less to simulate.
+        let runs_per_idle_run = if is_large { 2 } else { 6 };
         Self {
             config,
             faults: if keeps_settings { plan.faults.without("settings") } else { plan.faults },
@@ -95,10 +102,16 @@ impl Shape {
             quorum_min: if clients_choose_quorums { 1 } else { majority },
             is_varied: plan.varied,
             uses_causal: plan.requirements.properties.contains(&Property::Causal),
-            idle_from: (plan.varied && rng.below(6) == 0)
+            idle_from: (plan.varied && rng.below(runs_per_idle_run) == 0)
                 .then(|| Mono(rng.between(2, 6) * 1_000_000)),
         }
     }
+}
+
+/// One seed in ten has a large cluster: 7, 16, 25 and so on. The last digit changes, so that a search that skips seeds
+/// in even steps gets some, too.
+fn has_large_cluster(seed: u64) -> bool {
+    (seed % 10 + seed / 10) % 10 == 7
 }
 
 pub(super) fn draw_network(rng: &mut Rng) -> NetworkConfig {
