@@ -5,7 +5,8 @@
 //! after [`ErrorKind::Compacted`], because another node may still have the changes.
 //!
 //! A frozen node still accepts connections, and a write to it would have an unknown outcome. So while there is
-//! another node to try, a node must pass a health check before it gets its first request.
+//! another node to try, a node must pass a health check before it gets its first request, and
+//! whenever it is silent for long.
 
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,12 +16,10 @@ use std::{fmt, thread};
 use serde::de::DeserializeOwned;
 use ureq::tls::TlsConfig;
 
-use crate::http::{Address, MEMBERSHIP, Method, Node, Request, Response, trusting};
+use crate::http::{Address, HEALTH_WAIT, MEMBERSHIP, Method, Node, Request, Response, trusting};
 use crate::strong::Sessions;
 use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
 
-/// How long a node may take to answer the health check.
-const HEALTH_WAIT: Duration = Duration::from_secs(3);
 /// The pause after all nodes have failed. It doubles up to [`PAUSE_MAX`].
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -33,6 +32,7 @@ struct Shared {
     /// Never empty.
     nodes: Vec<Node>,
     timeout: Duration,
+    fails_fast: bool,
     state: Mutex<State>,
     sessions: Sessions,
 }
@@ -43,6 +43,8 @@ struct State {
     current: usize,
     /// Whether that node has served the last request.
     is_healthy: bool,
+    /// Whether any node has ever accepted a connection.
+    has_connected: bool,
     has_written: bool,
 }
 
@@ -53,6 +55,7 @@ pub struct Builder {
     token: Option<String>,
     tls: TlsConfig,
     timeout: Duration,
+    fails_fast: bool,
 }
 
 impl Builder {
@@ -72,16 +75,22 @@ impl Builder {
         Self { timeout, ..self }
     }
 
+    /// Lets calls fail at once until some node has accepted a connection, so that a wrong address is noticed.
+    pub fn fail_fast(self) -> Self {
+        Self { fails_fast: true, ..self }
+    }
+
     /// Creates the client, which connects with its first call. Fails if there is no address.
     pub fn build(self) -> Result<Client> {
-        let Self { addresses, token, tls, timeout } = self;
-        let node = |address| Node::new(address, token.clone(), tls.clone());
+        let Self { addresses, token, tls, timeout, fails_fast } = self;
+        let has_others = addresses.len() > 1;
+        let node = |address| Node::new(address, token.clone(), tls.clone(), has_others);
         let nodes = Vec::from_iter(addresses.into_iter().map(node));
         if nodes.is_empty() {
             return Err(invalid("a client needs the address of at least one node"));
         }
         let (state, sessions) = Default::default();
-        Ok(Client(Arc::new(Shared { nodes, timeout, state, sessions })))
+        Ok(Client(Arc::new(Shared { nodes, timeout, fails_fast, state, sessions })))
     }
 }
 
@@ -100,7 +109,7 @@ impl Client {
     /// Like [`Self::builder`], for addresses that are parsed already.
     pub fn builder_of(addresses: Vec<Address>) -> Builder {
         let timeout = Duration::from_secs(30);
-        Builder { addresses, token: None, tls: TlsConfig::default(), timeout }
+        Builder { addresses, token: None, tls: TlsConfig::default(), timeout, fails_fast: false }
     }
 
     /// The keyspace that stays available, and keeps concurrent writes as siblings.
@@ -163,9 +172,7 @@ impl Client {
         let (began, mut pause) = (Instant::now(), FIRST_PAUSE);
         loop {
             match call() {
-                Err(it)
-                    if it.kind() == ErrorKind::Unavailable && began.elapsed() + pause < limit =>
-                {
+                Err(error) if self.may_pass(&error) && began.elapsed() + pause < limit => {
                     thread::sleep(pause);
                     pause = PAUSE_MAX.min(2 * pause);
                 }
@@ -175,7 +182,7 @@ impl Client {
     }
 
     /// Makes at most one attempt at each node.
-    pub fn try_nodes<T>(&self, attempt: impl Fn(&Node) -> Result<T>) -> Result<T> {
+    pub fn try_nodes<T>(&self, mut attempt: impl FnMut(&Node) -> Result<T>) -> Result<T> {
         let State { current: mut index, mut is_healthy, .. } = *self.state();
         let (nodes, mut failures) = (&self.0.nodes, Vec::new());
         loop {
@@ -183,7 +190,11 @@ impl Client {
             let is_last = failures.len() + 1 == nodes.len();
             let health = if is_healthy || is_last { Ok(()) } else { check_health(node) };
             let is_skipped = health.is_err();
-            let error = match health.and_then(|()| attempt(node)) {
+            let result = health.and_then(|()| attempt(node));
+            if !result.as_ref().is_err_and(|error| error.code() == "no_connection") {
+                self.state().has_connected = true;
+            }
+            let error = match result {
                 Ok(result) => {
                     self.prefer(index, true);
                     return Ok(result);
@@ -238,12 +249,24 @@ impl Client {
         }
     }
 
-    pub(crate) fn timeout(&self) -> Duration {
+    /// For how long a call tries again while the cluster is unavailable.
+    #[must_use]
+    pub fn timeout(&self) -> Duration {
         self.0.timeout
+    }
+
+    pub(crate) fn node_count(&self) -> usize {
+        self.0.nodes.len()
     }
 
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.0.sessions
+    }
+
+    /// Whether a failure may pass, so that the call is worth repeating.
+    fn may_pass(&self, error: &Error) -> bool {
+        let expects_nodes = !self.0.fails_fast || self.state().has_connected;
+        error.kind() == ErrorKind::Unavailable && expects_nodes
     }
 
     fn prefer(&self, index: usize, is_healthy: bool) {

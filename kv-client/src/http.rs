@@ -7,6 +7,7 @@ mod address;
 mod connections;
 mod node;
 mod request;
+mod silence;
 
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ pub use self::connections::{Connections, NoResponse};
 pub use self::node::{CONNECT_WAIT, CONNECTIONS_MAX, Node};
 pub(crate) use self::request::CONTEXT;
 pub use self::request::{Request, Response, encoded};
+pub(crate) use self::silence::HEALTH_WAIT;
 
 /// The path that succeeds on any member, even if its cluster has no leader.
 pub const MEMBERSHIP: &str = "/health?serializable=true";

@@ -1,9 +1,14 @@
 //! Changes as they happen. If its stream breaks, a watch continues after the last complete event, at any node.
+//!
+//! If no node has the changes since then, a watch that began with the current values reads them again. It remembers
+//! which keys it has reported, so that it can also report those that were deleted meanwhile.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::time::{Duration, Instant};
 use std::{fmt, thread};
 
+use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -11,7 +16,7 @@ use crate::http::{Request, encoded};
 use crate::{Client, Error, ErrorKind, Record, Result};
 
 /// A stream that lasted this long has worked, even if nothing changed meanwhile.
-const STABLE: Duration = Duration::from_secs(10);
+const STABLE: Duration = Duration::from_secs(1);
 /// The pause before a broken stream is opened again.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -22,46 +27,71 @@ pub struct Event {
     pub id: String,
     /// The new state of each key.
     pub records: Vec<Record>,
+    /// Whether the records are all current values. If the watch has begun again, the keys that were deleted meanwhile
+    /// come first, and the single changes since the last event are lost.
+    pub is_current: bool,
 }
 
-/// An endless iterator over events. It returns an error, and then ends, if it would miss changes, or if no node has
-/// continued it within the client's timeout. A node that is silent for 30 seconds counts as lost.
+/// An endless iterator over events. It returns an error, and then ends, if it has no stream for the client's timeout.
+/// If it would miss changes, it begins again if it began with the current values, and otherwise ends likewise.
 pub struct Watch {
     client: Client,
     request: Request,
-    stream: Box<dyn BufRead + Send>,
-    opened: Instant,
+    stream: Stream,
     position: String,
     /// The current values, until they are returned.
-    first: Option<Event>,
-    /// Since when streams have failed without any progress.
-    failing_since: Option<Instant>,
+    current: Option<Event>,
+    /// The keys that exist according to the events so far. `None` unless the watch began with the current values.
+    keys: Option<BTreeSet<Bytes>>,
+    /// The time without a stream, since the last one that worked.
+    outage: Duration,
+    /// How many streams in a row have ended because their nodes lacked changes.
+    compacted_streams: usize,
     on_reconnect: fn(&Error),
     has_ended: bool,
+}
+
+/// The response of one node.
+struct Stream {
+    lines: Box<dyn BufRead + Send>,
+    opened: Instant,
+}
+
+impl Stream {
+    /// Opens a stream at the first node that can serve it, and reads it up to its first position.
+    fn open(client: &Client, request: &Request, after: Option<&str>) -> Result<(Self, Event)> {
+        let request = request.clone().option("after", after.map(encoded));
+        let mut lines = Box::new(BufReader::new(client.stream(&request)?));
+
+        // Current values that are cut off are dropped, because the next attempt may lack some that they had.
+        let mut records = Vec::new();
+        loop {
+            let message = Message::read(&mut lines).ok_or_else(|| lost(&request))?;
+            records.extend(message.records()?);
+            if let Some(id) = message.id {
+                let is_current = message.name.as_deref() == Some("current");
+                let stream = Self { lines, opened: Instant::now() };
+                return Ok((stream, Event { id, records, is_current }));
+            }
+        }
+    }
 }
 
 impl Watch {
     /// Opens a watch of `/v1/KEYSPACE/watch` at the first node that can serve it, from now on or after a position.
     /// If the request has the option `current`, the first event has all current values.
     pub fn open(client: &Client, request: Request, after: Option<&str>) -> Result<Self> {
-        let first = request.clone().option("after", after.map(encoded));
-        let (mut stream, mut records) = (BufReader::new(client.stream(&first)?), Vec::new());
-        // Current values that are cut off are dropped, because the next attempt may lack some that they had.
-        let (position, has_current) = loop {
-            let message = Message::read(&mut stream).ok_or_else(|| lost(&request))?;
-            match (message.records()?, message.id) {
-                (_, Some(id)) => break (id, message.name.as_deref() == Some("current")),
-                (some, None) => records.extend(some),
-            }
-        };
+        let (stream, first) =
+            client.retrying(client.timeout(), || Stream::open(client, &request, after))?;
         Ok(Self {
             client: client.clone(),
             request,
-            stream: Box::new(stream),
-            opened: Instant::now(),
-            first: has_current.then(|| Event { id: position.clone(), records }),
-            position,
-            failing_since: None,
+            stream,
+            position: first.id.clone(),
+            keys: first.is_current.then(BTreeSet::new),
+            current: first.is_current.then_some(first),
+            outage: Duration::ZERO,
+            compacted_streams: 0,
             on_reconnect: |_| {},
             has_ended: false,
         })
@@ -76,10 +106,10 @@ impl Watch {
         let request = Request::get(format!("/v1/{keyspace}/watch"))
             .option("prefix", Some(encoded(prefix)))
             .option("current", has_current.then_some(true));
-        client.retrying(client.timeout(), || Self::open(client, request.clone(), None))
+        Self::open(client, request, None)
     }
 
-    /// Calls this with the cause whenever a stream that has worked breaks.
+    /// Calls this with the cause whenever a stream that has worked breaks, or the watch begins again.
     #[must_use]
     pub fn on_reconnect(self, on_reconnect: fn(&Error)) -> Self {
         Self { on_reconnect, ..self }
@@ -93,37 +123,96 @@ impl Watch {
 
     /// The next event of the present stream.
     fn read(&mut self) -> Result<Event> {
+        if let Some(current) = self.current.take() {
+            return Ok(current);
+        }
+
         loop {
-            let message = Message::read(&mut self.stream).ok_or_else(|| lost(&self.request))?;
+            let message =
+                Message::read(&mut self.stream.lines).ok_or_else(|| lost(&self.request))?;
             let records = message.records();
-            let is_understood = !records.as_ref().is_err_and(|it| it.kind() == ErrorKind::Other);
-            if let Some(id) = message.id.filter(|id| is_understood && *id != self.position) {
-                (self.position, self.failing_since) = (id, None);
+            let is_understood =
+                !records.as_ref().is_err_and(|error| error.kind() == ErrorKind::Other);
+            if is_understood && let Some(id) = message.id {
+                self.position = id;
             }
+
             let records = records?;
             if !records.is_empty() {
-                return Ok(Event { id: self.position.clone(), records });
+                self.outage = Duration::ZERO;
+                self.compacted_streams = 0;
+                return Ok(Event { id: self.position.clone(), records, is_current: false });
             }
         }
     }
 
+    /// Notes which keys exist after an event.
+    fn remember(&mut self, event: &Event) {
+        let Some(keys) = &mut self.keys else { return };
+        for record in &event.records {
+            if record.values.is_empty() {
+                keys.remove(&record.key);
+            } else {
+                keys.insert(record.key.clone());
+            }
+        }
+    }
+
+    /// Replaces a stream that has ended for this cause.
     fn reconnect(&mut self, cause: Error) -> Result<()> {
-        // After missed changes, another node may still have them.
-        if !matches!(cause.kind(), ErrorKind::Unavailable | ErrorKind::Compacted) {
-            return Err(cause);
+        match cause.kind() {
+            ErrorKind::Unavailable => self.compacted_streams = 0,
+            ErrorKind::Compacted => self.compacted_streams += 1,
+            _ => return Err(cause),
         }
-        if STABLE <= self.opened.elapsed() {
-            self.failing_since = None;
+        if STABLE <= self.stream.opened.elapsed() {
+            self.outage = Duration::ZERO;
         }
-        if self.failing_since.is_none() && cause.kind() == ErrorKind::Unavailable {
+        if self.outage.is_zero() && cause.kind() == ErrorKind::Unavailable {
             (self.on_reconnect)(&cause);
         }
-        let failing_for = self.failing_since.get_or_insert_with(Instant::now).elapsed();
-        let left = self.client.timeout().checked_sub(failing_for).ok_or(cause)?;
+        let Some(left) = self.client.timeout().checked_sub(self.outage) else { return Err(cause) };
+
+        let began = Instant::now();
         thread::sleep(PAUSE);
+        // After missed changes, another node may still have them.
+        let is_gone = self.compacted_streams >= self.client.node_count();
+        let resumed = if is_gone { Err(cause) } else { self.resume(left) };
+        let result = match resumed {
+            Err(error) if error.kind() == ErrorKind::Compacted && self.keys.is_some() => {
+                (self.on_reconnect)(&error);
+                self.begin_again()
+            }
+            result => result,
+        };
+        self.outage += began.elapsed();
+        result
+    }
+
+    /// Continues after the position.
+    fn resume(&mut self, limit: Duration) -> Result<()> {
         let request = self.request.clone().option("after", Some(encoded(&self.position)));
-        let stream = self.client.retrying(left, || self.client.stream(&request))?;
-        (self.stream, self.opened) = (Box::new(BufReader::new(stream)), Instant::now());
+        let stream = self.client.retrying(limit, || self.client.stream(&request))?;
+        self.stream = Stream { lines: Box::new(BufReader::new(stream)), opened: Instant::now() };
+        Ok(())
+    }
+
+    /// Reads the current values again, and adds a delete for each reported key that is not among them.
+    fn begin_again(&mut self) -> Result<()> {
+        let open = || Stream::open(&self.client, &self.request, None);
+        let (stream, mut current) = self.client.retrying(self.client.timeout(), open)?;
+
+        let mut deleted = self.keys.replace(BTreeSet::new()).unwrap_or_default();
+        for record in &current.records {
+            deleted.remove(&record.key);
+        }
+        let deletes = deleted.into_iter().map(|key| Record { key, ..Record::default() });
+        current.records.splice(..0, deletes);
+
+        self.stream = stream;
+        self.position.clone_from(&current.id);
+        self.current = Some(current);
+        self.compacted_streams = 0;
         Ok(())
     }
 }
@@ -133,8 +222,11 @@ impl Iterator for Watch {
 
     fn next(&mut self) -> Option<Result<Event>> {
         while !self.has_ended {
-            match self.first.take().map_or_else(|| self.read(), Ok) {
-                Ok(event) => return Some(Ok(event)),
+            match self.read() {
+                Ok(event) => {
+                    self.remember(&event);
+                    return Some(Ok(event));
+                }
                 Err(cause) => {
                     if let Err(error) = self.reconnect(cause) {
                         self.has_ended = true;

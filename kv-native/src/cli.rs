@@ -5,7 +5,6 @@
 mod backup;
 mod check;
 mod client;
-mod duration;
 mod help;
 mod init;
 mod mgmt;
@@ -25,7 +24,8 @@ mod table;
 
 pub(crate) use crate::exit::{Exit, Kind};
 pub(crate) use output::{
-    ask, confirm, is_json, json_line, output, report, say, styled, tell, warn,
+    ask, confirm, exit_when_output_closes, is_json, json_line, output, report, say, styled, tell,
+    warn,
 };
 
 use std::ffi::OsString;
@@ -41,9 +41,9 @@ use crate::cli::client::args::{
     AtArgs, DeleteArgs, ImportArgs, KeyArgs, PrefixArgs, PutArgs, ScanArgs, WatchArgs,
 };
 use crate::cli::client::operator_args::{AuthCommand, MembersCommand};
-use crate::exit;
 use crate::server::config::{NodeArgs, backup_path};
 use crate::server::secure;
+use crate::{exit, units};
 use client::{HistoryCommand, LeaseCommand, UpgradeCommand};
 use mgmt::MgmtArgs;
 use proxy::ProxyArgs;
@@ -110,11 +110,12 @@ enum Command {
     Watch(WatchArgs),
     /// Print the keys with a prefix as JSON lines, for kv import
     ///
-    /// The lines keep binary keys, lifetimes and siblings. They are not a snapshot; kv backup makes one.
+    /// The lines keep binary keys, lifetimes and siblings. Like a scan, they are not a snapshot; kv backup makes one.
     Export(PrefixArgs),
     /// Write the keys in JSON lines, such as {"key": "a", "value": "b"} or those of kv export
     ///
-    /// Each line replaces the values of its key. The command stops at the first bad line, and can safely be repeated.
+    /// Each line replaces the values of its key. If a node fails, the command repeats its last writes at another. It
+    /// stops at the first bad line, and can safely be repeated.
     Import(ImportArgs),
     /// Carry out a transaction in the strong keyspace, and print its results as JSON
     ///
@@ -185,7 +186,7 @@ enum Command {
     Settings {
         #[command(flatten)]
         at: AtArgs,
-        /// A setting to show, or settings and their new values for the whole cluster, such as replicas 5 read_quorum 4
+        /// A setting to show, or settings and their new values for the whole cluster, such as replicas 5 history_ms 1h
         #[arg(value_name = "NAME [VALUE]", allow_negative_numbers = true)]
         words: Vec<String>,
     },
@@ -199,7 +200,7 @@ enum Command {
         #[command(flatten)]
         at: AtArgs,
         /// Wait up to this long, such as 30s
-        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::wait)]
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = units::duration)]
         wait: Duration,
     },
     /// Print a new cluster secret, or write it to a file

@@ -112,6 +112,11 @@ impl Exit {
         self.kind
     }
 
+    /// The exit code.
+    pub(crate) fn status(&self) -> u8 {
+        self.status
+    }
+
     pub(crate) fn message(&self) -> &str {
         &self.message
     }

@@ -13,6 +13,7 @@
 //! service   typed calls, scans, sessions and watches, without HTTP
 //! server    transport → driver → workers → disk         the driver's task owns the node
 //!           connections, secure, auth, config, log
+//! units     durations and sizes, as people write them
 //! ```
 //!
 //! Left out: protocol rules, and any state outside the data folder that must survive a restart.
@@ -31,3 +32,4 @@ mod proxy;
 #[path = "../../tests/src/reference.rs"]
 pub mod reference;
 mod service;
+mod units;

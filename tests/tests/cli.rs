@@ -1,10 +1,12 @@
 //! The command line as a script uses it: JSON, exit codes, failover, and options that cannot take effect.
 
+mod failed_nodes;
 mod failover;
 mod json;
 pub(crate) mod lost_responses;
 mod many_keys;
 mod options;
+pub(crate) mod scripted_node;
 
 use std::process::Command;
 

@@ -5,6 +5,7 @@ mod failures;
 mod in_rust;
 mod keyspaces;
 mod leases;
+mod watches;
 
 use std::process::Command;
 
@@ -47,6 +48,10 @@ scenarios! {
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,
     failures::calls_end_although_nodes_are_frozen_or_down,
     failures::tls_and_tokens_are_checked,
+    watches::a_watch_counts_only_the_time_without_a_stream,
+    watches::a_watch_begins_again_and_reports_what_was_deleted,
+    watches::a_watch_leaves_a_frozen_node_soon,
+    watches::a_slow_node_is_not_taken_for_a_frozen_one,
 }
 
 /// Python that finds the client in the repository. It is not installed, so a generated `kv_client` cannot meet it.

@@ -82,7 +82,7 @@ pub(crate) fn attack_clusters(seeds: u64) -> Result<[(&'static str, String); 3]>
         "these never occurred, so nothing is known about them:\n{}",
         missing.join("\n")
     );
-    let changing = search(&kv, changing + 1..=moving, &["--settings-every", "50"])?;
+    let changing = search(&kv, changing + 1..=moving, &["--settings-every", "50ms"])?;
     let moving = search(&kv, moving + 1..=seeds, &["--moves"])?;
     Ok([
         ("clusters", usual),

@@ -18,6 +18,11 @@ impl Address {
     pub fn is_tls(&self) -> bool {
         self.is_tls
     }
+
+    pub(super) fn url(&self, path: &str) -> String {
+        let scheme = if self.is_tls { "https" } else { "http" };
+        format!("{scheme}://{self}{path}")
+    }
 }
 
 impl FromStr for Address {

@@ -5,6 +5,7 @@
 //! connecting, and after any other error the request counts as sent.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ureq::config::Config;
@@ -13,6 +14,8 @@ use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{DefaultResolver, ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{ConnectionDetails, Connector, DefaultConnector, NextTimeout};
 use ureq::{Agent, AsSendBody, Body, Error};
+
+use super::silence::{CheckSilence, HealthCheck};
 
 /// The largest response in bytes, with room for many siblings of the largest value.
 const RESPONSE_BYTES_MAX: u64 = 1 << 30;
@@ -26,8 +29,10 @@ pub struct Connections(Agent);
 pub struct NoResponse(Error);
 
 impl Connections {
-    pub(super) fn new(config: Config) -> Self {
-        let connector = BeforeSending(DefaultConnector::new());
+    /// With a `health` check, a request fails early if its node is frozen.
+    pub(super) fn new(config: Config, health: Option<HealthCheck>) -> Self {
+        let connector =
+            BeforeSending(DefaultConnector::new()).chain(CheckSilence(health.map(Arc::new)));
         Self(Agent::with_parts(config, connector, BeforeSending(DefaultResolver::default())))
     }
 
@@ -43,7 +48,7 @@ impl Connections {
             .timeout_send_body(Some(limit))
             .timeout_recv_response(Some(limit))
             .timeout_recv_body(Some(limit));
-        Self::new(config.build())
+        Self::new(config.build(), None)
     }
 
     /// Sends a request once, and returns the response, whatever its status.

@@ -10,14 +10,15 @@ use ureq::tls::TlsConfig;
 use ureq::{AsSendBody, Body, Proxy};
 
 use super::connections::{Connections, NoResponse, read_to_end};
-use super::{Address, Request, Response};
+use super::silence::HealthCheck;
+use super::{Address, MEMBERSHIP, Request, Response};
 use crate::{Error, ErrorKind, Result};
 
 /// How many idle connections to each node stay open for the next requests.
 pub const CONNECTIONS_MAX: usize = 16;
 /// The time limit for opening a connection.
 pub const CONNECT_WAIT: Duration = Duration::from_secs(5);
-/// After this silence, a stream counts as broken. Nodes send something every 10 seconds.
+/// After this silence, a stream counts as broken even if its node is healthy. Nodes send something every 10 seconds.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
 /// is being sent, and the refusal would be lost.
@@ -31,7 +32,13 @@ pub struct Node {
 }
 
 impl Node {
-    pub(crate) fn new(address: Address, token: Option<String>, tls: TlsConfig) -> Self {
+    /// A node that seems frozen is left early only if the client `has_others` to turn to.
+    pub(crate) fn new(
+        address: Address,
+        token: Option<String>,
+        tls: TlsConfig,
+        has_others: bool,
+    ) -> Self {
         let config = super::config()
             .proxy(Proxy::try_from_env())
             .max_idle_connections(CONNECTIONS_MAX)
@@ -39,7 +46,9 @@ impl Node {
             .timeout_connect(Some(CONNECT_WAIT))
             .tls_config(tls)
             .build();
-        Self { address, connections: Connections::new(config), token }
+        let health = has_others
+            .then(|| HealthCheck { agent: config.new_agent(), url: address.url(MEMBERSHIP) });
+        Self { address, connections: Connections::new(config, health), token }
     }
 
     /// Where it is reached.
@@ -80,8 +89,7 @@ impl Node {
         body: impl AsSendBody,
         wait: Option<Duration>,
     ) -> Result<http::Response<Body>> {
-        let scheme = if self.address.is_tls() { "https" } else { "http" };
-        let url = format!("{scheme}://{}{}", self.address, request.path);
+        let url = self.address.url(&request.path);
         let mut head = http::Request::builder().method(&request.method).uri(url);
         for (name, value) in &request.headers {
             head = head.header(name, value);

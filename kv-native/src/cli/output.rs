@@ -4,11 +4,14 @@
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
-use std::process::ExitCode;
+use std::process::{self, ExitCode};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::primitives::text;
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::retry_on_intr;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -65,6 +68,21 @@ pub(crate) fn output(bytes: &[u8]) -> Result<(), Exit> {
     };
     let written = out.write_all(&escaped).and_then(|()| out.flush());
     written.map_err(|error| Exit::output_failed(&error))
+}
+
+/// Ends the process as soon as nobody reads its output. Otherwise a command that rarely prints would keep a pipeline
+/// such as `kv watch | head -1` waiting.
+pub(crate) fn exit_when_output_closes() {
+    thread::spawn(|| {
+        let out = io::stdout();
+        // Without any flags, only an error or a hang-up ends the wait.
+        let mut polled = [PollFd::new(&out, PollFlags::empty())];
+        if retry_on_intr(|| poll(&mut polled, None)).is_ok()
+            && polled[0].revents().contains(PollFlags::ERR)
+        {
+            process::exit(Exit::output_failed(&io::ErrorKind::BrokenPipe.into()).status().into());
+        }
+    });
 }
 
 /// Asks a question on the terminal, unless `yes` has answered it. Fails unless the answer is yes.

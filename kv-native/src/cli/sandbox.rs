@@ -17,6 +17,7 @@ use super::play::{Description, LinkFault, Move, State};
 use super::{Exit, report};
 use crate::client::probe;
 use crate::local::{self, Log};
+use crate::units;
 
 const FOLDER: &str = "kv-data/sandbox";
 /// How long a change may take to show at all nodes.
@@ -229,9 +230,12 @@ impl Sandbox {
     }
 }
 
-fn setting(text: &str) -> Result<(String, Value), &'static str> {
-    let parsed = text.split_once('=').and_then(|(name, to)| Some((name.into(), to.parse().ok()?)));
-    parsed.ok_or("write NAME=VALUE, with a number, true or false")
+fn setting(text: &str) -> Result<(String, Value), String> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    match units::setting(name, value)? {
+        Value::String(_) => Err("write NAME=VALUE, with a number, true or false".into()),
+        value => Ok((name.into(), value)),
+    }
 }
 
 fn wait(what: &str, mut is_done: impl FnMut() -> Result<bool, Exit>) -> Result<(), Exit> {

@@ -18,6 +18,7 @@ use rustix::fs::{Access, access};
 use serde_json::json;
 
 use super::{Exit, is_json, json_line, output, replay, report};
+use crate::units;
 use search::Progress;
 use totals::Totals;
 
@@ -46,9 +47,9 @@ pub(crate) struct SimArgs {
     /// Use equal nodes with the usual limits, and send only single reads and writes, as the page does
     #[arg(long)]
     plain: bool,
-    /// Change a setting at this interval of simulated time, in addition to the faults
-    #[arg(long, value_name = "MILLISECONDS", value_parser = value_parser!(u64).range(1..=60_000))]
-    settings_every: Option<u64>,
+    /// Change a setting at this interval of simulated time, such as 50ms, in addition to the faults
+    #[arg(long, value_name = "DURATION", value_parser = |text: &str| units::duration_between("1ms", "1m", "s", text))]
+    settings_every: Option<Duration>,
     /// Stop at the first seed that fails
     #[arg(long)]
     first: bool,
@@ -111,7 +112,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<(), Exit> {
         per_second: args.ops,
         moves: args.moves,
         varied: !args.plain,
-        settings_every: args.settings_every.map(Micros::from_millis),
+        settings_every: args.settings_every.map(|interval| Micros(interval.as_micros() as u64)),
         ..Plan::default()
     };
     check_arguments(args)?;

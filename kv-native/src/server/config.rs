@@ -20,6 +20,7 @@ pub use who_may_connect::{Access, AccessArgs, ClientArgs};
 
 use super::log::LogFormat;
 use super::secure::Reach;
+use crate::units;
 use kv_core::model::ring::layout::SHARDS;
 
 use std::fmt;
@@ -134,7 +135,7 @@ pub struct NodeArgs {
     pub zone: Option<String>,
     /// In a cluster with users: for how long this node serves keys while it cannot learn of changes to users and
     /// roles, such as 90s, 2h or unlimited [default: 60s]
-    #[arg(long, env = "KV_RIGHTS_DELAY", value_name = "TIME", value_parser = rights_delay)]
+    #[arg(long, env = "KV_RIGHTS_DELAY", value_name = "DURATION", value_parser = rights_delay)]
     pub rights_delay: Option<Micros>,
     /// Log level: error, warn, info, debug or trace [default: info]
     #[arg(long, env = "KV_LOG", value_name = "LEVEL")]
@@ -278,8 +279,13 @@ impl NodeConfig {
 
 /// A delay of less than 10 s could end during an ordinary election.
 fn rights_delay(text: &str) -> Result<Micros, &'static str> {
-    let delay = if text == "unlimited" { Some(AccessRules::UNLIMITED) } else { text.parse().ok() };
-    delay.filter(|it| it.as_millis() >= 10_000).ok_or("give a time of at least 10s, or unlimited")
+    if text == "unlimited" {
+        return Ok(AccessRules::UNLIMITED);
+    }
+    match units::duration(text) {
+        Ok(delay) if delay.as_secs() >= 10 => Ok(Micros(delay.as_micros() as u64)),
+        _ => Err("give a time of at least 10s, or unlimited"),
+    }
 }
 
 /// The weight and the zone of the node. An empty name stands for no zone.

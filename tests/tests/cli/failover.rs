@@ -1,4 +1,4 @@
-//! `--addr a,b,c`: requests move on to another node, but no write that may have happened is repeated.
+//! `--addr a,b,c`: requests move on to another node, but no single write that may have happened is repeated.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -59,7 +59,7 @@ fn kv_mgmt_tells_a_lost_response_from_a_refused_connection() {
 }
 
 #[test]
-fn a_restore_names_a_key_with_an_unknown_outcome_and_writes_the_others() {
+fn a_restore_repeats_writes_with_an_unknown_outcome_at_the_next_node() {
     let cluster = Cluster::start_separately(2);
     let (from, to) = (&cluster.nodes[0].address, &cluster.nodes[1].address);
     kv(from, "put lost v").done();
@@ -68,11 +68,10 @@ fn a_restore_names_a_key_with_an_unknown_outcome_and_writes_the_others() {
     let saved = kv(&format!("{NOBODY},{from}"), &format!("backup {}", folder.display())).done();
     assert_eq!(saved["keys"], json!({ "eventual": 1, "strong": 1, "causal": 0 }));
     let restore = format!("restore {}", folder.display());
-    let error = sent_once(to, "/eventual/import", &restore).failed(10, "partial", "partial");
-    assert_eq!(
-        (&error["restored"], &error["unknown_keys"]),
-        (&json!(1), &json!(["eventual/lost"]))
-    );
+    let relay = Relay::start(to, "/eventual/import");
+    assert_eq!(kv(&format!("{},{to}", relay.address), &restore).done()["keys"], saved["keys"]);
+    assert_eq!(relay.lost(), 1);
+    assert_eq!(kv(to, "get lost").done()["value"], "v");
     assert_eq!(kv(to, "get --keyspace strong later").done()["value"], "v");
     assert_eq!(kv(to, &restore).done()["keys"], saved["keys"]);
 }
@@ -101,15 +100,32 @@ fn reads_and_scans_continue_at_the_next_node() {
     eventually("the keys are stored", || node.post("/v1/strong/batch", body.as_bytes()).is(200));
     let after_loss = |marker, line| {
         let relay = Relay::start(&node.address, marker);
-        kv(&relay.address, line).failed(8, "no_response", "unchanged");
-        let relay = Relay::start(&node.address, marker);
         let ran = kv(&format!("{},{}", relay.address, node.address), line);
         assert_eq!((ran.code, relay.lost()), (Some(0), 1), "{:?}", ran.messages);
         ran.results
     };
+    let only = Relay::start(&node.address, "/keys/");
+    kv(&only.address, "get --keyspace strong k0007").failed(8, "no_response", "unchanged");
     assert_eq!(after_loss("/keys/", "get --keyspace strong k0007")[0]["value"], "v");
     let records = after_loss("after=", "scan --keyspace strong");
     assert!(records.iter().map(|record| &record["key"]).eq(&keys));
+}
+
+#[test]
+#[ignore = "depends on real time limits"]
+fn a_scan_and_an_import_give_up_if_all_responses_are_lost() {
+    let node = NodeProcess::single(&[]);
+    let relay = Relay::start(&node.address, " /v1/");
+    let file = node.folder().join("lines");
+    std::fs::write(&file, r#"{"key": "k", "value": "v"}"#).unwrap();
+    std::thread::scope(|scope| {
+        scope.spawn(|| kv(&relay.address, "scan").failed(8, "no_response", "unchanged"));
+        let import = kv(&relay.address, &format!("import {}", file.display()));
+        assert_eq!(
+            import.failed(9, "no_response", "unknown")["unknown_keys"],
+            json!(["eventual/k"])
+        );
+    });
 }
 
 #[test]

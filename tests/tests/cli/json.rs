@@ -59,8 +59,7 @@ fn each_outcome_of_a_request_has_its_own_exit_code() {
     }
     let siblings = run("get twice");
     siblings.failed(6, "siblings", "unchanged");
-    let values =
-        json!([{ "value": "y", "value_base64": "eQ==" }, { "value": "x", "value_base64": "eA==" }]);
+    let values = json!([{ "value": "y" }, { "value": "x" }]);
     assert_eq!(siblings.results[0]["siblings"], values);
 }
 

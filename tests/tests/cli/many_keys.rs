@@ -28,7 +28,7 @@ fn lines_of(keys: impl IntoIterator<Item = impl ToString>) -> String {
 fn export(node: &NodeProcess, keyspace: &str) -> Vec<Value> {
     let lines = run(node, keyspace, "export").ok();
     let mut records = Vec::from_iter(lines.lines().map(|it| it.parse::<Value>().unwrap()));
-    records.sort_by_key(|it| it["key_base64"].to_string());
+    records.sort_by_key(|it| it["key"].as_str().map(str::to_owned));
     records
 }
 
@@ -89,7 +89,7 @@ fn exports_and_backups_keep_binary_keys_lifetimes_and_siblings() {
         |it: &Value| (3_000_000..=3_600_000).contains(&it["ttl_ms"].as_u64().unwrap());
     let cart = &export(&to, "eventual")[1];
     let [eggs, milk] = &cart["siblings"].as_array().unwrap()[..] else { panic!("{cart}") };
-    assert_eq!(*eggs, json!({ "value": "eggs", "value_base64": "ZWdncw==" }));
+    assert_eq!(*eggs, json!({ "value": "eggs" }));
     assert!(
         milk["value"] == "milk" && lasts_an_hour(milk) && cart["concurrent_delete"] == true,
         "{cart}"

@@ -13,6 +13,8 @@ fn options_that_cannot_take_effect_are_refused_before_anything_is_sent() {
         ("get k --keyspace strong --quorum 2", "--quorum"),
         ("get k --keyspace strong --context file", "--context"),
         ("get k --timeout-ms 600001", "--timeout-ms"),
+        ("get k --timeout 601", "--timeout"),
+        ("settings history_ms 8MiB", "history_ms"),
         ("get k --addr localhost:1,,localhost:2", "--addr"),
         ("put k v --keyspace causal --ttl 5", "--ttl"),
         ("put k v --if-absent", "--if-absent"),
@@ -59,6 +61,20 @@ fn a_node_warns_about_options_for_a_new_cluster_if_it_already_has_another() {
     node.start();
     for option in ["--shards 3", "--partitions 128", "--join"] {
         node.wait_for_log(&format!("{option} has no effect"));
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn options_and_settings_take_the_same_units() {
+    let options = ["--idle-timeout", "5m", "--rights-delay", "5m", "--memory", "0.5GiB"];
+    let node = NodeProcess::single(&options);
+    for (name, text, value) in [
+        ("request_timeout_ms", "5s", 5_000),
+        ("value_bytes_max", "4MiB", 4 << 20),
+        ("move_bytes_per_second", "1MiB/s", 1 << 20),
+    ] {
+        assert_eq!(kv(&node.address, &format!("settings {name} {text}")).done()["value"], value);
     }
 }
 

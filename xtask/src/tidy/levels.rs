@@ -88,7 +88,12 @@ const SIM: [(&str, &[Level]); 3] = [
 
 /// The modules of kv-native that are divided into levels, each with its children from the bottom up.
 const NATIVE: [(&str, &[Level]); 4] = [
-    ("crate", &[Ordered(&["server", "service", "api", "proxy", "exit", "client", "local", "cli"])]),
+    (
+        "crate",
+        &[Ordered(&[
+            "units", "server", "service", "api", "proxy", "exit", "client", "local", "cli",
+        ])],
+    ),
     (
         "crate::server",
         &[

@@ -8,13 +8,18 @@ use clap::builder::{NonEmptyStringValueParser, PossibleValuesParser, TypedValueP
 use clap::{Args, value_parser};
 use kv_client::Client;
 use kv_client::http::Address;
+use kv_core::requests::rules::TIMEOUT_MAX;
 
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
-use crate::cli::{Exit, Kind, duration, warn};
+use crate::cli::{Exit, Kind, warn};
 use crate::server::config::LISTEN;
+use crate::units;
 
-/// For how long a command that takes many requests tries again while the cluster is unavailable.
-const RETRY_FOR: Duration = Duration::from_secs(5);
+/// Parses the time limit of a request, of which a bare number counts `unit`.
+fn time_limit(unit: &str, text: &str) -> Result<Duration, String> {
+    let most = format!("{}m", TIMEOUT_MAX.as_millis() / 60_000);
+    units::duration_between("1ms", &most, unit, text)
+}
 
 /// Parses the id of a lease.
 pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
@@ -26,7 +31,7 @@ pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
 /// The nodes that a client command may ask, and how to reach them.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AtArgs {
-    /// Nodes of one cluster, tried in order; a write that may have happened is never repeated. Prefix an
+    /// Nodes of one cluster, tried in order until one can serve the request. Prefix an
     /// address with https:// to use TLS
     #[arg(long, env = "KV_ADDR", visible_alias = "endpoints", value_name = "HOST:PORT,…", value_delimiter = ',', default_value = LISTEN, global = true)]
     pub(crate) addr: Vec<Address>,
@@ -49,9 +54,12 @@ pub(crate) struct KeyArgs {
     /// Number of replicas that must answer a read, or have a write on disk (eventual only)
     #[arg(long, value_name = "NODES", value_parser = value_parser!(u32).range(1..))]
     pub(crate) quorum: Option<u32>,
-    /// Longest time that a node may spend on the request, such as 2s; a bare number counts milliseconds
-    #[arg(long, visible_alias = "timeout", value_name = "DURATION", value_parser = duration::timeout_ms)]
-    pub(crate) timeout_ms: Option<u64>,
+    /// Longest time that a node may spend on the request, such as 500ms or 2s
+    #[arg(long, value_name = "DURATION", value_parser = |text: &str| time_limit("s", text))]
+    pub(crate) timeout: Option<Duration>,
+    /// Like --timeout, but a bare number counts milliseconds
+    #[arg(long, value_name = "MILLISECONDS", conflicts_with = "timeout", value_parser = |text: &str| time_limit("ms", text))]
+    pub(crate) timeout_ms: Option<Duration>,
     /// File that remembers what you have seen, created and updated automatically. In causal, no node then shows
     /// older data. In eventual, a write replaces only what the last command has seen of this key
     #[arg(long, value_name = "FILE")]
@@ -74,7 +82,7 @@ pub(crate) struct PutArgs {
     #[arg(long)]
     pub(crate) if_absent: bool,
     /// Lifetime of the value, such as 90s or 5m; unlimited if omitted (eventual and strong only)
-    #[arg(long, value_name = "DURATION", value_parser = duration::lifetime)]
+    #[arg(long, value_name = "DURATION", value_parser = units::lifetime)]
     pub(crate) ttl: Option<Duration>,
     /// Delete the key when the lease with this id ends (strong only)
     #[arg(long, value_name = "ID", conflicts_with = "ttl", value_parser = lease_id)]
@@ -88,7 +96,7 @@ pub(crate) struct DeleteArgs {
     #[arg(long, value_name = "REVISION")]
     pub(crate) if_match: Option<u64>,
     /// Delete all keys that begin with KEY; atomic only within one shard of strong
-    #[arg(long, visible_alias = "recurse", conflicts_with_all = ["if_match", "quorum", "receipt", "timeout_ms", "context"])]
+    #[arg(long, visible_alias = "recurse", conflicts_with_all = ["if_match", "quorum", "receipt", "timeout", "timeout_ms", "context"])]
     pub(crate) prefix: bool,
     /// Allow the empty prefix, which deletes every key of the keyspace
     #[arg(long, requires = "prefix")]
@@ -164,9 +172,9 @@ pub(crate) struct WatchArgs {
     #[arg(long, env = "KV_KEYSPACE", hide_possible_values = true, value_parser = keyspaces(), default_value = "eventual")]
     pub(crate) keyspace: KeyspaceName,
     /// Continue after the event with this id; only new changes if omitted
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
     pub(crate) after: Option<String>,
-    /// Print the current values first
+    /// Print the current values first, and again if changes were missed, after the keys that were deleted meanwhile
     #[arg(long, conflicts_with = "after")]
     pub(crate) current: bool,
     /// Prefix of the keys; all keys if omitted
@@ -202,7 +210,7 @@ impl AtArgs {
 
     /// A client of these nodes.
     pub(crate) fn client(&self) -> Result<Client, Exit> {
-        let mut builder = Client::builder_of(self.addr.clone()).timeout(RETRY_FOR);
+        let mut builder = Client::builder_of(self.addr.clone()).fail_fast();
         if let Some(path) = &self.token_file {
             builder = builder.token(&read(path, "Save a token with kv auth login NAME FILE")?);
         }

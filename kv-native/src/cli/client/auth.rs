@@ -89,7 +89,7 @@ fn run(client: &Client, command: &AuthCommand) -> Result<(), Exit> {
             save_token(&client.fetch(&for_token("/v1/auth/login").json(&body))?, file.as_deref())
         }
         AuthCommand::Token { name, days, file } => {
-            let body = TokenRequest { user: name.clone(), ttl_s: days.saturating_mul(24 * 3_600) };
+            let body = TokenRequest { user: name.clone(), ttl_s: days.as_secs() };
             save_token(&client.fetch(&for_token("/v1/auth/tokens").json(&body))?, file.as_deref())
         }
         AuthCommand::Reset { name, secret_file } => reset(client, name, secret_file),

@@ -130,7 +130,7 @@ fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
     Ok(Request::new(method, format!("/v1/{}/keys/{key}", args.keyspace.name()))
         .option(quorum, args.quorum)
         .option("receipt", args.receipt.then_some(1))
-        .timeout_ms(args.timeout_ms)
+        .timeout_ms(args.timeout.or(args.timeout_ms).map(|limit| limit.as_millis() as u64))
         .header(CONTEXT, context))
 }
 

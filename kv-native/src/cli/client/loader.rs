@@ -1,19 +1,19 @@
 //! Writes a stream of records in large requests, for `kv import`, `kv restore` and `kv delete --prefix`.
 //!
 //! One request is under way while the next one is gathered, so the memory does not grow with the stream, and the later of
-//! two records of a key wins. A write with an unknown outcome is not repeated: the other keys go on, and it is named at
-//! the end.
+//! two records of a key wins. Writes that fail with their node are repeated at the next one, even if their outcome is
+//! unknown: each replaces all values of its key, so it does no harm twice. But the first attempt may still arrive, and
+//! undo a later record of the same key. Such keys are named at the end.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::mpsc::{self, SyncSender};
-use std::time::Duration;
 use std::{mem, panic, thread};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use indicatif::{HumanCount, ProgressBar};
-use kv_client::http::{Method, Request};
+use kv_client::http::{Method, Node, Request};
 use kv_client::{Client, Error, ErrorKind, Record};
 use kv_core::model::request::strong::OPERATIONS_MAX;
 use serde::{Deserialize, Serialize};
@@ -26,14 +26,8 @@ use crate::cli::{Exit, Kind};
 /// A request ends before its keys and values have more bytes, unless it has only one value.
 const REQUEST_BYTES: usize = 256 << 10;
 
-/// The stream stops after this many keys with an unknown outcome. A node that fails causes those of one request.
-const UNKNOWN_MAX: usize = 4 * OPERATIONS_MAX;
-
-/// How many of them the message lists.
+/// How many keys with an unknown outcome the message lists.
 const UNKNOWN_SHOWN: usize = 10;
-
-/// For how long writes that have changed nothing are repeated.
-const RETRY_FOR: Duration = Duration::from_secs(10);
 
 /// Gathers records into requests.
 pub(crate) struct Loader {
@@ -73,7 +67,7 @@ pub(crate) fn load(
     feed: impl FnOnce(&mut Loader) -> Result<(), Exit>,
 ) -> Result<u64, Exit> {
     let (requests, received) = mpsc::sync_channel::<Batch>(0);
-    let mut writer = Writer { client, bar, unknown: Vec::new(), broken: None };
+    let mut writer = Writer { client, bar, unknown: BTreeSet::new(), repeated: HashSet::new() };
     let result = thread::scope(|scope| {
         let written =
             scope.spawn(|| received.into_iter().try_for_each(|batch| writer.write(batch)));
@@ -83,7 +77,7 @@ pub(crate) fn load(
         drop(loader);
         written.join().unwrap_or_else(|cause| panic::resume_unwind(cause)).and(fed).and(sent)
     });
-    let (count, unknown) = (bar.position(), writer.unknown);
+    let (count, unknown) = (bar.position(), Vec::from_iter(writer.unknown));
     bar.finish_and_clear();
     let exit = match (result, in_doubt(&unknown)) {
         (Ok(()), None) => return Ok(count),
@@ -163,69 +157,78 @@ impl Loader {
     }
 }
 
-/// Sends one request after the other.
+/// Sends one request after the other. Its sets name keys as `KEYSPACE/KEY`, percent-encoded.
 struct Writer<'a> {
     client: &'a Client,
     bar: &'a ProgressBar,
-    /// As `KEYSPACE/KEY`, percent-encoded.
-    unknown: Vec<String>,
-    /// A key among those whose record goes on in the next request. Its siblings must not follow a write in doubt.
-    broken: Option<String>,
+    /// The keys that may or may not have the values of their last records.
+    unknown: BTreeSet<String>,
+    /// The keys with an attempt that may still take effect.
+    repeated: HashSet<String>,
 }
 
 impl Writer<'_> {
     fn write(&mut self, Batch { keyspace, mut operations }: Batch) -> Result<(), Exit> {
-        let broken = self.broken.take();
-        let rest =
-            operations.iter().take_while(|it| it.sibling && Some(&it.key) == broken.as_ref());
-        let skipped = Vec::from_iter(operations.drain(..rest.count()));
-        self.broken = broken.filter(|_| skipped.last().is_some_and(|it| !it.is_last));
+        if !self.repeated.is_empty() {
+            let records = operations.iter().filter(|operation| !operation.sibling);
+            let names = records.map(|operation| operation.name_in(keyspace));
+            self.unknown.extend(names.filter(|name| self.repeated.contains(name)));
+        }
+
         let client = self.client;
-        let result = client.retrying(RETRY_FOR, || self.attempt(keyspace, &mut operations));
-        result.map_err(|error| {
-            let Some(Operation { key, line, .. }) = operations.first() else { return error.into() };
-            let what = line.map_or_else(|| format!("the key {key}"), |line| format!("line {line}"));
-            let exit = Exit::from(error).during(&format!("writing {what}"));
-            exit.advise("Other keys of the same request may have been written, also later ones")
-        })
+        let round = || client.try_nodes(|node| self.attempt(node, keyspace, &mut operations));
+        let Err(error) = client.retrying(client.timeout(), round) else { return Ok(()) };
+
+        let names = operations.iter().map(|operation| operation.name_in(keyspace));
+        self.unknown.extend(names.filter(|name| self.repeated.contains(name)));
+        let Some(Operation { key, line, .. }) = operations.first() else {
+            return Err(error.into());
+        };
+        let what = line.map_or_else(|| format!("the key {key}"), |line| format!("line {line}"));
+        let exit = Exit::from(error).during(&format!("writing {what}"));
+        Err(exit.advise("Other keys of the same request may have been written, also later ones"))
     }
 
-    /// Leaves the operations that have certainly changed nothing, and returns the failure of the first.
+    /// Leaves the operations that are not confirmed, and returns the failure of the first. An unknown outcome counts as
+    /// [`ErrorKind::Unavailable`], so that the next node is tried.
     fn attempt(
         &mut self,
+        node: &Node,
         keyspace: KeyspaceName,
         operations: &mut Vec<Operation>,
     ) -> kv_client::Result<()> {
-        let mut errors = send(self.client, keyspace, operations)?;
-        let (mut left, mut last_doubt) = (Vec::new(), None);
+        let mut errors = send(node, keyspace, operations)?;
+        let mut left = Vec::new();
         for of_key in operations.chunk_by(|one, next| one.key == next.key) {
-            let errors = errors.drain(..of_key.len()).enumerate();
-            let (last, failure) =
-                (&of_key[of_key.len() - 1], errors.filter_map(|(at, it)| Some((at, it?))).next());
-            match failure {
-                None => self.bar.inc(last.is_last.into()),
-                Some((_, error)) if error.kind() == ErrorKind::Unknown => {
-                    self.unknown.push(format!("{}/{}", keyspace.name(), last.key));
-                    self.broken =
-                        self.broken.take().or_else(|| (!last.is_last).then(|| last.key.clone()));
-                    last_doubt = Some(error);
-                }
-                Some((at, error)) => left.push((error, of_key[at..].to_vec())),
+            let last = &of_key[of_key.len() - 1];
+            let Some(mut error) = errors.drain(..of_key.len()).flatten().next() else {
+                self.bar.inc(last.is_last.into());
+                continue;
+            };
+            if error.kind() == ErrorKind::Unknown {
+                self.repeated.insert(last.name_in(keyspace));
+                error = Error::new(ErrorKind::Unavailable, error.code(), error.to_string());
             }
+            left.push((error, of_key.to_vec()));
         }
+
         // A failure that will last comes first.
         left.sort_by_key(|(error, _)| error.kind() == ErrorKind::Unavailable);
         let failure = left.first().map(|(error, _)| error.clone());
         *operations = left.into_iter().flat_map(|(_, operations)| operations).collect();
-        failure
-            .or_else(|| last_doubt.filter(|_| UNKNOWN_MAX <= self.unknown.len()))
-            .map_or(Ok(()), Err)
+        failure.map_or(Ok(()), Err)
+    }
+}
+
+impl Operation {
+    fn name_in(&self, keyspace: KeyspaceName) -> String {
+        format!("{}/{}", keyspace.name(), self.key)
     }
 }
 
 /// Returns the failure of each operation, if it has one. Fails if none of them has changed anything.
 fn send(
-    client: &Client,
+    node: &Node,
     keyspace: KeyspaceName,
     operations: &[Operation],
 ) -> kv_client::Result<VecDeque<Option<Error>>> {
@@ -238,7 +241,8 @@ fn send(
         failures: Vec<Value>,
     }
     let request = Request::new(Method::POST, format!("/v1/{}/import", keyspace.name()));
-    let failures = match client.fetch(&request.json(&Import { operations })) {
+    let response = node.call(&request.json(&Import { operations }));
+    let failures = match response.and_then(|response| response.parse()) {
         Ok(Imported { failures }) => failures,
         Err(error) if error.kind() == ErrorKind::Unknown => {
             return Ok(vec![Some(error); operations.len()].into());

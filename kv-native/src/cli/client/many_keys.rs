@@ -14,7 +14,7 @@ use serde_json::json;
 use super::args::{ImportArgs, KeyArgs, PrefixArgs};
 use super::loader::{keys, load};
 use super::record::{AsJson, parse};
-use super::scan::{each_page, first_page};
+use super::scan::{begin, each_page, first_page};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
 use crate::api::v1::bodies::leases::LeaseState;
 use crate::cli::{Exit, Kind, confirm, is_json, json_line, output, styled, tell};
@@ -22,18 +22,17 @@ use crate::cli::{Exit, Kind, confirm, is_json, json_line, output, styled, tell};
 /// Some editors begin a file with it.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// The longest line of an import, with room for both forms of the largest siblings.
-const LINE_BYTES_MAX: u64 = 256 << 20;
+/// The longest line of an import, with room for the largest value if JSON escapes each of its bytes.
+const LINE_BYTES_MAX: u64 = 400 << 20;
 
 /// Runs `kv export`.
 pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
-    let is_complete = args.keyspace != Strong && !args.stale;
-    let first = first_page(args).option("read", is_complete.then_some("complete"));
     args.at.run(|client| {
         // On a terminal, the records themselves show the progress.
         let bar =
             if io::stdout().is_terminal() { ProgressBar::hidden() } else { counter("exported") };
-        each_page(Scan::new(client, first), None, |mut page| {
+        let scan = begin(client, &client.causal(), args, first_page(args));
+        each_page(scan, None, |mut page| {
             end_with_leases(client, &mut page)?;
             bar.inc(page.len() as u64);
             output(page.iter().map(|it| json_line(&AsJson(it))).collect::<String>().as_bytes())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Subcommand, value_parser};
 use kv_core::model::ring::WEIGHT_MAX;
 
-use crate::cli::duration;
+use crate::units;
 
 /// The subcommands of `kv members`. Without one it lists the members.
 #[derive(Subcommand, Debug)]
@@ -18,7 +18,7 @@ pub(crate) enum MembersCommand {
         /// Name of the member
         name: String,
         /// Wait up to this long for it to become safe
-        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::wait)]
+        #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = units::duration)]
         wait: Duration,
     },
     /// Divide the members that are up into shards of the causal keyspace, spread over the zones
@@ -122,9 +122,9 @@ pub(crate) enum AuthCommand {
         name: String,
         /// File for the token; if omitted, the token is printed
         file: Option<PathBuf>,
-        /// Number of days until the token expires
-        #[arg(long, default_value_t = 90, value_parser = value_parser!(u64).range(1..=3_650))]
-        days: u64,
+        /// Number of days until the token expires, or a duration such as 12h
+        #[arg(long, default_value = "90", value_parser = |text: &str| units::duration_between("1s", "3650d", "d", text))]
+        days: Duration,
     },
     /// Give an administrator a new password, with the cluster secret instead of a token
     ///

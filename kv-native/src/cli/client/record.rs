@@ -50,12 +50,13 @@ impl Serialize for AsJson<'_> {
     }
 }
 
-/// The fields `NAME_base64` and `NAME`. The second is null unless the bytes are UTF-8.
+/// The field `NAME` for text, which is UTF-8 without zero bytes, and otherwise `NAME_base64`.
 pub(super) fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
-    Map::from_iter([
-        (name.to_owned(), json!(str::from_utf8(bytes).ok())),
-        (format!("{name}_base64"), json!(Base64(bytes.clone()))),
-    ])
+    let field = match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => (name.to_owned(), json!(text)),
+        _ => (format!("{name}_base64"), json!(Base64(bytes.clone()))),
+    };
+    Map::from_iter([field])
 }
 
 /// One line for each value: the key, a tab and the value.
@@ -74,7 +75,7 @@ pub(super) fn printed(bytes: &[u8]) -> String {
     }
 }
 
-/// What [`AsJson`] writes. Of the two forms of some bytes, one is enough.
+/// What [`AsJson`] writes. Exports of release 0.4.0 have both forms of each key and value.
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = r#"a record such as {"key": "a", "value": "b"}"#)]
 struct Line {
@@ -93,6 +94,8 @@ struct Line {
     _created: IgnoredAny,
     #[serde(rename = "version")]
     _version: IgnoredAny,
+    #[serde(rename = "receipt")]
+    _receipt: IgnoredAny,
     lease: Option<String>,
 }
 

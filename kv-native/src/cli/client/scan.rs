@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use kv_client::http::{Request, encoded};
-use kv_client::{Record, Scan};
+use kv_client::{Client, Record, Scan};
 use serde_json::json;
 
 use super::args::{PrefixArgs, ScanArgs, check_options};
@@ -43,9 +43,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     let context = args.context.as_deref().map(context_file::load).transpose()?;
     at.run(|client| {
         let causal = client.causal().with_context(&context.unwrap_or_default());
-        let scan = Scan::new(client, first);
-        let scan =
-            if *keyspace == Causal && !args.keys.stale { causal.scan_with(scan) } else { scan };
+        let scan = begin(client, &causal, &args.keys, first);
         let printed = match &args.separator {
             Some(separator) => print_level(args, scan, separator),
             None => print_records(args, scan),
@@ -62,6 +60,17 @@ pub(super) fn first_page(PrefixArgs { keyspace, stale, prefix, .. }: &PrefixArgs
     Request::get(format!("/v1/{}/keys", keyspace.name()))
         .option("prefix", Some(encoded(prefix.as_encoded_bytes())))
         .option("read", stale.then_some("stale"))
+}
+
+/// The scan that begins with the request `first`. In `causal`, its pages count as reads of the handle.
+pub(super) fn begin(
+    client: &Client,
+    causal: &kv_client::Causal,
+    keys: &PrefixArgs,
+    first: Request,
+) -> Scan {
+    let scan = Scan::new(client, first);
+    if keys.keyspace == Causal && !keys.stale { causal.scan_with(scan) } else { scan }
 }
 
 /// Passes the pages of a scan to `take`, up to a limit, and returns the number of records.

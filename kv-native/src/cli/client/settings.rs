@@ -10,6 +10,7 @@ use super::members::until_complete;
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
 use crate::cli::table::Table;
 use crate::cli::{Exit, report};
+use crate::units;
 
 const PATH: &str = "/v1/settings";
 
@@ -42,7 +43,12 @@ fn changes(words: &[String]) -> Result<Value, Exit> {
     for pair in words.chunks(2) {
         match pair {
             [name, value] if !changes.contains_key(name) => {
-                let value = serde_json::from_str(value).unwrap_or_else(|_| value.as_str().into());
+                let value = units::setting(name, value).map_err(|advice| {
+                    Exit::misuse(format!(
+                        "{name} cannot be {value:?}: {advice}; nothing was changed"
+                    ))
+                    .with("code", Code::InvalidSetting)
+                })?;
                 changes.insert(name.clone(), value);
             }
             _ => {

@@ -16,7 +16,8 @@ use super::record::printed;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
-use crate::cli::{Exit, confirm, duration, json_line, report};
+use crate::cli::{Exit, confirm, json_line, report};
+use crate::units;
 
 const LEASES: &str = "/v1/strong/leases";
 const HISTORY: &str = "/v1/strong/history";
@@ -27,7 +28,7 @@ pub(crate) enum LeaseCommand {
     /// Create a lease, and print its id for kv put --lease
     Grant {
         /// Lifetime of the lease unless it is renewed, such as 30s
-        #[arg(value_name = "DURATION", value_parser = duration::lifetime)]
+        #[arg(value_name = "DURATION", value_parser = units::lifetime)]
         ttl: Duration,
         /// Shard whose keys can have the lease; needed if there are several
         #[arg(long, value_name = "NUMBER")]

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::Misuse;
 use crate::server::limits::{Budget, Limits, Program};
+use crate::units;
 
 /// File descriptors reserved for data, links and listeners.
 const RESERVED_FILES: u64 = 64;
@@ -21,9 +22,9 @@ pub struct LimitArgs {
     /// [default: three quarters of the process's open-file limit, at most 3 per MiB of --memory]
     #[arg(long, env = "KV_MAX_CONNECTIONS", value_name = "N", value_parser = clap::value_parser!(u64).range(8..))]
     pub max_connections: Option<u64>,
-    /// Time without traffic after which a connection is closed [default: 120]
-    #[arg(long, env = "KV_IDLE_TIMEOUT", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    pub idle_timeout: Option<u64>,
+    /// Time without traffic after which a connection is closed [default: 2m]
+    #[arg(long, env = "KV_IDLE_TIMEOUT", value_name = "DURATION", value_parser = |text: &str| units::duration_between("1s", "1d", "s", text))]
+    pub idle_timeout: Option<Duration>,
     /// Memory budget, such as 512MiB or 2GiB [default: a quarter of the machine's memory or three quarters of
     /// its cgroup's, at most 4GiB]
     #[arg(long, env = "KV_MEMORY", value_name = "SIZE", value_parser = mebibytes)]
@@ -90,24 +91,16 @@ impl LimitArgs {
             budget,
             open,
             waiting,
-            Duration::from_secs(self.idle_timeout.unwrap_or(120)),
+            self.idle_timeout.unwrap_or(Duration::from_secs(120)),
         ))
     }
 }
 
-/// Parses `--memory`. The units are those of Kubernetes, Docker and systemd, and all are powers of two.
+/// Parses `--memory`, of which a bare number counts MiB.
 fn mebibytes(text: &str) -> Result<u32, String> {
-    let (number, unit) =
-        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
-    let unit = match unit.trim().to_ascii_lowercase().as_str() {
-        "" | "m" | "mb" | "mi" | "mib" => Some(1),
-        "g" | "gb" | "gi" | "gib" => Some(1_024),
-        _ => None,
-    };
-    match number.parse::<u32>().ok().zip(unit).map(|(number, unit)| number.saturating_mul(unit)) {
-        Some(mib @ Budget::MIN_MIB..=1_048_576) => Ok(mib),
-        Some(_) => Err(format!("the budget must be from {}MiB to 1024GiB", Budget::MIN_MIB)),
-        None => Err("write a whole number of MiB or GiB, such as 512MiB or 2GiB".into()),
+    match u32::try_from(units::size_in(1 << 20, text)? >> 20) {
+        Ok(mib @ Budget::MIN_MIB..=1_048_576) => Ok(mib),
+        _ => Err(format!("the budget must be from {}MiB to 1024GiB", Budget::MIN_MIB)),
     }
 }
 
@@ -132,9 +125,9 @@ mod tests {
 
     #[test]
     fn a_budget_is_given_in_mebibytes_or_gibibytes() {
-        let sizes = ["256", "512MiB", "512Mi", "2GiB", "2g", "255", "1.5G", "", "G", "536870912"];
+        let sizes = ["256", "512MiB", "512Mi", "2GiB", "2g", "1.5G", "255", "", "G", "536870912"];
         let parsed: Vec<u32> = sizes.iter().map_while(|text| mebibytes(text).ok()).collect();
-        assert_eq!(parsed, [256, 512, 512, 2_048, 2_048]);
+        assert_eq!(parsed, [256, 512, 512, 2_048, 2_048, 1_536]);
         assert!(sizes[parsed.len()..].iter().all(|text| mebibytes(text).is_err()));
     }
 
