@@ -323,7 +323,6 @@ impl Listener for Listeners {
     fn reported(&mut self, testbed: &mut Testbed, node: u16, event: &EventKind) {
         self.monitor.note_layout(testbed, node, event);
         self.monitor.note_alarm(node, event);
-        self.monitor.note_pruning(event);
         self.clients.note_event(testbed, node, event);
     }
 

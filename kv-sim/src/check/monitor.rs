@@ -1,6 +1,5 @@
 //! Checks what nodes send and report while they run: claims, unknown messages and false alarms.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 
@@ -31,8 +30,6 @@ pub(crate) struct Monitor {
     /// The first event with which a node said that replicas differ.
     alarm: Option<(u16, EventKind)>,
     has_false_data: bool,
-    /// The hashes of the keys whose version vectors were pruned.
-    pruned: BTreeSet<u64>,
 }
 
 impl Monitor {
@@ -113,17 +110,6 @@ impl Monitor {
         {
             self.access.note_layout(testbed, node);
         }
-    }
-
-    pub(crate) fn note_pruning(&mut self, event: &EventKind) {
-        if let EventKind::ClockPruned { key, .. } = event {
-            self.pruned.insert(*key);
-        }
-    }
-
-    /// Whether a version vector of this key has lost pairs, so that it no longer says what a write has replaced.
-    pub(crate) fn was_pruned(&self, key: &[u8]) -> bool {
-        self.pruned.contains(&kv_core::primitives::hash::of(key))
     }
 
     /// Remembers the first event that says that replicas differ.

@@ -19,6 +19,7 @@ mod folder_backup;
 mod healthy;
 mod keyspace;
 mod ledger;
+mod long_history;
 mod long_range;
 mod namesake;
 mod open_watch;
@@ -129,7 +130,13 @@ pub const DRILLS: &[Drill] = &[
     drill("clean-up", "full disks", cleanup::full_disks),
     drill("clean-up", "one full replica", cleanup::one_full_replica),
     drill("clean-up", "delete after replacement", cleanup::after_replacement),
+    drill("clean-up", "delete after a lost disk", cleanup::after_lost_disk),
     drill("clean-up", "causal tombstones", cleanup::causal_tombstones),
+    drill("long histories", "many restarts", long_history::restarts),
+    drill("long histories", "many restarts alone", long_history::restarts_alone),
+    drill("long histories", "outage after a rollback", long_history::repeated_after_rollback),
+    drill("long histories", "many joins", long_history::joins),
+    drill("long histories", "many settings", long_history::settings),
     drill("status", "catching up", status::catching_up),
     drill("status", "healthy after changes", healthy::after_changes),
     drill("status", "firewall", healthy::firewall),

@@ -7,6 +7,7 @@ mod crash_pause_clock;
 mod disk_corruption_loss;
 mod disk_full_slow;
 mod flapping;
+mod long_history;
 mod network;
 mod operator;
 mod partial_partitions;
@@ -60,6 +61,8 @@ pub(super) const FAULTS: &[Fault] = &[
     disk_full_slow::HUNG,
     network::CONGESTION,
     aimed::REFUSED_DIALS,
+    long_history::RESTARTS,
+    long_history::SETTINGS,
 ];
 
 pub(super) struct Fault {

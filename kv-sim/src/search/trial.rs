@@ -17,7 +17,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use kv_core::model::Keyspace;
 use kv_core::model::time::{Micros, Mono};
 
 use crate::check::answer_deadlines::ANSWER_LIMIT;
@@ -269,13 +268,7 @@ impl Trial {
     fn check_history(&mut self) {
         self.findings.add(self.world.durability_violation().cloned());
         assert!(self.history.is_complete(), "the trial has missed an operation");
-        let check = |property: &Property| {
-            let mut operations = self.history.operations(*property);
-            if property.keyspace() == Keyspace::Eventual {
-                operations.retain(|it| !self.world.monitor().was_pruned(&it.key));
-            }
-            property.check(&operations)
-        };
+        let check = |property: &Property| property.check(&self.history.operations(*property));
         let verdicts = self.requirements.properties.iter().map(check);
         self.findings.add_verdict(verdicts.fold(Verdict::Holds, Verdict::and));
     }

@@ -121,6 +121,24 @@ pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
     let old = cluster.any_node();
     cluster.replace(old)?;
     cluster.for_keys(100, 32, |_, key| delete(Keyspace::Eventual, key))?;
+    require_no_tombstones(cluster)
+}
+
+/// Keys are deleted after the member that wrote some of them has lost its disk, so nobody vouches for those writes.
+pub(super) fn after_lost_disk(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::AntiEntropyIntervalMs, 2_000)?;
+    cluster.fill(Keyspace::Eventual, 100, 20)?;
+
+    let node = cluster.any_node();
+    cluster.act(Action::Wipe { node })?;
+    cluster.join_one_by_one(&[node])?;
+
+    cluster.for_keys(100, 32, |_, key| delete(Keyspace::Eventual, key))?;
+    require_no_tombstones(cluster)
+}
+
+/// Waits until no node has a tombstone of `eventual`, or a key that it does not own.
+pub(super) fn require_no_tombstones(cluster: &mut Cluster) -> Verdict {
     let left = |cluster: &Cluster| -> Vec<(u64, u64)> {
         cluster.views().map(|view| (view.repairs.tombstones, view.repairs.unowned_keys)).collect()
     };

@@ -260,9 +260,18 @@ impl Cluster {
 
     /// Repeats a request at random nodes until it succeeds. Repeating it must be harmless.
     pub(super) fn insist(&mut self, request: &Request) -> Verdict<Reply> {
+        self.repeat(request, Self::any_node)
+    }
+
+    /// Like [`Self::insist`], always at the same node.
+    pub(super) fn insist_at(&mut self, node: u16, request: &Request) -> Verdict<Reply> {
+        self.repeat(request, |_| node)
+    }
+
+    fn repeat(&mut self, request: &Request, choose: impl Fn(&mut Self) -> u16) -> Verdict<Reply> {
         let limit = self.world.now() + self.span(60_000, 200);
         loop {
-            let node = self.any_node();
+            let node = choose(self);
             match self.call(node, request.clone())? {
                 Ok(reply) => return Ok(reply),
                 Err(_) if self.world.now() < limit => {}

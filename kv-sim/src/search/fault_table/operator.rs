@@ -31,7 +31,7 @@ pub(in crate::search) fn change_settings(round: &mut Round<'_>) -> Vec<Action> {
     let kinds = if shape.replicas_max > REPLICAS { 14 } else { 10 };
     let changes = match rng.below(kinds) {
         0 => vec![(Setting::GossipIntervalMs, rng.between(50, 400))],
-        1 => vec![(Setting::ClockThreshold, rng.between(8, 16))],
+        1 => vec![(Setting::ClockThreshold, rng.between(shape.replicas_max + 2, 16))],
         2 => vec![(Setting::ReadQuorum, least), (Setting::WriteQuorum, least)],
         3 => vec![(Setting::ReadQuorum, REPLICAS)],
         4 => vec![(Setting::WriteQuorum, REPLICAS)],

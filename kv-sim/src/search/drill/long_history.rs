@@ -1,0 +1,214 @@
+//! Long histories: the same thing happens many times during one outage. Random attacks end their faults too soon for that.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::id::Incarnation;
+use kv_core::model::release::ClusterVersion;
+use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
+
+use super::cleanup::require_no_tombstones;
+use super::cluster::Cluster;
+use super::keyspace::{delete, key, put};
+use super::{Verdict, require};
+use crate::testbed::action::Action;
+
+/// How often an event is repeated. That is more than the pairs of a version vector with default settings.
+const TIMES: u64 = 20;
+
+/// The lowest `clock_threshold` for three replicas.
+const THRESHOLD_MIN: u64 = 5;
+
+/// The usual and the provisional actor of each of two owners, and the actor of the third.
+const ACTORS_MAX: usize = 5;
+
+/// One owner restarts again and again. It must not become a new actor each time.
+pub(super) fn restarts(cluster: &mut Cluster) -> Verdict {
+    let mut outage = Outage::begin(cluster)?;
+
+    for _ in 0..TIMES {
+        outage.restart_writer(cluster)?;
+        cluster.wait(cluster.span(30_000, 60), "the writer is ready again", |cluster| {
+            cluster.is_ready(outage.writer)
+        })?;
+        outage.write(cluster)?;
+    }
+
+    let actors = outage.actors.len();
+    outage.delete_and_end(cluster)?;
+    require!(actors <= ACTORS_MAX, "{TIMES} restarts have created {actors} actors");
+    Ok(())
+}
+
+/// One owner restarts while no other member runs, so it does become a new actor each time.
+pub(super) fn restarts_alone(cluster: &mut Cluster) -> Verdict {
+    cluster.set(Setting::ReadQuorum, 1)?;
+    cluster.set(Setting::WriteQuorum, 1)?;
+    let mut outage = Outage::begin(cluster)?;
+
+    // With these quorums, only the writer is sure to have seen the last value.
+    outage.deleter = outage.writer;
+
+    let mut others = cluster.running();
+    others.retain(|node| *node != outage.writer);
+    for &node in &others {
+        cluster.act(Action::Crash { node })?;
+    }
+
+    for _ in 0..TIMES {
+        outage.restart_writer(cluster)?;
+        outage.write(cluster)?;
+    }
+
+    for node in others {
+        cluster.act(Action::Restart { node })?;
+    }
+    outage.delete_and_end(cluster)
+}
+
+/// A new node joins and is given up again and again.
+pub(super) fn joins(cluster: &mut Cluster) -> Verdict {
+    // With more shards, the new node gets replicas, which it cannot hand back while a member is down.
+    let mut setup = cluster.setup.clone();
+    setup.shards = 1;
+    *cluster = Cluster::found(setup, ClusterVersion::NEWEST)?;
+    let mut outage = Outage::begin(cluster)?;
+
+    for _ in 0..TIMES / 2 {
+        let spare = cluster.start_spare(outage.writer)?;
+        cluster.wait(cluster.span(60_000, 100), "the new node is a member", |cluster| {
+            !cluster.is_removed(spare, outage.writer)
+        })?;
+
+        // The new node coordinates this write if it is a new owner of the key.
+        let value = cluster.value(8);
+        let _may_fail = cluster.call(spare, put(Keyspace::Eventual, outage.key.clone(), value))?;
+
+        let node = cluster.world.node_id(spare);
+        let removal = AdminRequest::RemoveMember { node, force: true };
+        cluster.call_until_done(outage.writer, &removal.into())?;
+        cluster.wait(cluster.span(60_000, 100), "the new node is removed", |cluster| {
+            cluster.is_removed(spare, outage.writer)
+        })?;
+        cluster.act(Action::Wipe { node: spare })?;
+        outage.write(cluster)?;
+    }
+
+    outage.delete_and_end(cluster)
+}
+
+/// The threshold of version vectors changes again and again, and the writer restarts in between.
+pub(super) fn settings(cluster: &mut Cluster) -> Verdict {
+    let mut outage = Outage::begin(cluster)?;
+
+    for _ in 0..TIMES {
+        let threshold = cluster.rng.between(THRESHOLD_MIN, 8);
+        cluster.set(Setting::ClockThreshold, threshold)?;
+        outage.restart_writer(cluster)?;
+        outage.write(cluster)?;
+    }
+
+    outage.delete_and_end(cluster)
+}
+
+/// The writer and its only witness both return to the time before an outage. A second outage must not repeat the dots
+/// of the first, which the absent owner may have received in between.
+pub(super) fn repeated_after_rollback(cluster: &mut Cluster) -> Verdict {
+    *cluster = Cluster::found(cluster.setup.of_three(), ClusterVersion::NEWEST)?;
+    let mut outage = Outage::begin(cluster)?;
+    let present = cluster.running();
+    for &node in &present {
+        cluster.act(Action::TakeImage { node })?;
+    }
+
+    let mut dots = Vec::new();
+    for _ in 0..2 {
+        for &node in &present {
+            cluster.act(Action::Revert { node, file: None })?;
+        }
+        for &node in &present {
+            cluster.act(Action::Restart { node })?;
+        }
+        outage.write(cluster)?;
+
+        let copy = cluster.world.object(outage.writer, &outage.key).unwrap_or_default();
+        dots.push(copy.live().next().ok_or("the writer has no value")?);
+    }
+
+    let is_newer = dots[0].actor != dots[1].actor || dots[0].counter < dots[1].counter;
+    require!(is_newer, "the lost write covers the new one: {dots:?}");
+    Ok(())
+}
+
+/// One owner of a key is down, with the first value of the key on its disk.
+struct Outage {
+    key: Bytes,
+    /// The owner that is down.
+    absent: u16,
+    /// The owner that coordinates the writes.
+    writer: u16,
+    /// The owner that coordinates the delete. If that is not the writer, both prune their version vectors.
+    deleter: u16,
+    /// The actors that the writer's copy has named so far.
+    actors: BTreeSet<Incarnation>,
+}
+
+impl Outage {
+    fn begin(cluster: &mut Cluster) -> Verdict<Self> {
+        cluster.set(Setting::AntiEntropyIntervalMs, cluster.span(1_000, 4).as_millis())?;
+        if cluster.rng.below(2) == 0 {
+            cluster.set(Setting::ClockThreshold, THRESHOLD_MIN)?;
+        }
+
+        let key = key(cluster.rng.below(100));
+        let layout = cluster.layout()?;
+        let owners = layout.owners(layout.ring.partition_of(&key));
+        let owners: Vec<u16> = owners.into_iter().map(|owner| cluster.index_of(owner)).collect();
+        let writer = owners[0];
+        let absent = owners[2];
+
+        cluster.demand(writer, put(Keyspace::Eventual, key.clone(), "first".into()))?;
+        cluster.wait(cluster.span(10_000, 20), "all owners have the key", |cluster| {
+            owners.iter().all(|node| cluster.world.object(*node, &key).is_some())
+        })?;
+        cluster.act(Action::Crash { node: absent })?;
+        Ok(Self { key, absent, writer, deleter: owners[1], actors: BTreeSet::new() })
+    }
+
+    fn restart_writer(&self, cluster: &mut Cluster) -> Verdict {
+        let node = self.writer;
+        let kills_process = cluster.rng.below(2) == 0;
+        cluster.act(if kills_process { Action::Kill { node } } else { Action::Crash { node } })?;
+        cluster.act(Action::Restart { node })
+    }
+
+    /// Replaces the value of the key, through the writer.
+    fn write(&mut self, cluster: &mut Cluster) -> Verdict {
+        let value = cluster.value(8);
+        cluster.insist_at(self.writer, &put(Keyspace::Eventual, self.key.clone(), value))?;
+
+        let copy = cluster.world.object(self.writer, &self.key).unwrap_or_default();
+        self.actors.extend(copy.clock().entries().map(|(actor, _)| actor));
+        Ok(())
+    }
+
+    /// Deletes the key, and starts the absent owner. The key must stay deleted, and its tombstones must go.
+    fn delete_and_end(self, cluster: &mut Cluster) -> Verdict {
+        cluster.insist_at(self.deleter, &delete(Keyspace::Eventual, self.key.clone()))?;
+        cluster.act(Action::Restart { node: self.absent })?;
+        cluster.settle()?;
+
+        let has_value = |cluster: &Cluster, node: u16| {
+            cluster.world.object(node, &self.key).is_some_and(|copy| copy.is_live())
+        };
+        cluster.wait(Micros::from_millis(90_000), "the deleted key has no value", |cluster| {
+            !cluster.running().into_iter().any(|node| has_value(cluster, node))
+        })?;
+        require_no_tombstones(cluster)?;
+        cluster.require_value(Keyspace::Eventual, &self.key, None)
+    }
+}
