@@ -95,6 +95,7 @@ use crate::model::time::{AgreedTime, HybridClock, Mono, Now, Stamp, Wall};
 use crate::model::timers::earliest;
 use crate::model::version::{Clock, Dot, Object};
 use crate::peers;
+use crate::peers::outdated_folders::UncheckedStart;
 use crate::requests::{Forward, Origin, Whose, Withdraw, Write};
 use crate::storage::Store;
 use crate::storage::disk::Disk;
@@ -126,8 +127,8 @@ pub struct Env<'a> {
     /// The stamp of the latest change to them.
     pub settings_stamp: Stamp,
     pub peers: &'a peers::View,
-    /// The random id of this start, until all members have checked the data folder. Dots may then be in use already.
-    pub unchecked_start: Option<u64>,
+    /// `Some` until all members have checked the data folder. Dots may then be in use already.
+    pub unchecked: Option<UncheckedStart<'a>>,
     pub store: &'a mut Store,
     pub disk: &'a mut dyn Disk,
     /// The source of stamps for new writes.

@@ -44,6 +44,8 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::model::causality::Version;
 use crate::model::message::Message;
+use crate::model::message::eventual::EventualMessage;
+use crate::model::message::eventual::anti_entropy::AntiEntropy;
 use crate::model::message::raft::Manifest;
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
@@ -161,10 +163,15 @@ pub fn decode_borrowed<'a, T: Record + Deserialize<'a>>(bytes: &'a [u8]) -> Resu
 }
 
 /// The first supported cluster version whose nodes understand a message. The simulator checks that no earlier release
-/// gets it. So far, all supported versions have the same messages.
+/// gets it.
 #[must_use]
-pub fn version_of(_message: &Message) -> ClusterVersion {
-    ClusterVersion::OLDEST
+pub fn version_of(message: &Message) -> ClusterVersion {
+    match message {
+        Message::Eventual(EventualMessage::AntiEntropy(
+            AntiEntropy::Census { .. } | AntiEntropy::Holdings { .. },
+        )) => ClusterVersion::CENSUS,
+        _ => ClusterVersion::OLDEST,
+    }
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

@@ -79,10 +79,6 @@ fn trial_of(schedule: &Schedule) -> Report {
 fn handwritten(bug: Bug) -> Option<(Schedule, Requirements)> {
     match bug {
         Bug::IndexReuseAcknowledged => Some((overwritten_entries(), Requirements::default())),
-        // A pruned clock no longer shows what a write has seen, so only the final state counts.
-        Bug::RepairPrunesClock => {
-            Some((long_clock(), Requirements { properties: Vec::new(), recovers: true }))
-        }
         _ => None,
     }
 }
@@ -95,18 +91,6 @@ fn schedule(config: SimConfig, commands: &[(u64, impl AsRef<str>)], until: u64) 
         action: Action::parse(&world, command.as_ref()).unwrap(),
     });
     Schedule { config, actions: actions.collect(), until: Mono(until * 1_000) }
-}
-
-/// A node loses its disk again and again, and each of its incarnations writes a key. The clock of the key
-/// then has more pairs than the threshold.
-fn long_clock() -> Schedule {
-    let settings = vec![(Setting::ClockThreshold, 5), (Setting::ReadQuorum, 3)];
-    let config = SimConfig { nodes: 3, settings, ..SimConfig::default() };
-    let rounds = (1..=7).flat_map(|it| {
-        let steps = [(0, "wipe n3"), (1_000, "restart n3"), (5_000, &format!("put n3 k {it}"))];
-        steps.map(|(after, command)| (6_000 * it + after, command.to_owned()))
-    });
-    schedule(config, &Vec::from_iter(rounds), 48_000)
 }
 
 /// The leader of the shard is cut off with two writes in its log. The next leader's first entry and another

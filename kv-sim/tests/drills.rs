@@ -103,6 +103,12 @@ fn deleted_data_is_cleaned_up() {
 
 #[test]
 #[ignore = "slow"]
+fn deleted_keys_stay_deleted_after_long_histories() {
+    check("long histories");
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_status_is_honest() {
     check("status");
 }
@@ -215,6 +221,8 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::ZonesIgnored | Bug::CausalReplicaNotReplaced => "replacement",
         Bug::UnconfirmedCopyForgotten => "unconfirmed copies",
         Bug::OwnWritesNotHandedOver => "delete after replacement",
+        Bug::PruningForgets => "many restarts alone",
+        Bug::ActorForEachStart => "many restarts",
         Bug::DeadDataKept => "mass delete",
         Bug::ReadyWhileBehind => "catching up",
         Bug::OldUsersTrusted => "missed users",

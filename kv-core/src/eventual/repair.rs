@@ -1,9 +1,11 @@
 //! The work in the background, and its order. The [`schedule`] says when it is due.
 //!
 //! [`hinted_handoff`] and [`anti_entropy`] find what an owner has missed, and bring it there in an [`exchange`]. A
-//! [recovery](damaged_partitions) replaces a damaged partition. [`expiry`] and [`tombstones`] clean up.
+//! [recovery](damaged_partitions) replaces a damaged partition. [`expiry`] and [`tombstones`] clean up, the
+//! latter sometimes with the help of a [`census`].
 
 pub(super) mod anti_entropy;
+mod census;
 pub(super) mod damaged_partitions;
 mod exchange;
 mod expiry;
@@ -18,6 +20,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use self::anti_entropy::{CONFIRMATION, Comparisons};
+use self::census::Census;
 use self::damaged_partitions::Recoveries;
 use self::expiry::delete_expired;
 use self::hinted_handoff::Hints;
@@ -40,6 +43,7 @@ use crate::storage::Waits;
 pub(super) struct Repairs {
     schedule: Schedule,
     comparisons: Comparisons,
+    census: Census,
     pub(super) recoveries: Recoveries,
     /// Whether there may be expired values to delete.
     has_expired: bool,
@@ -73,6 +77,7 @@ impl Repairs {
             self.has_expired = true;
             self.next_tombstone.get_or_insert_default();
             self.walk_tombstones(env, replica, is_handing_off);
+            self.census.on_round(env, replica);
             self.comparisons.compare_next(env, replica);
         }
         self.comparisons.compare_again(env, replica);
@@ -121,6 +126,15 @@ impl Repairs {
             AntiEntropy::Objects(objects) => {
                 // What cannot be stored now is found again in the next comparison.
                 let _ = coordinator.with(env, replica).store_or_restore(&objects);
+            }
+            AntiEntropy::Census { correlation, epoch, partitions } => {
+                // Under another layout, this node may not know which partitions it owns.
+                if epoch == env.layout.epoch {
+                    census::answer(env, replica, from, correlation, partitions);
+                }
+            }
+            AntiEntropy::Holdings { correlation, roots } => {
+                self.census.on_holdings(env, replica, from, correlation, roots);
             }
         }
         self.plan_step(env, replica, &coordinator.hints);

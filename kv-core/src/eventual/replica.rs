@@ -55,6 +55,10 @@ pub(super) struct Replica {
     actor: Incarnation,
     counters: Counters,
     clocks: PartitionClocks,
+    /// The writes that keep a tombstone or a long version vector, because the clock of their partition lacks them.
+    uncovered: BTreeMap<PartitionId, Clock>,
+    /// How often this node has lost objects since its start.
+    losses: u64,
     trees: Trees,
     build_waits: Waits,
     pub(super) feed: Feed,
@@ -79,6 +83,8 @@ impl Replica {
             actor,
             counters,
             clocks,
+            uncovered: BTreeMap::new(),
+            losses: 0,
             trees,
             build_waits,
             feed,
@@ -117,6 +123,37 @@ impl Replica {
     /// The stored clock of a partition. It may lack the latest writes of this node.
     pub(super) fn stored_clock(&self, partition: PartitionId) -> Option<&Clock> {
         self.clocks.get(partition).map(|(clock, _)| clock)
+    }
+
+    /// Whether the stored clock of a partition covers all of these writes.
+    pub(super) fn stored_clock_includes(&self, partition: PartitionId, writes: &Clock) -> bool {
+        self.stored_clock(partition).is_some_and(|clock| clock.includes(writes))
+    }
+
+    /// Remembers that an object could shrink or go if the clock of its partition covered the writes that it names.
+    pub(super) fn note_uncovered(&mut self, partition: PartitionId, object: &Object) {
+        self.uncovered.entry(partition).or_default().merge(&object.named_writes());
+    }
+
+    /// What was [noted](Self::note_uncovered) since the last call.
+    pub(super) fn take_uncovered(&mut self) -> BTreeMap<PartitionId, Clock> {
+        core::mem::take(&mut self.uncovered)
+    }
+
+    /// Takes the writes that this node has yet to make out of a clock. Only a false context can name them, and a
+    /// partition clock that covered them would delete them.
+    pub(super) fn limit_to_used_counters(&self, partition: PartitionId, writes: &mut Clock) {
+        let used = self.counters.used(partition);
+        for (actor, _) in writes.clone().entries() {
+            if self.counters.is_own(partition, self.actor, actor) {
+                writes.limit(actor, used);
+            }
+        }
+    }
+
+    /// How often this node has lost objects since its start. What it had seen before may no longer be true.
+    pub(super) fn losses(&self) -> u64 {
+        self.losses
     }
 
     /// Everything that this node has seen of a partition: what it has learned, and its own writes.
@@ -170,16 +207,24 @@ impl Replica {
 
     pub(super) fn claim_own_writes(&mut self, env: &mut Env<'_>) {
         // A folder that has gone back in time may not know all owners.
-        if env.unchecked_start.is_some() && !is_injected(Bug::LostWritesClaimed) {
+        if env.unchecked.is_some() && !is_injected(Bug::LostWritesClaimed) {
             return;
         }
         let (me, layout) = (self.me, env.layout);
         let others = |partition| layout.writers(partition).into_iter().filter(move |it| *it != me);
-        for (partition, last) in self.counters.claim(others) {
-            let mut retired = Clock::default();
-            retired.advance(last, Stamp::default());
-            self.learn(env, partition, &retired);
+        self.counters.claim(others);
+    }
+
+    /// Adds writes to the stored clock of a partition, because a census has shown that this node has seen them.
+    pub(super) fn cover(&mut self, env: &mut Env<'_>, partition: PartitionId, writes: &Clock) {
+        if self.stored_clock_includes(partition, writes) {
+            return;
         }
+
+        let mut seen = self.seen(partition);
+        seen.merge(writes);
+        // If the disk is full, a later census does this.
+        let _ = self.write_with_clock(env, Changes::default(), partition, None, Some(seen));
     }
 
     fn learn(&mut self, env: &mut Env<'_>, partition: PartitionId, theirs: &Clock) {

@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterVersion(pub u16);
 
 impl ClusterVersion {
+    /// Lets an owner of `eventual` ask all members what they hold of a partition.
+    pub const CENSUS: Self = Self(5);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.

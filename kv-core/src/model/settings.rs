@@ -195,10 +195,10 @@ pub const TABLE: [Spec; 25] = [
         kind: Kind::Number { min: 3, max: 256 },
         default: 16,
         unit: "pairs",
-        meaning: "How many [server:version] pairs a version vector keeps when a client writes. The \
-             oldest are dropped first.",
-        trade_off: "More pairs distinguish concurrent writes for longer. Fewer pairs take less \
-             space, but a replaced value may reappear as a sibling.",
+        meaning: "How many [server:version] pairs a stored version vector keeps. The oldest are \
+             dropped first, once the node's clock of the partition covers them.",
+        trade_off: "Fewer pairs take less space, but owners must ask all members more often what \
+             they hold.",
     },
     Spec {
         setting: Setting::ValueBytesMax,

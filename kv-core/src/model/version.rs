@@ -5,8 +5,8 @@
 //! has seen, and one sibling for each event that no later one has replaced. Each sibling carries its own
 //! dot, which is the explicit form of Preguiça et al., "Dotted Version Vectors" (2010).
 //!
-//! Counters come from a durable reservation of the coordinator ([`crate::eventual`]) and never from the
-//! clock, so a new write never looks old, even if the clock was pruned. A clock entry `(a, c)` means "all
+//! Counters come from a durable reservation of the coordinator ([`crate::eventual`]) and never from the object's
+//! clock, so a new write never looks old, even if that was pruned. A clock entry `(a, c)` means "all
 //! events of `a` on this key up to `c`". This holds because `a` writes one after the other, and objects
 //! travel whole.
 //!
@@ -19,7 +19,7 @@
 //! write was deleted. What it has seen of the whole partition is another [`Clock`], which
 //! [`Object::without_replaced`] and [`Object::lacks`] take into account.
 //!
-//! Left out: dropping entries that all replicas have, and automatic resolution of siblings.
+//! Left out: automatic resolution of siblings.
 
 use alloc::borrow::Cow;
 use alloc::collections::BTreeSet;
@@ -74,6 +74,21 @@ impl Clock {
             has_changed |= self.learn(actor, theirs);
         }
         has_changed
+    }
+
+    /// Keeps only the events that another clock covers, too.
+    pub fn intersect(&mut self, other: &Self) {
+        self.0.retain(|actor, _| other.0.contains(actor));
+        for (actor, theirs) in other.entries() {
+            self.limit(actor, theirs.counter);
+        }
+    }
+
+    /// Forgets the events of an actor that come after a counter.
+    pub fn limit(&mut self, actor: Incarnation, counter: u64) {
+        if let Some(entry) = self.0.get_mut(actor) {
+            entry.counter = entry.counter.min(counter);
+        }
     }
 
     /// Adds an event and, with it, all earlier ones of its actor.
@@ -305,30 +320,48 @@ impl Object {
         changed
     }
 
-    /// Prunes the clock to at most `threshold` pairs, the oldest first (DeCandia et al., "Dynamo", 2007,
-    /// section 4.4). The pair of `newest` and those of siblings always stay. At most `threshold` writes
-    /// that are only known to be replaced stay, too. Returns how many pairs were dropped.
+    /// Prunes the clock to `threshold` pairs, the oldest first (DeCandia et al., "Dynamo", 2007, section 4.4), and the
+    /// writes that are only known to be replaced to the same number. Returns how many pairs were dropped.
     ///
-    /// Only the coordinator of a client's write may prune. Otherwise, two copies would take turns in
-    /// pruning and restoring each other's pairs.
-    pub fn prune(&mut self, threshold: u64, newest: Dot) -> u64 {
+    /// Unlike in Dynamo, nothing is forgotten: a pair goes only if `seen`, the replica's clock of the partition, says
+    /// the same. Otherwise, a replaced or deleted value could return. The pairs of siblings always stay.
+    pub fn prune(&mut self, threshold: u64, seen: &Clock) -> u64 {
         let mut dropped = 0;
         while self.clock.pairs() > threshold {
-            let oldest = self
-                .clock
-                .entries()
-                .filter(|(actor, _)| *actor != newest.actor && !self.has_sibling_of(*actor))
-                .min_by_key(|(actor, entry)| (entry.stamp, *actor));
+            let is_redundant = |(actor, entry): &(Incarnation, ClockEntry)| {
+                let latest = Dot { actor: *actor, counter: entry.counter };
+                seen.covers(latest) && !self.has_sibling_of(*actor)
+            };
+            let redundant = self.clock.entries().filter(is_redundant);
+            let oldest = redundant.min_by_key(|(actor, entry)| (entry.stamp, *actor));
             let Some((actor, _)) = oldest else { break };
             self.clock.0.remove(actor);
             dropped += 1;
         }
+
         while self.replaced().count() as u64 > threshold {
-            let oldest = self.replaced().min_by_key(|(dot, sibling)| (sibling.stamp, *dot));
+            let redundant = self.replaced().filter(|(dot, _)| seen.covers(*dot));
+            let oldest = redundant.min_by_key(|(dot, sibling)| (sibling.stamp, *dot));
             let Some((dot, _)) = oldest else { break };
             self.siblings.remove(dot);
         }
         dropped
+    }
+
+    /// Whether the copy has `threshold` pairs or single writes, so that one more may need [pruning](Self::prune).
+    #[must_use]
+    pub fn reaches(&self, threshold: u64) -> bool {
+        self.clock.pairs() >= threshold || self.siblings.len() as u64 >= threshold
+    }
+
+    /// All writes that this copy names, and the earlier ones of their actors.
+    #[must_use]
+    pub fn named_writes(&self) -> Clock {
+        let mut writes = self.clock.clone();
+        for (dot, sibling) in self.replaced() {
+            writes.advance(dot, sibling.stamp);
+        }
+        writes
     }
 
     /// This copy, without the siblings that a replica has seen but does not hold, because they were replaced.

@@ -16,12 +16,14 @@
 //! new incarnation instead.
 
 mod record;
+mod unchecked_start;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use self::record::Record;
 pub(crate) use self::record::is_log_outdated;
+pub use self::unchecked_start::UncheckedStart;
 use alloc::collections::BTreeMap;
 
 use crate::io::outbox::Outbox;
@@ -72,6 +74,8 @@ pub struct FolderChecks {
     admitted: Vec<NodeId>,
     /// The members at the start that have not checked this node's folder yet, in the incarnations that they had then.
     unheard: BTreeMap<NodeId, Incarnation>,
+    /// The nodes that have checked it and found nothing missing.
+    witnesses: BTreeMap<NodeId, Incarnation>,
     start_timer: Timer,
     ask_timer: Timer,
     save_timer: Timer,
@@ -142,6 +146,7 @@ impl FolderChecks {
             forked: BTreeMap::new(),
             admitted: Vec::new(),
             unheard,
+            witnesses: BTreeMap::new(),
             start_timer,
             ask_timer: Timer::default(),
             save_timer: Timer::default(),
@@ -168,13 +173,17 @@ impl FolderChecks {
         &self.record
     }
 
-    /// The random id of this start, as long as a member may still prove that the folder is outdated.
-    pub fn unchecked_start(&mut self, layout: &Layout) -> Option<u64> {
+    /// This start, as long as a member may still prove that the folder is outdated.
+    pub fn unchecked_start(&mut self, layout: &Layout) -> Option<UncheckedStart<'_>> {
         if self.unheard.is_empty() || trusts_unchecked_folder() {
             return None;
         }
+
         self.unheard.retain(|node, incarnation| layout.is_member(*node, *incarnation));
-        self.record.start_id().filter(|_| !self.unheard.is_empty())
+        if self.unheard.is_empty() {
+            return None;
+        }
+        Some(UncheckedStart { id: self.record.start_id()?, witnesses: &self.witnesses })
     }
 
     /// Whether a request must wait for checks: any request while the node starts, and one that needs a new link.
@@ -436,6 +445,11 @@ impl FolderChecks {
         self.admitted.push(node);
         self.forked.remove(&node);
         self.unheard.remove(&node);
+        if let Some((peer, _)) = self.links.get(&node)
+            && !self.unheard.is_empty()
+        {
+            self.witnesses.insert(node, peer.incarnation);
+        }
     }
 
     fn set_state(&mut self, node: NodeId, new: LinkState) {

@@ -119,8 +119,8 @@ pub enum Bug {
     HintRemovedEarly,
     /// The counter of a write comes from the clock of its key, which may have been pruned.
     CounterFromClock,
-    /// Read repair prunes the clock of the object that it sends, so the repair never ends.
-    RepairPrunesClock,
+    /// A version vector drops pairs that the clock of its partition does not cover, so a deleted value returns.
+    PruningForgets,
     /// One node stands in for several owners, and counts for each of them.
     StandInCountsTwice,
     /// A stand-in that has nothing under a key counts for the read quorum.
@@ -297,6 +297,8 @@ pub enum Bug {
     GapHidesNewKey,
     /// Merkle trees leave out the deletes that stand beside values.
     DeletesNotCompared,
+    /// While a member is down, a node writes as a new actor after each start.
+    ActorForEachStart,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -381,7 +383,7 @@ impl Bugs {
 
 impl Bug {
     /// The bugs in the `eventual` keyspace, and in the outbox and storage below it.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 21] = [
         Self::AcknowledgeBeforeSync,
         Self::ReadBeforeSync,
         Self::QuorumOneTooSmall,
@@ -397,7 +399,6 @@ impl Bug {
         Self::TombstoneRemovedEarly,
         Self::HintRemovedEarly,
         Self::CounterFromClock,
-        Self::RepairPrunesClock,
         Self::StandInCountsTwice,
         Self::EmptyStandInCounts,
         Self::ComparedDuringWrite,
@@ -463,7 +464,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 67] = [
+    pub const PROMISES: [Self; 69] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -527,6 +528,8 @@ impl Bug {
         Self::StrayBelieved,
         Self::LostWritesClaimed,
         Self::LostDotsReused,
+        Self::PruningForgets,
+        Self::ActorForEachStart,
         Self::OldUsersTrusted,
         Self::AddressesUnchecked,
         Self::WakeOutlastsRequests,

@@ -28,6 +28,37 @@ fn tombstones_go_away_after_their_writer_was_replaced() {
 
 #[test]
 #[ignore = "slow"]
+fn restarts_during_an_outage_bring_no_deleted_key_back() {
+    let mut cluster = Cluster::start(3);
+    cluster.configure(&json!({ "anti_entropy_interval_ms": 500 }));
+    let paths: Vec<String> = (0..20).map(|number| format!("/v1/eventual/keys/k{number}")).collect();
+    for path in &paths {
+        cluster.nodes[0].store(&format!("{path}?w=3"), b"first");
+    }
+    cluster.nodes[2].stop();
+
+    for _ in 0..17 {
+        cluster.nodes[0].stop();
+        cluster.nodes[0].start();
+        for path in &paths {
+            cluster.nodes[0].store(path, b"later");
+        }
+    }
+    for path in &paths {
+        eventually("a delete succeeds", || cluster.nodes[1].delete(path).is(200));
+    }
+
+    cluster.nodes[2].start().wait_healthy();
+    for node in &cluster.nodes {
+        wait_for("the tombstones are gone", 0, || node.status().repairs.tombstones);
+    }
+    for path in &paths {
+        cluster.nodes[2].get(&format!("{path}?r=3")).expect(404);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
 fn a_scan_gets_past_many_tombstones_and_one_round_removes_them() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];

@@ -1,7 +1,7 @@
 <script lang="ts">
   // The version vectors of the copies, and the contexts of the clients. Any two can be compared.
   import type { Versions } from 'kv-wasm';
-  import { compare, mostTelling } from './vectors';
+  import { compare, counterText, mostTelling } from './vectors';
 
   const { versions }: { versions: Versions } = $props();
 
@@ -60,7 +60,7 @@
             {@const behind = other?.counters[writer] ?? counter}
             <td>
               <span class="counter" class:ahead={counter > behind}>
-                {counter || '–'}
+                {counterText(counter)}
                 {#each { length: highest <= PIPS_MAX ? counter : 0 }, write (write)}<i class:only={write >= behind}></i
                   >{/each}
               </span>

@@ -1,6 +1,6 @@
 /** Tests the comparison of version vectors. */
 import { expect, test } from 'vitest';
-import { compare, mostTelling } from './vectors';
+import { compare, counterText, mostTelling } from './vectors';
 
 const vectors = (text: string) => text.split(' ').map((digits) => [...digits].map(Number));
 
@@ -12,4 +12,8 @@ test('vectors are equal, ordered or concurrent', () => {
 test('concurrent vectors are compared first, and then different ones', () => {
   expect(mostTelling(vectors('11 21 12'))).toEqual([1, 2]);
   expect(mostTelling(vectors('11 11 12'))).toEqual([0, 2]);
+});
+
+test('a long counter shows only its last digits', () => {
+  expect([0, 1025, 1_700_000_004_200_001].map(counterText)).toEqual(['–', '1025', '…00001']);
 });

@@ -19,3 +19,12 @@ export function mostTelling(vectors: number[][]): [number, number] {
     pairs.find((pair) => orderOf(pair) === 'concurrent') ?? pairs.find((pair) => orderOf(pair) !== 'equal') ?? [0, 1]
   );
 }
+
+/** A counter as its cell shows it. After a restart during an outage, counters have 16 digits, and only the last differ. */
+export function counterText(counter: number): string {
+  if (counter === 0) {
+    return '–';
+  }
+  const digits = String(counter);
+  return digits.length > 6 ? `…${digits.slice(-5)}` : digits;
+}

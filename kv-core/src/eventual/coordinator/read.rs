@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use super::Steps;
 use super::operation::{Call, Operation, Phase, Purpose, Read, State, find};
-use super::plan::{Plan, ReadRepair};
+use super::plan::ReadRepair;
 use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
 use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, record_of, values_of};
@@ -28,7 +28,6 @@ use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::{EventualReply, Record};
 use crate::model::version::{Clock, Context, Object};
 use crate::primitives::hash;
-use crate::primitives::injected_bugs::{Bug, is_injected};
 
 impl Steps<'_, '_> {
     pub(super) fn start_read(&mut self, correlation: CorrelationId, call: Call, purpose: Purpose) {
@@ -213,6 +212,9 @@ impl Steps<'_, '_> {
         if (stale.is_empty() && call.readers.others_hold(&merged)) || !waits {
             return self.answer_read(correlation, &merged, seen);
         }
+        // The answers may have been pruned, and a stale replica must learn all that they have replaced.
+        let is_long = merged.reaches(call.plan.limits.clock_threshold);
+        let merged = if is_long { merged.widened(&seen) } else { merged };
         let repair = call.readers.blocking_repair(merged.clone(), seen, &stale);
         read.phase = Phase::Repairing(repair);
         read.receipt.repaired.clone_from(&stale);
@@ -272,7 +274,7 @@ impl Steps<'_, '_> {
         let Some((call, _)) = find(self.open, correlation) else { return };
         let (key, partition) = (call.plan.key.clone(), call.plan.partition);
         self.env.out.event(EventKind::Repaired { replica: node, key: hash::of(&key) });
-        let object = copy_for_repair(merged, &call.plan);
+        let object = merged.clone();
         if node != self.replica.id() {
             self.replica.feed.push_repaired(self.env, &key, merged);
             let epoch = self.env.layout.epoch;
@@ -290,15 +292,4 @@ impl Steps<'_, '_> {
             }
         }
     }
-}
-
-/// A repair sends the whole clock, however long it is.
-fn copy_for_repair(merged: &Object, plan: &Plan) -> Object {
-    let mut object = merged.clone();
-    if is_injected(Bug::RepairPrunesClock)
-        && let Some(dot) = merged.live().next()
-    {
-        object.prune(plan.limits.clock_threshold, dot);
-    }
-    object
 }

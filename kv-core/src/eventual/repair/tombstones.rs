@@ -63,11 +63,12 @@ fn remove_obsolete(
     let seen = covering_clock(replica, partition);
     let (mut changes, mut removed) = (Changes::default(), 0);
     for key in keys {
-        if let Ok(Some((object, _))) = load(env, partition, key)
-            && seen.as_ref().is_none_or(|seen| object.is_obsolete(seen))
-        {
+        let Ok(Some((object, _))) = load(env, partition, key) else { continue };
+        if seen.as_ref().is_none_or(|seen| object.is_obsolete(seen)) {
             changes.remove(partition, key, &object);
             removed += 1;
+        } else {
+            replica.note_uncovered(partition, &object);
         }
     }
     if removed == 0 {

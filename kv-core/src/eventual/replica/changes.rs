@@ -6,16 +6,18 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Replica;
+use super::dot_counters::Counters;
 use super::merkle::{Change, Summary};
 use super::partition_clock::PartitionClocks;
 use crate::eventual::Env;
 use crate::eventual::objects::{load, object_key};
 use crate::model::error::{Conflict, Invalid, RequestError, Unknown};
 use crate::model::event::EventKind;
-use crate::model::id::{LogPosition, PartitionId};
+use crate::model::id::{Incarnation, LogPosition, PartitionId};
 use crate::model::message::eventual::Refusal;
 use crate::model::request::SIBLINGS_BYTES_MAX;
 use crate::model::request::eventual::{Basis, KeyWrite};
+use crate::model::settings::Setting;
 use crate::model::time::Wall;
 use crate::model::version::{Clock, Context, Dot, Object, Sibling};
 use crate::primitives::hash;
@@ -110,16 +112,13 @@ impl Replica {
         if env.store.unsynced_bytes() > UNSYNCED_MAX {
             return Err(RequestError::Busy.into());
         }
-        if let Some(start) = env.unchecked_start {
-            self.counters.retire(partition, self.actor, start);
-        }
         let mut changes = Changes::default();
-        let counter = self.counters.next(partition, &mut changes.batch);
-        let mut dot = Dot { actor: self.counters.actor(partition, self.actor), counter };
+        let mut dot = self.next_dot(env, partition, &mut changes.batch);
+        let counter = dot.counter;
         let (mut objects, mut first_context, mut pruned) = (Vec::new(), None, Vec::new());
         for write in writes {
             let key = write.key.clone();
-            let context = self.context(partition, write, seen.take())?;
+            let context = self.context(partition, dot.actor, write, seen.take())?;
             let found = match load(env, partition, &key) {
                 Ok(found) => found.map(|(object, _)| object),
                 Err(fault) => return Err(Failure { error: fault.into(), unreadable: Some(key) }),
@@ -134,11 +133,27 @@ impl Replica {
             let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
             dot = dot_for(&object, dot);
             let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
+            // The copy may have been pruned, and the other owners must learn all that it has replaced.
+            let may_lack_pairs = has_unseen || object.reaches(limits.clock_threshold);
+            if may_lack_pairs && let Some(seen) = self.stored_clock(partition) {
+                object = object.widened(seen);
+            }
             add_value(env, &mut object, write, &context, dot)?;
-            let pairs = object.prune(limits.clock_threshold, dot);
-            pruned
-                .extend((pairs > 0).then(|| EventKind::ClockPruned { key: hash::of(&key), pairs }));
-            changes.put(partition, &key, before, &object);
+
+            // Only the stored copy is pruned: another owner's clock may not cover the same pairs.
+            let stored = self.pruned(env, partition, &object, limits.clock_threshold);
+            let pairs = object.clock().pairs() - stored.clock().pairs();
+            if pairs > 0 {
+                pruned.push(EventKind::ClockPruned { key: hash::of(&key), pairs });
+            }
+            if stored.reaches(limits.clock_threshold) {
+                self.note_uncovered(partition, &stored);
+            }
+            changes.put(partition, &key, before, &stored);
+            if is_injected(Bug::PruningForgets) {
+                object = stored.into_owned();
+            }
+
             // The object's clock also covers siblings that the client has not seen.
             first_context.get_or_insert_with(|| match has_unseen {
                 false => Context::of(&key, object.clock().clone()),
@@ -162,10 +177,47 @@ impl Replica {
         Ok((Written { objects, dot, context }, at))
     }
 
+    /// Names the next write in a partition. Adds a reservation to `batch` if its counter needs one.
+    fn next_dot(&self, env: &Env<'_>, partition: PartitionId, batch: &mut Batch) -> Dot {
+        let Some(unchecked) = env.unchecked else {
+            let actor = self.counters.actor(partition, self.actor);
+            return Dot { actor, counter: self.counters.next(partition, 0, batch) };
+        };
+
+        let witnesses = unchecked.hash_of_witnesses(env.layout, &env.layout.writers(partition));
+        let actor = self.counters.provisional_actor(partition, self.actor, witnesses);
+        let floor = Counters::floor_at(env.now.wall);
+        Dot { actor, counter: self.counters.next(partition, floor, batch) }
+    }
+
+    /// An object as this node stores it: without the oldest pairs beyond the threshold, if the stored clock of the
+    /// partition covers them.
+    fn pruned<'a>(
+        &self,
+        env: &Env<'_>,
+        partition: PartitionId,
+        object: &'a Object,
+        threshold: u64,
+    ) -> Cow<'a, Object> {
+        // A new owner compares its objects with the versions here, before it has the clock.
+        if !object.reaches(threshold) || env.layout.moving.is_some() {
+            return Cow::Borrowed(object);
+        }
+
+        let mut pruned = object.clone();
+        if is_injected(Bug::PruningForgets) {
+            pruned.prune(threshold, object.clock());
+        } else if let Some(seen) = self.stored_clock(partition) {
+            pruned.prune(threshold, seen);
+        }
+        Cow::Owned(pruned)
+    }
+
     /// What a write has seen. Refuses a context that was not made for its key.
     fn context(
         &self,
         partition: PartitionId,
+        actor: Incarnation,
         write: &KeyWrite,
         seen: Option<Context>,
     ) -> Result<Context, RequestError> {
@@ -175,7 +227,6 @@ impl Replica {
         };
         // A context that claims counters which were never used would make later writes look seen.
         let used = self.counters.used(partition);
-        let actor = self.counters.actor(partition, self.actor);
         let is_used = |dot: Dot| dot.actor != actor || dot.counter <= used;
         if !context.latest().all(is_used) || !context.is_of(&write.key) {
             return Err(Invalid::ForeignContext.into());
@@ -233,7 +284,8 @@ impl Replica {
             env.clock.follow(sibling.stamp, env.now.wall);
             env.out.event(EventKind::Stored { partition, key: hash::of(key), dot });
         }
-        changes.put(partition, key, before, &merged);
+        let threshold = env.settings.get(Setting::ClockThreshold);
+        changes.put(partition, key, before, &self.pruned(env, partition, &merged, threshold));
         Ok(None)
     }
 
@@ -287,7 +339,7 @@ impl Replica {
             PartitionClocks::remove(partition, &mut changes.batch);
         }
         if loss == Some(Loss::AnyWrites) {
-            self.counters.renew(partition, &mut changes.batch);
+            self.counters.renew(partition, env.now.wall, &mut changes.batch);
         }
         if let Some(seen) = &seen {
             PartitionClocks::put(partition, seen, &mut changes.batch);
@@ -295,9 +347,10 @@ impl Replica {
         let at = self.write_objects(env, &changes)?;
         if loss.is_some() {
             self.clocks.forget(partition);
+            self.losses += 1;
         }
         if loss == Some(Loss::AnyWrites) {
-            self.counters.confirm_renewal(partition);
+            self.counters.confirm_renewal(partition, env.now.wall);
         }
         if let Some(seen) = seen {
             self.clocks.confirm(partition, seen, at);

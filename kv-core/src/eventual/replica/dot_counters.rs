@@ -14,14 +14,19 @@
 //!
 //! - Claiming lost writes would delete them on all owners. So it claims nothing in a partition until it has held the
 //!   same values as each other owner ([`Counters::claimed`]).
-//! - If it must write before all members have checked its folder, it does so as a new actor ([`Counters::retire`]).
+//! - If it must write before all members have checked its folder, it does so as a *provisional* actor.
+//!
+//! A provisional actor is named after its *witnesses*: members that have checked the folder, and that get the write.
+//! Had the node lost an earlier write of that actor, they would have noticed. So every start during the same outage
+//! is the same actor. In case the witnesses have gone back in time as well, its counters also follow the wall clock
+//! ([`Counters::floor_at`]). Nobody claims its writes, until a census covers them (`repair/census.rs`).
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::format::{self, keys::RESERVATIONS, node};
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId, PartitionId};
-use crate::model::version::Dot;
+use crate::model::time::Wall;
 use crate::primitives::hash;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
@@ -30,6 +35,12 @@ use crate::storage::{Batch, Store, Unreadable};
 
 /// The number of counters in one reservation.
 const RESERVED: u64 = 1_024;
+
+/// No wall clock takes a counter beyond this, so that counters never overflow.
+const SKIPPED_MAX: u64 = 1 << 62;
+
+/// A provisional actor shares these bits with the node's usual one, by which the node recognizes it.
+const SHARED_BITS: u64 = 0xffff_ffff;
 
 /// The counters of one node, by partition.
 #[derive(Clone, Debug, Default)]
@@ -45,8 +56,6 @@ pub struct Counters {
 struct Unclaimed {
     /// The owners that have held the same values as this node since its start.
     equal: BTreeSet<NodeId>,
-    /// The last dot of the actor that it has retired since then, if any.
-    retired: Option<Dot>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,10 +66,16 @@ struct Reservation {
     end: u64,
     /// Changes whenever the node becomes a new actor in this partition.
     renewals: u64,
-    /// Whether no earlier start can have written as this actor.
-    is_of_this_start: bool,
     /// The log must be durable up to here before others may learn of its counters.
     at: LogPosition,
+}
+
+impl Reservation {
+    /// The next value of `renewals`. It depends on the time, so that no context can name the actor before it exists.
+    fn renewed(self, now: Wall) -> u64 {
+        // Never zero, which stands for the first actor. Halved, because release 0.4.0 counts on from here.
+        1 + hash::of_value(&(self.renewals, now.0)) / 2
+    }
 }
 
 impl Counters {
@@ -84,24 +99,31 @@ impl Counters {
                 return Ok(None);
             };
             let used = used_before_restart(end);
-            *counters.reservation_mut(partition) =
-                Reservation { used, end, renewals, is_of_this_start: false, at: item.at };
+            *counters.reservation_mut(partition) = Reservation { used, end, renewals, at: item.at };
         }
         Ok(Some(counters))
     }
 
-    /// Returns the next counter of a partition, and adds a new reservation to `batch` if one is needed. The
-    /// caller writes the batch to the log, then calls [`Self::confirm`].
-    pub(super) fn next(&self, partition: PartitionId, batch: &mut Batch) -> u64 {
+    /// Returns the next counter of a partition, and adds a new reservation to `batch` if one is needed. That begins after
+    /// `floor`. The caller writes the batch to the log, then calls [`Self::confirm`].
+    pub(super) fn next(&self, partition: PartitionId, floor: u64, batch: &mut Batch) -> u64 {
         let reservation = self.reservation(partition);
-        let counter = reservation.used + 1;
-        if counter > reservation.end {
-            put_reservation(partition, reservation.end + RESERVED, reservation.renewals, batch);
+        if reservation.used < reservation.end {
+            return reservation.used + 1;
         }
-        counter
+
+        let last = reservation.end.max(floor);
+        put_reservation(partition, last + RESERVED, reservation.renewals, batch);
+        last + 1
     }
 
-    /// The actor of this node's next write in a partition.
+    /// The floor for the counters of a provisional actor. It grows by one in each microsecond, so it is above the counters
+    /// of any lost start.
+    pub(super) fn floor_at(now: Wall) -> u64 {
+        now.0.min(SKIPPED_MAX)
+    }
+
+    /// The usual actor of this node in a partition.
     pub(super) fn actor(&self, partition: PartitionId, me: Incarnation) -> Incarnation {
         match self.reservation(partition).renewals {
             0 => me,
@@ -109,55 +131,52 @@ impl Counters {
         }
     }
 
-    /// Whether this node claims the writes of an actor in a partition, or will.
+    /// The provisional actor of this node in a partition, for the witnesses with this hash.
+    pub(super) fn provisional_actor(
+        &self,
+        partition: PartitionId,
+        me: Incarnation,
+        witnesses: u64,
+    ) -> Incarnation {
+        // The highest bit makes sure that it differs from the usual actor.
+        let difference = (witnesses | 1 << 63) & !SHARED_BITS;
+        Incarnation(self.actor(partition, me).0 ^ difference)
+    }
+
+    /// Whether this node may still write as an actor in a partition.
     pub(super) fn is_own(
         &self,
         partition: PartitionId,
         me: Incarnation,
         actor: Incarnation,
     ) -> bool {
-        let retired = self.unclaimed.get(&partition).and_then(|it| it.retired);
-        actor == self.actor(partition, me) || retired.is_some_and(|dot| dot.actor == actor)
-    }
-
-    /// Continues as an actor that is named after the random id of this start, unless that has happened already. Call it
-    /// before the first write of the start, whose new reservation stores the name.
-    pub(super) fn retire(&mut self, partition: PartitionId, me: Incarnation, start: u64) {
-        let last = Dot { actor: self.actor(partition, me), counter: self.used(partition) };
-        let reservation = self.reservation_mut(partition);
-        if core::mem::replace(&mut reservation.is_of_this_start, true) {
-            return;
-        }
-        assert!(reservation.used == reservation.end, "the next write stores a reservation");
-        // Halved, so that later renewals cannot overflow.
-        reservation.renewals = start / 2;
-        self.unclaimed.entry(partition).or_default().retired = (last.counter > 0).then_some(last);
+        actor.0 & SHARED_BITS == self.actor(partition, me).0 & SHARED_BITS
     }
 
     /// Adds to `batch` that this node is a new actor in a partition from now on, because it no longer has all
-    /// of its own writes. The caller writes the batch to the log, then calls [`Self::confirm_renewal`].
-    pub(super) fn renew(&self, partition: PartitionId, batch: &mut Batch) {
+    /// of its own writes. The caller writes the batch to the log, then calls [`Self::confirm_renewal`] with the same time.
+    pub(super) fn renew(&self, partition: PartitionId, now: Wall, batch: &mut Batch) {
         let reservation = self.reservation(partition);
         if reservation.end > 0 {
-            put_reservation(partition, reservation.end, reservation.renewals + 1, batch);
+            put_reservation(partition, reservation.end, reservation.renewed(now), batch);
         }
     }
 
     /// Continues as a new actor, once the batch is in the log.
-    pub(super) fn confirm_renewal(&mut self, partition: PartitionId) {
+    pub(super) fn confirm_renewal(&mut self, partition: PartitionId, now: Wall) {
         self.unclaimed.remove(&partition);
         if let Some(reservation) = self.reservations.get_mut(&partition) {
-            reservation.renewals += 1;
+            reservation.renewals = reservation.renewed(now);
         }
     }
 
     /// Marks a counter as used, once its batch is in the log.
     pub(super) fn confirm(&mut self, partition: PartitionId, counter: u64, at: LogPosition) {
         let reservation = self.reservation_mut(partition);
-        assert!(counter == reservation.used + 1, "counters are used in order");
+        assert!(counter > reservation.used, "counters are used in order");
         reservation.used = counter;
         if counter > reservation.end {
-            reservation.end += RESERVED;
+            reservation.end = counter - 1 + RESERVED;
             reservation.at = at;
         }
     }
@@ -179,16 +198,11 @@ impl Counters {
         }
     }
 
-    /// Claims the counters of the partitions in which that is true of all `others`. Returns the last dots of their
-    /// retired actors, which belong in the partition clocks from now on.
-    pub(super) fn claim<I: Iterator<Item = NodeId>>(
-        &mut self,
-        others: impl Fn(PartitionId) -> I,
-    ) -> Vec<(PartitionId, Dot)> {
-        let claimed = self.unclaimed.extract_if(.., |partition, unclaimed| {
-            others(*partition).all(|owner| has_no_lost_write(owner, unclaimed))
+    /// Claims the counters of the partitions in which that is true of all `others`.
+    pub(super) fn claim<I: Iterator<Item = NodeId>>(&mut self, others: impl Fn(PartitionId) -> I) {
+        self.unclaimed.retain(|partition, unclaimed| {
+            !others(*partition).all(|owner| has_no_lost_write(owner, unclaimed))
         });
-        claimed.filter_map(|(partition, it)| Some((partition, it.retired?))).collect()
     }
 
     /// The log position that [`Self::used`] depends on. Before that is durable, a crash frees the counters again.
@@ -265,7 +279,7 @@ mod tests {
             assert_eq!(counters.used(PartitionId(7)), boot * RESERVED);
             for counter in boot * RESERVED + 1..=boot * RESERVED + 3 {
                 let mut batch = Batch::default();
-                assert_eq!(counters.next(PartitionId(7), &mut batch), counter);
+                assert_eq!(counters.next(PartitionId(7), 0, &mut batch), counter);
                 assert_eq!(
                     batch.is_empty(),
                     counter > boot * RESERVED + 1,
@@ -288,13 +302,13 @@ mod tests {
         let mut actors = alloc::vec![counters.actor(partition, me)];
         for _ in 0..3 {
             let mut batch = Batch::default();
-            let counter = counters.next(partition, &mut batch);
+            let counter = counters.next(partition, 0, &mut batch);
             store.apply(&batch, &mut disk).unwrap();
             counters.confirm(partition, counter, LogPosition::START);
             let mut batch = Batch::default();
-            counters.renew(partition, &mut batch);
+            counters.renew(partition, Wall(9), &mut batch);
             store.apply(&batch, &mut disk).unwrap();
-            counters.confirm_renewal(partition);
+            counters.confirm_renewal(partition, Wall(9));
             let read = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
             assert_eq!(read.actor(partition, me), counters.actor(partition, me));
             actors.push(counters.actor(partition, me));
@@ -309,25 +323,41 @@ mod tests {
     fn counters_that_may_be_lost_are_claimed_only_after_a_comparison_with_all_owners() {
         let mut disk = MemoryDisk::default();
         let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
-        let (partition, me, owners) = (PartitionId(7), Incarnation(1), [NodeId(2), NodeId(3)]);
-        // The first start finds no reservation, and the second one retires the actor of the first.
-        for retired in [None, Some((partition, Dot { actor: me, counter: RESERVED }))] {
+        let partition = PartitionId(7);
+        let owners = [NodeId(2), NodeId(3)];
+
+        // The first start finds no reservation, and the second one does.
+        for _ in 0..2 {
             let mut counters = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
-            if retired.is_some() {
-                counters.retire(partition, me, 77);
-                assert_ne!(counters.actor(partition, me), me);
-            }
             let mut batch = Batch::default();
-            let counter = counters.next(partition, &mut batch);
+            let counter = counters.next(partition, 0, &mut batch);
             counters.confirm(partition, counter, store.apply(&batch, &mut disk).unwrap());
+
             for owner in owners {
-                assert_eq!(counters.claim(|_| owners.into_iter()), []);
+                counters.claim(|_| owners.into_iter());
                 assert_eq!(counters.claimed(partition), 0);
                 counters.note_equal(partition, owner);
             }
-            assert_eq!(counters.claim(|_| owners.into_iter()), retired.as_slice());
+            counters.claim(|_| owners.into_iter());
             assert_eq!(counters.claimed(partition), counter);
         }
+    }
+
+    #[test]
+    fn counters_never_fall_when_the_wall_clock_does() {
+        let mut disk = MemoryDisk::default();
+        let (mut store, _) = Store::open(StoreOptions::SIMULATED, &mut disk).unwrap();
+        let partition = PartitionId(7);
+
+        let mut used = Vec::new();
+        for now in [5_000, 90_000, 7, u64::MAX, u64::MAX] {
+            let mut counters = Counters::read(&store, &disk, BootCount(2)).unwrap().unwrap();
+            let mut batch = Batch::default();
+            let counter = counters.next(partition, Counters::floor_at(Wall(now)), &mut batch);
+            counters.confirm(partition, counter, store.apply(&batch, &mut disk).unwrap());
+            used.push(counter - 1);
+        }
+        assert_eq!(used, [5_000, 90_000, 90_000 + RESERVED, SKIPPED_MAX, SKIPPED_MAX + RESERVED]);
     }
 
     #[test]

@@ -153,7 +153,8 @@ fn random_copies(rng: &mut Rng) -> Vec<Object> {
             copies[at].write(&seen, new, value("v", step));
             last = seen.after_write(b"k", new);
             if rng.below(4) == 0 {
-                copies[at].prune(2, new);
+                let seen = copies[at].clock().clone();
+                copies[at].prune(2, &seen);
             }
         }
     }
@@ -189,12 +190,28 @@ fn pruning_drops_the_oldest_pair_but_never_that_of_a_live_value() {
     for actor in 1..=4 {
         object.write(&context_of(&object), dot(actor, 1), value("v", actor));
     }
-    assert_eq!(object.prune(2, dot(4, 1)), 2);
+    let seen = object.clock().clone();
+    assert_eq!(object.prune(2, &seen), 2);
     assert!(object.clock().covers(dot(3, 1)));
     assert!(!object.clock().covers(dot(1, 1)));
-    assert_eq!(object.prune(0, dot(9, 1)), 1);
+    assert_eq!(object.prune(0, &seen), 1);
     assert_eq!(dots(&object), [dot(4, 1)]);
     assert!(object.clock().covers(dot(4, 1)));
+}
+
+#[test]
+fn pruning_keeps_what_the_clock_of_the_partition_does_not_say() {
+    let mut object = Object::default();
+    for actor in 1..=4 {
+        object.write(&context_of(&object), dot(actor, 5), value("v", actor));
+    }
+    let mut seen = Clock::default();
+    seen.advance(dot(1, 4), Stamp(0));
+    seen.advance(dot(2, 5), Stamp(0));
+
+    assert_eq!(object.prune(1, &seen), 1);
+    let kept: Vec<Incarnation> = object.clock().entries().map(|(actor, _)| actor).collect();
+    assert_eq!(kept, [1, 3, 4].map(Incarnation));
 }
 
 #[test]

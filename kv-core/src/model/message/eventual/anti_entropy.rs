@@ -5,6 +5,9 @@
 //! owner ◀─ Buckets ─── owner     for each partition that differs
 //! owner ── Versions ─▶ owner     for the keys in the buckets that differ
 //! owner ◀─ Missing ─── owner     these objects I lack; Objects go both ways
+//!
+//! owner ── Census ───▶ member    for the partitions whose clocks lack writes for too long
+//! owner ◀─ Holdings ── member
 //! ```
 //!
 //! A lost message does no harm: the next comparison finds what is still different.
@@ -14,7 +17,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::id::PartitionId;
+use crate::model::id::{Epoch, PartitionId};
 use crate::model::message::CorrelationId;
 use crate::model::version::{Clock, Object};
 
@@ -36,6 +39,20 @@ pub enum AntiEntropy {
     Missing { correlation: CorrelationId, keys: Vec<Bytes> },
     /// Merge these objects with yours. No confirmation is needed.
     Objects(Vec<(Bytes, Object)>),
+    /// What do you hold of these partitions? Answer only under this epoch.
+    Census { correlation: CorrelationId, epoch: Epoch, partitions: Vec<Uncovered> },
+    /// I own these partitions, or hold nothing of them. [`Root::seen`] has the writes that you asked about, without
+    /// the counters that I have yet to use.
+    Holdings { correlation: CorrelationId, roots: Vec<Root> },
+}
+
+/// Writes that the sender's objects name, but that its clock of their partition does not cover.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uncovered {
+    /// The partition of the objects.
+    pub partition: PartitionId,
+    /// The last such write of each actor.
+    pub writes: Clock,
 }
 
 /// The root of a Merkle tree.
@@ -96,6 +113,8 @@ impl AntiEntropy {
             Self::Versions(_) => "versions",
             Self::Missing { .. } => "missing",
             Self::Objects(_) => "objects",
+            Self::Census { .. } => "census",
+            Self::Holdings { .. } => "holdings",
         }
     }
 }
