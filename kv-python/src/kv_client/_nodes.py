@@ -148,7 +148,7 @@ def _attempt(url: Address, request: Request, send: Callable[[], T]) -> T:
 def _failure_in(response: Response, url: Address, request: Request) -> Error:
     try:
         return reported(response.json(), request.is_write)
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except (Error, LookupError, TypeError, AttributeError):
         # A gateway may have passed the request on before it gave up.
         return lost(f"the response ({response.status}) of {url} is not from a node", request.is_write)
 
@@ -159,7 +159,8 @@ def _parse(address: str) -> Address:
         raise TypeError(f"an address must be a str such as '127.0.0.1:7101', not {type(address).__name__}")
 
     name = r"(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?"
-    pattern = rf"(?:(?P<scheme>https?)://)?(?P<host>{name}|\[[0-9a-fA-F:.]+\])(?::(?P<port>\d{{1,5}}))?/?"
+    ipv6 = r"\[(?:[0-9a-fA-F]{0,4}:){2,7}(?:[0-9a-fA-F]{0,4}|\d{1,3}(?:\.\d{1,3}){3})\]"
+    pattern = rf"(?:(?P<scheme>https?)://)?(?P<host>{name}|{ipv6})(?::(?P<port>\d{{1,5}}))?/?"
     if parts := re.fullmatch(pattern, address.strip(), re.ASCII):
         port = int(parts["port"] or {"http": 80, "https": 443, None: 0}[parts["scheme"]])
         if 0 < port <= 65_535:

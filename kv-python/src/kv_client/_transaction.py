@@ -63,7 +63,7 @@ class Step:
 
     @classmethod
     def put(cls, key: Data, value: Data, *, lifetime: Span | None = None, lease: HasId | str | None = None) -> "Step":
-        """Stores a value. It ends after `lifetime`, with a lease that is given itself or by its id, or else never."""
+        """Stores a value. It ends after `lifetime`, with `lease`, which may be an id, or else never."""
         return cls({"put": _pair(key, value) | ending(lifetime, lease)})
 
     @classmethod

@@ -81,8 +81,8 @@ class Watch(Iterator[Event]):
             raise
 
         self._position = first.id
-        # The current values, until they are returned.
-        self._current = first if current else None
+        # An event that has been read but not returned, such as the current values.
+        self._pending = first if current else None
 
     @property
     def position(self) -> str:
@@ -94,12 +94,17 @@ class Watch(Iterator[Event]):
             raise StopIteration
 
         reader = self._reader.get()
+        event = None
         try:
             with reader.turn:
-                return self._follow(reader)
-        except Error:
+                event = self._follow(reader)
+            return event
+        except BaseException as error:
+            # An interruption can come after the event has been read. The next call then returns it.
+            if event is not None:
+                self._pending = event
             # Closing makes the thread that waits for an event fail.
-            if self._is_closed:
+            if self._is_closed and isinstance(error, Error):
                 raise StopIteration from None
             raise
         finally:
@@ -131,10 +136,10 @@ class Watch(Iterator[Event]):
 
         self._nodes.connections.check_open()
         reader.stream.check_open()
-        if reader.unread is None and self._current is None:
+        if reader.unread is None and self._pending is None:
             self._reconnect(None, self._nodes.timeout)
 
-        while self._current is None:
+        while self._pending is None:
             try:
                 return self._read(reader)
             except (Unavailable, Compacted) as cause:
@@ -152,9 +157,9 @@ class Watch(Iterator[Event]):
                 self._reconnect(cause if is_gone else None, self._nodes.timeout - outage)
                 outage += time.monotonic() - broken
 
-        event = self._current
+        event = self._pending
         self._remember(event)
-        self._current = None
+        self._pending = None
         return event
 
     def _read(self, reader: _Reader) -> Event:
@@ -206,7 +211,7 @@ class Watch(Iterator[Event]):
             current = retrying(self._nodes.timeout, lambda: self._open("&current=true"))
             deleted = self._keys - {record.key for record in current.records}
             deletes = [Record(key) for key in sorted(deleted)]
-            self._current = Event(current.id, deletes + current.records, is_current=True)
+            self._pending = Event(current.id, deletes + current.records, is_current=True)
             self._position = current.id
         except BaseException:
             # The new stream must not be read without the current values that come before it.

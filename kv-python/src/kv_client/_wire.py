@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
 
+from ._errors import Error
+
 CONNECT_WAIT = 5.0
 SILENCE = 5.0
 HEALTH_WAIT = 3.0
@@ -67,7 +69,10 @@ class Response:
     body: bytes
 
     def json(self) -> Any:
-        return json.loads(self.body)
+        try:
+            return json.loads(self.body)
+        except (json.JSONDecodeError, UnicodeDecodeError) as error:
+            raise Error(f"the response cannot be read: {error}; check that the address is that of a node") from None
 
 
 @dataclass(frozen=True)
