@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use crate::client::lock;
 use crate::http::{CONTEXT, Method, Request, Response, encoded};
+use crate::process::PerProcess;
 use crate::{Client, Record, Result, Scan};
 
 /// One user's view of the keyspace that never shows an effect without its cause. No call sees less than the earlier
@@ -14,40 +15,58 @@ pub struct Causal {
     context: Context,
 }
 
-/// The latest `KV-Context`, if there was one.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Context(Arc<Mutex<Option<String>>>);
+/// What a handle and its clones have seen.
+#[derive(Clone, Debug)]
+pub(crate) struct Context(Arc<Seen>);
+
+#[derive(Debug)]
+struct Seen {
+    /// The latest `KV-Context`, if there was one.
+    latest: Mutex<Option<String>>,
+    /// Locked during each call.
+    turn: PerProcess<Mutex<()>>,
+}
 
 impl Context {
+    fn new(latest: Option<String>) -> Self {
+        Self(Arc::new(Seen { latest: Mutex::new(latest), turn: PerProcess::new(Mutex::default) }))
+    }
+
+    fn latest(&self) -> Option<String> {
+        lock(&self.0.latest).clone()
+    }
+
     /// Makes a call with the context, and keeps that of the response. Only nodes can merge contexts, so calls take turns.
     pub(crate) fn carry(
         &self,
         request: Request,
         call: impl FnOnce(&Request) -> Result<Response>,
     ) -> Result<Response> {
-        let mut context = lock(&self.0);
-        let response = call(&request.header(CONTEXT, context.as_ref()))?;
-        *context = response.header(CONTEXT).map(str::to_owned).or_else(|| context.take());
+        let _turn = lock(&self.0.turn);
+        let response = call(&request.header(CONTEXT, self.latest()))?;
+        if let Some(context) = response.header(CONTEXT) {
+            *lock(&self.0.latest) = Some(context.to_owned());
+        }
         Ok(response)
     }
 }
 
 impl Causal {
     pub(crate) fn new(client: Client) -> Self {
-        Self { client, context: Context::default() }
+        Self { client, context: Context::new(None) }
     }
 
     /// All that this handle has seen, as text that can be kept in a cookie, or given to another process.
     #[must_use]
     pub fn context(&self) -> String {
-        lock(&self.context.0).clone().unwrap_or_default()
+        self.context.latest().unwrap_or_default()
     }
 
     /// A new handle that has seen what [`Self::context`] has returned.
     #[must_use]
     pub fn with_context(&self, context: &str) -> Self {
         let context = Some(context.trim().to_owned()).filter(|it| !it.is_empty());
-        Self { client: self.client.clone(), context: Context(Arc::new(Mutex::new(context))) }
+        Self { client: self.client.clone(), context: Context::new(context) }
     }
 
     /// Reads a key. If it is absent, the record has no value.

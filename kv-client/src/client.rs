@@ -17,6 +17,7 @@ use serde::de::DeserializeOwned;
 use ureq::tls::TlsConfig;
 
 use crate::http::{Address, HEALTH_WAIT, MEMBERSHIP, Method, Node, Request, Response, trusting};
+use crate::process::PerProcess;
 use crate::strong::Sessions;
 use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
 
@@ -24,9 +25,9 @@ use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
-/// The connections to one cluster. Clones share them.
+/// The connections to one cluster. Clones share them, and a forked child opens its own.
 #[derive(Clone)]
-pub struct Client(Arc<Shared>);
+pub struct Client(Arc<PerProcess<Shared>>);
 
 struct Shared {
     /// Never empty.
@@ -82,15 +83,24 @@ impl Builder {
 
     /// Creates the client, which connects with its first call. Fails if there is no address.
     pub fn build(self) -> Result<Client> {
-        let Self { addresses, token, tls, timeout, fails_fast } = self;
-        let has_others = addresses.len() > 1;
-        let node = |address| Node::new(address, token.clone(), tls.clone(), has_others);
-        let nodes = Vec::from_iter(addresses.into_iter().map(node));
-        if nodes.is_empty() {
+        if self.addresses.is_empty() {
             return Err(invalid("a client needs the address of at least one node"));
         }
-        let (state, sessions) = Default::default();
-        Ok(Client(Arc::new(Shared { nodes, timeout, fails_fast, state, sessions })))
+        Ok(Client(Arc::new(PerProcess::new(move || self.shared()))))
+    }
+
+    fn shared(&self) -> Shared {
+        let has_others = self.addresses.len() > 1;
+        let node = |address: &Address| {
+            Node::new(address.clone(), self.token.clone(), self.tls.clone(), has_others)
+        };
+        Shared {
+            nodes: self.addresses.iter().map(node).collect(),
+            timeout: self.timeout,
+            fails_fast: self.fails_fast,
+            state: Mutex::default(),
+            sessions: Sessions::default(),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::http::{CONTEXT, Method, Request, encoded};
 use crate::record::millis;
-use crate::{Client, Error, ErrorKind, Record, Result, Scan, Watch};
+use crate::{Client, Error, ErrorKind, Record, Result, Scan, Update, Watch};
 
 /// The keyspace that stays available, and keeps concurrent writes as siblings.
 #[derive(Clone, Debug)]
@@ -42,27 +42,29 @@ impl Eventual {
         self.write(key.as_ref(), None, None)
     }
 
-    /// Reads a key, and replaces its values by the result of a function; `None` deletes them. The function must merge
+    /// Reads a key, replaces its values by the result of a function, and returns the new value. The function must merge
     /// siblings, and is called once. Concurrent writes stay, as siblings for the next reader. The new value ends when the
     /// old ones would have, unless this handle has a lifetime.
     pub fn update<V: AsRef<[u8]>>(
         &self,
         key: impl AsRef<[u8]>,
-        function: impl FnOnce(&[Bytes]) -> Option<V>,
+        function: impl FnOnce(&[Bytes]) -> Update<V>,
     ) -> Result<Option<V>> {
         let read = self.get(key)?;
-        let value = function(&read.values);
-        self.replace(&read, value.as_ref().map(V::as_ref)).map(|()| value)
+        self.replace(&read, function(&read.values))
     }
 
     /// The second half of [`Self::update`]: replaces or deletes exactly what [`Self::get`] has returned.
-    pub fn replace(&self, read: &Record, value: Option<&[u8]>) -> Result<()> {
-        let message = "only a record from a get can be replaced; nothing was changed";
-        let context = read.context.as_deref();
-        let context =
-            context.ok_or_else(|| Error::new(ErrorKind::Invalid, "invalid_context", message))?;
-        let lifetime = self.lifetime.or_else(|| read.lifetime());
-        Self { lifetime, ..self.clone() }.write(&read.key, value, Some(context))
+    pub fn replace<V: AsRef<[u8]>>(&self, read: &Record, update: Update<V>) -> Result<Option<V>> {
+        let Some(context) = &read.context else {
+            let message = "only a record from a get in eventual can be replaced; nothing was changed. Use update with its key";
+            return Err(Error::new(ErrorKind::Invalid, "invalid_context", message));
+        };
+
+        let value = update.into_value();
+        let handle = Self { lifetime: self.lifetime.or_else(|| read.lifetime()), ..self.clone() };
+        handle.write(&read.key, value.as_ref().map(V::as_ref), Some(context))?;
+        Ok(value)
     }
 
     /// The keys with a prefix, in no useful order.
@@ -78,6 +80,11 @@ impl Eventual {
     /// Like [`Self::watch`], but the first event has all current values.
     pub fn watch_with_current(&self, prefix: impl AsRef<[u8]>) -> Result<Watch> {
         Watch::of_prefix(&self.client, "eventual", prefix.as_ref(), true)
+    }
+
+    /// Like [`Self::watch`], but continues after the event with this id.
+    pub fn watch_after(&self, prefix: impl AsRef<[u8]>, id: &str) -> Result<Watch> {
+        Watch::after(&self.client, "eventual", prefix.as_ref(), id)
     }
 
     fn write(&self, key: &[u8], value: Option<&[u8]>, context: Option<&str>) -> Result<()> {

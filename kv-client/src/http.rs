@@ -28,7 +28,7 @@ pub(crate) use self::silence::HEALTH_WAIT;
 pub const MEMBERSHIP: &str = "/health?serializable=true";
 
 /// What every HTTP client of a node begins with. Errors have bodies that must be read, and the status 300 lists
-/// siblings instead of redirecting.
+/// siblings instead of redirecting. Proxy variables are meant for the web, and must not lead a token there.
 fn config() -> ConfigBuilder<AgentScope> {
     Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None)
 }

@@ -2,10 +2,12 @@
 //!
 //! ```no_run
 //! # fn main() -> kv_client::Result<()> {
-//! let kv = kv_client::Client::new("127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103")?;
+//! use kv_client::{Client, Update};
+//!
+//! let kv = Client::new("127.0.0.1:7101,127.0.0.1:7102,127.0.0.1:7103")?;
 //!
 //! // The function gets all values that concurrent writes have left.
-//! kv.eventual().update("cart", |carts| Some([&carts.concat()[..], b"milk\n"].concat()))?;
+//! kv.eventual().update("cart", |carts| Update::Put([&carts.concat()[..], b"milk\n"].concat()))?;
 //!
 //! // Whoever reads the answer through such a handle also finds the question.
 //! let thread = kv.causal();
@@ -18,6 +20,9 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! A forked child opens its own connections, and leaves the locks, leases and watches of its parent alone. Proxy
+//! variables such as `http_proxy` are ignored.
 //!
 //! # Errors
 //!
@@ -34,6 +39,7 @@ mod client;
 mod error;
 mod eventual;
 pub mod http;
+mod process;
 mod record;
 mod scan;
 mod strong;
@@ -45,7 +51,7 @@ pub use self::causal::Causal;
 pub use self::client::{Builder, Client};
 pub use self::error::{Error, ErrorKind, Result, repeat_if_unknown};
 pub use self::eventual::Eventual;
-pub use self::record::Record;
+pub use self::record::{Record, Update};
 pub use self::scan::Scan;
 pub use self::strong::{Compare, Lease, Lock, Outcome, Step, StepResult, Strong, Transaction};
 pub use self::watch::{Event, Watch};

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
-use crate::Result;
 use crate::http::{CONTEXT, Response, StatusCode};
+use crate::{Error, ErrorKind, Result};
 
 /// A key with its values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -35,15 +35,48 @@ pub struct Record {
     pub context: Option<String>,
 }
 
+/// What the function of an update does to its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Update<V> {
+    /// Stores this value.
+    Put(V),
+    /// Deletes the key. If a function can return nothing else, write `Update::<&[u8]>::Delete`.
+    Delete,
+}
+
+impl<V> Update<V> {
+    pub(crate) fn into_value(self) -> Option<V> {
+        match self {
+            Self::Put(value) => Some(value),
+            Self::Delete => None,
+        }
+    }
+}
+
 impl Record {
-    /// The newest value, if there is any.
+    /// Whether the key has any value.
     #[must_use]
-    pub fn value(&self) -> Option<&Bytes> {
-        self.values.first()
+    pub fn exists(&self) -> bool {
+        !self.values.is_empty()
+    }
+
+    /// The value, or `None` if the key is absent. Siblings that differ are a conflict with the code `siblings`.
+    pub fn value(&self) -> Result<Option<&Bytes>> {
+        let newest = self.values.first();
+        if self.values.iter().any(|value| Some(value) != newest) {
+            let message = format!(
+                "concurrent writes have left {} values under the key {}; read them all from `values`, or merge them with `update`",
+                self.values.len(),
+                self.key.escape_ascii()
+            );
+            return Err(Error::new(ErrorKind::Conflict, "siblings", message));
+        }
+        Ok(newest)
     }
 
     /// How much longer the last of the values lives. `None` if there are none, or if one has no end of its own.
-    pub(crate) fn lifetime(&self) -> Option<Duration> {
+    #[must_use]
+    pub fn lifetime(&self) -> Option<Duration> {
         self.lifetimes.iter().copied().collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
@@ -56,7 +89,7 @@ impl Record {
             StatusCode::MULTIPLE_CHOICES => response.parse()?,
             _ => Self {
                 values: vec![response.body.clone()],
-                lifetimes: vec![number("kv-ttl").map(Duration::from_millis)],
+                lifetimes: vec![number("kv-ttl").map(lifetime_of)],
                 concurrent_delete: text("kv-concurrent-delete").is_some(),
                 revision: number("etag"),
                 created: number("kv-created"),
@@ -98,7 +131,7 @@ impl TryFrom<Json> for Record {
         Ok(Self {
             key: percent_decode_str(&key).collect(),
             values: values.collect::<std::result::Result<_, _>>()?,
-            lifetimes: all.iter().map(|(_, ttl_ms)| ttl_ms.map(Duration::from_millis)).collect(),
+            lifetimes: all.iter().map(|(_, ttl_ms)| ttl_ms.map(lifetime_of)).collect(),
             concurrent_delete,
             revision,
             created,
@@ -109,9 +142,14 @@ impl TryFrom<Json> for Record {
     }
 }
 
-/// A lifetime as nodes take it. They have no use for zero.
+/// A lifetime as nodes take it, rounded up. They refuse zero.
 pub(crate) fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX).max(1)
+    u64::try_from(span.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+}
+
+/// Never zero, which a put would refuse.
+fn lifetime_of(ttl_ms: u64) -> Duration {
+    Duration::from_millis(ttl_ms.max(1))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::http::{Method, Request, encoded};
 use crate::{Client, Record, Result};
 
 /// An iterator over records. It reads a page when the last one is used up, each from any node, so the pages together
-/// are not a snapshot. After an error, the next call tries the same page again.
+/// are not a snapshot. It ends after an error, because the client has already tried again until its timeout.
 #[derive(Debug)]
 #[must_use = "it reads nothing until it is used"]
 pub struct Scan {
@@ -44,7 +44,8 @@ impl Scan {
         Self { context: Some(context), ..self }
     }
 
-    /// The records that are left of this page, or else those of the next one, which may have none.
+    /// The records that are left of this page, or else those of the next one, which may have none. After an error,
+    /// a further call tries the same page again.
     pub fn next_page(&mut self) -> Result<Option<Vec<Record>>> {
         if self.records.len() > 0 {
             return Ok(Some(self.records.by_ref().collect()));
@@ -68,7 +69,10 @@ impl Iterator for Scan {
         while self.records.len() == 0 {
             match self.next_page().transpose()? {
                 Ok(records) => self.records = records.into_iter(),
-                Err(error) => return Some(Err(error)),
+                Err(error) => {
+                    self.next = None;
+                    return Some(Err(error));
+                }
             }
         }
         self.records.next().map(Ok)

@@ -1,5 +1,6 @@
 //! The `strong` keyspace. Its writes go through [`sessions`], so they are repeated without ever taking effect twice.
 
+mod lease;
 mod lock;
 mod sessions;
 mod transaction;
@@ -10,18 +11,33 @@ use bytes::Bytes;
 use serde::Deserialize;
 use ureq::http::header::{IF_MATCH, IF_NONE_MATCH};
 
-pub use self::lock::{Lease, Lock};
+pub use self::lease::Lease;
+pub use self::lock::Lock;
 pub(crate) use self::sessions::Sessions;
 pub use self::transaction::{Compare, Outcome, Step, StepResult, Transaction};
 use crate::http::{Method, Request, Response, encoded};
 use crate::record::millis;
-use crate::{Client, Record, Result, Scan, Watch};
+use crate::{Client, Record, Result, Scan, Update, Watch};
 
 /// The linearizable keyspace.
 #[derive(Clone, Debug)]
 pub struct Strong {
     client: Client,
-    lifetime: Option<Duration>,
+    end: Option<End>,
+}
+
+/// When a value ends.
+#[derive(Clone, Debug)]
+enum End {
+    After(Duration),
+    WithLease(String),
+}
+
+impl End {
+    fn of(record: &Record) -> Option<Self> {
+        let lease = record.lease.clone().map(Self::WithLease);
+        lease.or_else(|| record.lifetime().map(Self::After))
+    }
 }
 
 #[derive(Deserialize)]
@@ -31,13 +47,19 @@ struct Written {
 
 impl Strong {
     pub(crate) fn new(client: Client) -> Self {
-        Self { client, lifetime: None }
+        Self { client, end: None }
     }
 
     /// The same keyspace, but the values of its puts and updates end after this time.
     #[must_use]
     pub fn with_lifetime(&self, lifetime: Duration) -> Self {
-        Self { client: self.client.clone(), lifetime: Some(lifetime) }
+        Self { client: self.client.clone(), end: Some(End::After(lifetime)) }
+    }
+
+    /// The same keyspace, but the values of its puts and updates end with a [`Lease`], or the lease with this id.
+    #[must_use]
+    pub fn with_lease(&self, lease: impl AsRef<str>) -> Self {
+        Self { client: self.client.clone(), end: Some(End::WithLease(lease.as_ref().to_owned())) }
     }
 
     /// Reads a key. If it is absent, the record has no value.
@@ -48,7 +70,7 @@ impl Strong {
 
     /// Stores a value, and returns its revision.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<u64> {
-        let request = self.put_request(key.as_ref(), value.as_ref(), self.lifetime);
+        let request = self.put_request(key.as_ref(), value.as_ref(), self.end.clone());
         Ok(self.write(&request)?.parse::<Written>()?.revision)
     }
 
@@ -57,25 +79,26 @@ impl Strong {
         self.write(&self.key_request(Method::DELETE, key.as_ref())).map(drop)
     }
 
-    /// Replaces the value of a key by the result of a function, atomically; `None` stands for an absent key. The
-    /// function is called again only if another write came in between, and so never after an unknown outcome. If that
-    /// goes on until the timeout, the error is a conflict. The key keeps its lease or the rest of its lifetime, unless
-    /// this handle has a lifetime.
+    /// Replaces the value of a key by the result of a function, atomically, and returns the new value. The function gets
+    /// `None` for an absent key. It is called again only if another write came in between, and so never after an unknown
+    /// outcome. If that goes on until the timeout, the error is a conflict. The key keeps its lease or the rest of its
+    /// lifetime, unless this handle has one of them.
     pub fn update<V: AsRef<[u8]>>(
         &self,
         key: impl AsRef<[u8]>,
-        mut function: impl FnMut(Option<&Bytes>) -> Option<V>,
+        mut function: impl FnMut(Option<&Bytes>) -> Update<V>,
     ) -> Result<Option<V>> {
         let (key, began) = (key.as_ref(), Instant::now());
         loop {
             let read = self.get(key)?;
-            let value = function(read.value());
+            let value = function(read.value()?).into_value();
             let request = match (&value, read.revision) {
                 (None, None) => return Ok(None),
                 (None, Some(_)) => self.key_request(Method::DELETE, key),
-                (Some(value), _) => self
-                    .put_request(key, value.as_ref(), self.lifetime.or_else(|| read.lifetime()))
-                    .option("lease", read.lease.as_ref().filter(|_| self.lifetime.is_none())),
+                (Some(value), _) => {
+                    let end = self.end.clone().or_else(|| End::of(&read));
+                    self.put_request(key, value.as_ref(), end)
+                }
             };
             let request = request
                 .header(IF_MATCH, read.revision.map(|revision| format!("\"{revision}\"")))
@@ -109,13 +132,24 @@ impl Strong {
         Watch::of_prefix(&self.client, "strong", prefix.as_ref(), true)
     }
 
+    /// Like [`Self::watch`], but continues after the event with this id.
+    pub fn watch_after(&self, prefix: impl AsRef<[u8]>, id: &str) -> Result<Watch> {
+        Watch::after(&self.client, "strong", prefix.as_ref(), id)
+    }
+
     /// Creates a lease for the keys in the shard of `key`.
     pub fn lease(&self, key: impl AsRef<[u8]>, lifetime: Duration) -> Result<Lease> {
         Lease::grant(self, key.as_ref(), lifetime)
     }
 
+    /// The lease with this id, such as that of a record. Nothing is sent, so it may have ended.
+    #[must_use]
+    pub fn lease_by_id(&self, id: &str) -> Lease {
+        Lease::new(self, id)
+    }
+
     /// Takes the lock with this key, or returns `None` if others have held it for all of `wait`. If this process stops,
-    /// the lock is free again after `lifetime`.
+    /// the lock is free again after `lifetime`. A key with a value but no lease is invalid, with the code `not_a_lock`.
     pub fn lock(
         &self,
         key: impl AsRef<[u8]>,
@@ -129,10 +163,13 @@ impl Strong {
         self.client.sessions().write(&self.client, request)
     }
 
-    fn put_request(&self, key: &[u8], value: &[u8], lifetime: Option<Duration>) -> Request {
-        self.key_request(Method::PUT, key)
-            .option("ttl_ms", lifetime.map(millis))
-            .body(value.to_vec())
+    fn put_request(&self, key: &[u8], value: &[u8], end: Option<End>) -> Request {
+        let request = self.key_request(Method::PUT, key).body(value.to_vec());
+        match end {
+            Some(End::After(lifetime)) => request.option("ttl_ms", Some(millis(lifetime))),
+            Some(End::WithLease(id)) => request.option("lease", Some(encoded(id))),
+            None => request,
+        }
     }
 
     fn key_request(&self, method: Method, key: &[u8]) -> Request {

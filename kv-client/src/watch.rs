@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::time::{Duration, Instant};
-use std::{fmt, thread};
+use std::{fmt, process, thread};
 
 use bytes::Bytes;
 use serde::Deserialize;
@@ -55,9 +55,15 @@ pub struct Watch {
 struct Stream {
     lines: Box<dyn BufRead + Send>,
     opened: Instant,
+    /// The process that may read it. A forked child would take events away from its parent.
+    process: u32,
 }
 
 impl Stream {
+    fn new(lines: Box<dyn BufRead + Send>) -> Self {
+        Self { lines, opened: Instant::now(), process: process::id() }
+    }
+
     /// Opens a stream at the first node that can serve it, and reads it up to its first position.
     fn open(client: &Client, request: &Request, after: Option<&str>) -> Result<(Self, Event)> {
         let request = request.clone().option("after", after.map(encoded));
@@ -70,7 +76,7 @@ impl Stream {
             records.extend(message.records()?);
             if let Some(id) = message.id {
                 let is_current = message.name.as_deref() == Some("current");
-                let stream = Self { lines, opened: Instant::now() };
+                let stream = Self::new(lines);
                 return Ok((stream, Event { id, records, is_current }));
             }
         }
@@ -103,10 +109,12 @@ impl Watch {
         prefix: &[u8],
         has_current: bool,
     ) -> Result<Self> {
-        let request = Request::get(format!("/v1/{keyspace}/watch"))
-            .option("prefix", Some(encoded(prefix)))
-            .option("current", has_current.then_some(true));
+        let request = request_for(keyspace, prefix).option("current", has_current.then_some(true));
         Self::open(client, request, None)
+    }
+
+    pub(crate) fn after(client: &Client, keyspace: &str, prefix: &[u8], id: &str) -> Result<Self> {
+        Self::open(client, request_for(keyspace, prefix), Some(id.trim()))
     }
 
     /// Calls this with the cause whenever a stream that has worked breaks, or the watch begins again.
@@ -125,6 +133,11 @@ impl Watch {
     fn read(&mut self) -> Result<Event> {
         if let Some(current) = self.current.take() {
             return Ok(current);
+        }
+        if self.stream.process != process::id() {
+            return Err(self
+                .request
+                .lost("the connection to the node belongs to the parent process"));
         }
 
         loop {
@@ -193,7 +206,7 @@ impl Watch {
     fn resume(&mut self, limit: Duration) -> Result<()> {
         let request = self.request.clone().option("after", Some(encoded(&self.position)));
         let stream = self.client.retrying(limit, || self.client.stream(&request))?;
-        self.stream = Stream { lines: Box::new(BufReader::new(stream)), opened: Instant::now() };
+        self.stream = Stream::new(Box::new(BufReader::new(stream)));
         Ok(())
     }
 
@@ -243,6 +256,10 @@ impl fmt::Debug for Watch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Watch").field("position", &self.position).finish_non_exhaustive()
     }
+}
+
+fn request_for(keyspace: &str, prefix: &[u8]) -> Request {
+    Request::get(format!("/v1/{keyspace}/watch")).option("prefix", Some(encoded(prefix)))
 }
 
 fn lost(request: &Request) -> Error {

@@ -7,7 +7,7 @@ import json
 import sys
 from contextlib import ExitStack
 
-from kv_client import Client, Compare, Error, Step
+from kv_client import DELETE, Client, Compare, Error, Step
 
 
 def texts(record):
@@ -62,11 +62,48 @@ class Driver:
         self.events = self.keyspaces[keyspace].watch(prefix, current=True)
 
     def next(self):
-        self.event = next(self.events)
-        return pairs(self.event.records)
+        return pairs(next(self.events).records)
 
     def position(self):
-        return self.event.id
+        return self.events.position
+
+    def value(self, keyspace, key):
+        record = self.keyspaces[keyspace].get(key)
+        return [bool(record), None if record.value is None else record.value.decode("latin-1")]
+
+    def discard(self, keyspace, key):
+        return self.keyspaces[keyspace].update(key, lambda _: DELETE)
+
+    def resume(self, keyspace, prefix, id):
+        self.events = self.keyspaces[keyspace].watch(prefix, after=id)
+
+    def copy(self, source, target):
+        source = self.strong.get(source)
+        old = self.strong.get(target)
+        when = [
+            Compare.revision(old.key, old.revision),
+            Compare.created(old.key, old.created),
+            Compare.version(old.key, old.version),
+            Compare.value(old.key, old.value),
+        ]
+        put = Step.put(target, source.value, lifetime=source.lifetime, lease=source.lease)
+        return bool(self.strong.transact(when=when, then=[put]))
+
+    def attach(self, key):
+        return self.strong.put(key, "leased", lease=self.granted)
+
+    def free(self, key):
+        self.strong.lease_by_id(self.strong.get(key).lease).revoke()
+
+    def scan_errors(self):
+        scan = self.keyspaces[b"causal"].scan()
+        errors = 0
+        for _ in range(3):
+            try:
+                next(scan, None)
+            except Error:
+                errors += 1
+        return errors
 
     def move(self, source, value, target):
         then = [Step.delete(source), Step.put(target, value), Step.get(target)]
@@ -76,7 +113,7 @@ class Driver:
 
     def lease(self, key, seconds):
         self.granted = self.strong.lease(key, int(seconds))
-        self.strong.transact(then=[Step.put(key, "leased", lease=self.granted.id)])
+        self.strong.transact(then=[Step.put(key, "leased", lease=self.granted)])
 
     def renew(self):
         self.granted.renew()

@@ -5,6 +5,8 @@ mod failures;
 mod in_rust;
 mod keyspaces;
 mod leases;
+mod programs;
+mod results;
 mod watches;
 
 use std::process::Command;
@@ -42,6 +44,14 @@ scenarios! {
     keyspaces::scans_return_all_pages_and_any_bytes,
     keyspaces::a_transaction_takes_one_branch,
     leases::a_lock_excludes_others_and_fences_off_its_old_holder,
+    results::a_record_hides_neither_absence_nor_siblings,
+    results::an_update_can_delete_its_key,
+    results::a_watch_continues_after_the_event_of_another_client,
+    results::the_fields_of_a_record_fit_puts_and_conditions,
+    results::a_scan_ends_after_its_error,
+    results::keys_of_impossible_lengths_are_invalid,
+    leases::a_lock_never_outlives_its_holder,
+    leases::a_lost_lock_is_reported_at_its_release,
     leases::a_lease_ends_with_its_keys,
     leases::an_update_keeps_a_lease_or_a_lifetime,
     failures::a_lost_response_is_unknown_and_the_write_is_not_repeated,
@@ -57,7 +67,7 @@ scenarios! {
 /// Python that finds the client in the repository. It is not installed, so a generated `kv_client` cannot meet it.
 pub(crate) fn python_with_client() -> Command {
     let mut python = python();
-    python.arg("-B").env("PYTHONPATH", format!("{ROOT}/kv-python/src")).env("no_proxy", "*");
+    python.arg("-B").env("PYTHONPATH", format!("{ROOT}/kv-python/src"));
     for name in ["KV_TOKEN_FILE", "KV_CA_FILE"] {
         python.env_remove(name);
     }
@@ -75,6 +85,22 @@ pub(crate) fn kill_each(cluster: &mut Cluster, mut meanwhile: impl FnMut(usize))
         cluster.nodes[at].kill();
         meanwhile(at);
         cluster.nodes[at].start().wait_ready();
+    }
+}
+
+#[test]
+#[ignore = "needs Python"]
+fn proxy_variables_are_ignored() {
+    let node = NodeProcess::single(&[]);
+    let mut cart = python_with_client();
+    cart.args([&format!("{ROOT}/examples/cart.py"), &node.address]);
+
+    // The commands use the Rust client.
+    for mut program in [node.command(&["put", "a", "b"]), cart] {
+        for name in ["http_proxy", "https_proxy", "all_proxy"] {
+            program.env(name, "http://127.0.0.1:9").env(name.to_uppercase(), "http://127.0.0.1:9");
+        }
+        program.env_remove("no_proxy").env_remove("NO_PROXY").run().ok();
     }
 }
 

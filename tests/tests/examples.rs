@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 use std::{fs, thread};
 
-use kv_client::Bytes;
+use kv_client::{Bytes, Update};
 use kv_native::local::{Log, Process, Signal};
 use kv_tests::{
     Cluster, Execute, assert_contains, eventually, send_signal, wait_for, wait_for_text,
@@ -149,7 +149,7 @@ fn the_rust_in_the_manual_works() -> kv_client::Result<()> {
     let add_milk = |siblings: &[Bytes]| {
         let items = siblings.iter().flat_map(|it| it.split(|&byte| byte == b','));
         let items = BTreeSet::from_iter(items.chain([&b"milk"[..]]));
-        Some(Vec::from_iter(items).join(&b','))
+        Update::Put(Vec::from_iter(items).join(&b','))
     };
     kv_client::repeat_if_unknown(|| kv.eventual().update("list", add_milk))?;
 
@@ -160,6 +160,7 @@ fn the_rust_in_the_manual_works() -> kv_client::Result<()> {
     let (lifetime, wait) = (Duration::from_secs(5), Duration::from_secs(60));
     if let Some(lock) = kv.strong().lock("{job}/leader", lifetime, wait)? {
         lock.put("{job}/report", "ann")?;
+        lock.release()?; // Fails if the lock was lost.
     }
 
     let mut events = kv.strong().watch_with_current("{job}/report")?;

@@ -7,7 +7,7 @@ use rustls::CertificateError;
 use ureq::http;
 use ureq::http::header::{AUTHORIZATION, EXPECT};
 use ureq::tls::TlsConfig;
-use ureq::{AsSendBody, Body, Proxy};
+use ureq::{AsSendBody, Body};
 
 use super::connections::{Connections, NoResponse, read_to_end};
 use super::silence::HealthCheck;
@@ -40,7 +40,6 @@ impl Node {
         has_others: bool,
     ) -> Self {
         let config = super::config()
-            .proxy(Proxy::try_from_env())
             .max_idle_connections(CONNECTIONS_MAX)
             .max_idle_connections_per_host(CONNECTIONS_MAX)
             .timeout_connect(Some(CONNECT_WAIT))
@@ -100,6 +99,7 @@ impl Node {
         if request.body.as_ref().is_some_and(|body| body.len() > UNANNOUNCED_BYTES_MAX) {
             head = head.header(EXPECT, "100-continue");
         }
+        request.check_length()?;
         let built = head.body(body).map_err(|error| {
             Error::new(ErrorKind::Invalid, "usage", format!(
                 "the request is invalid: {error}; nothing was sent. Check the key, the token and the context"

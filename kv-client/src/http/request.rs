@@ -19,6 +19,10 @@ pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
 const WAIT: Duration = Duration::from_secs(70);
 /// How long a node has to report that its own time limit has passed.
 const GRACE: Duration = Duration::from_secs(5);
+/// A longer wait could overflow the clock.
+const WAIT_MAX: Duration = Duration::from_hours(24);
+/// Nodes refuse a request whose path and headers are longer, and may close its connection without saying so.
+const HEAD_BYTES_MAX: usize = 40 << 10;
 
 /// A request that any node can serve.
 #[derive(Clone, Debug)]
@@ -92,7 +96,7 @@ impl Request {
 
     /// Limits the wait for the response of each node.
     pub fn wait(self, wait: Duration) -> Self {
-        Self { wait, ..self }
+        Self { wait: wait.min(WAIT_MAX), ..self }
     }
 
     /// Declares that the request changes nothing, despite its method.
@@ -105,6 +109,15 @@ impl Request {
         let head = ureq::http::Request::builder().method(&self.method).uri(&self.path);
         let head = self.headers.iter().fold(head, |head, (name, value)| head.header(name, value));
         head.body(self.body.clone().unwrap_or_default())
+    }
+
+    pub(super) fn check_length(&self) -> Result<()> {
+        let header_bytes: usize = self.headers.iter().map(|(_, value)| value.len()).sum();
+        if self.path.len() + header_bytes > HEAD_BYTES_MAX {
+            let message = "the key, the prefix or the context is far too long; nothing was sent";
+            return Err(Error::new(ErrorKind::Invalid, "usage", message));
+        }
+        Ok(())
     }
 
     /// The failure if this request may have reached a node, but no response of that node came back.

@@ -1,96 +1,33 @@
-//! Leases, and the lock that is built on them.
+//! The lock that is built on leases.
 //!
 //! A lock is a key that ends with the lease of its holder. No clock can tell a holder that it still has the lock: it may
 //! be paused right after looking. So each write carries a fencing token, and is refused if the token is outdated
 //! (Burrows, "The Chubby Lock Service", 2006, section 2.4).
 
-use std::sync::mpsc::{self, RecvTimeoutError, Sender};
-use std::thread;
+use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
-use serde::Deserialize;
-use serde_json::json;
-
-use super::{Compare, Step, Strong, Transaction};
-use crate::http::{Method, Request, encoded};
-use crate::record::millis;
+use super::{Compare, Lease, Outcome, Step, Strong, Transaction};
 use crate::{Error, ErrorKind, Result};
 
 /// How often a client that waits looks whether the lock is free.
 const POLL: Duration = Duration::from_millis(100);
 
-/// A lifetime that keys share. It ends unless it is renewed.
-#[derive(Clone, Debug)]
-pub struct Lease {
-    strong: Strong,
-    id: String,
-}
-
-impl Lease {
-    pub(super) fn grant(strong: &Strong, key: &[u8], lifetime: Duration) -> Result<Self> {
-        #[derive(Deserialize)]
-        struct Granted {
-            id: String,
-        }
-        // A lease that nobody knows of ends without harm.
-        let body = json!({ "key": encoded(key), "ttl_ms": millis(lifetime) });
-        let request = strong.request(Method::POST, "leases").json(&body).read_only();
-        let Granted { id } = strong.client.call_with_retries(&request)?.parse()?;
-        Ok(Self { strong: strong.clone(), id })
-    }
-
-    /// The id, as `kv lease` takes it.
-    #[must_use]
-    pub fn id(&self) -> &str {
-        &self.id
-    }
-
-    /// Gives it its whole lifetime again. Fails with [`ErrorKind::NotFound`] if it has ended.
-    pub fn renew(&self) -> Result<()> {
-        self.strong.client.call_with_retries(&self.renewal()).map(drop)
-    }
-
-    /// Ends it, if it has not ended yet, and so deletes its keys.
-    pub fn revoke(&self) -> Result<()> {
-        let request = self.strong.request(Method::DELETE, &format!("leases/{}", self.id));
-        let revoke = || match self.strong.client.call_with_retries(&request) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            result => result.map(drop),
-        };
-        crate::repeat_if_unknown(revoke)
-    }
-
-    fn renewal(&self) -> Request {
-        self.strong.request(Method::POST, &format!("leases/{}/renew", self.id)).read_only()
-    }
-
-    /// Renews it in another thread, until the result is dropped or the lease has ended.
-    fn keep_alive(&self, lifetime: Duration) -> Sender<()> {
-        let ((stop, stopped), lease) = (mpsc::channel(), self.clone());
-        // A frozen node must not take the whole lifetime.
-        let renewal = self.renewal().wait((lifetime / 4).max(POLL));
-        thread::spawn(move || {
-            let mut pause = lifetime / 4;
-            while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-                pause = match lease.strong.client.call(&renewal) {
-                    Ok(_) => lifetime / 4,
-                    Err(error) if error.kind() == ErrorKind::NotFound => return,
-                    Err(_) => POLL,
-                };
-            }
-        });
-        stop
-    }
-}
-
-/// A lock that this process has taken. Its lease is renewed in the background. Dropping it releases the lock.
+/// A lock that this process has taken. Its lease is renewed in the background.
+///
+/// [`Self::release`] tells whether it was lost meanwhile. Dropping it also releases it, but cannot report that. A forked
+/// child neither renews nor releases it.
 #[derive(Debug)]
 #[must_use = "dropping it releases the lock"]
 pub struct Lock {
     key: Vec<u8>,
     token: u64,
     lease: Lease,
-    _keep_alive: Sender<()>,
+    /// False before the claim has succeeded, and after the release has looked at the key.
+    is_claimed: bool,
+    /// Dropping this stops the renewals.
+    keep_alive: Option<Sender<()>>,
 }
 
 impl Lock {
@@ -103,29 +40,48 @@ impl Lock {
         let began = Instant::now();
         loop {
             let mut is_late = false;
-            if strong.get(key)?.values.is_empty() {
-                let lease = strong.lease(key, lifetime)?;
-                let claim = Step::put_with_lease(key, lease.id(), &lease);
-                let claim = Transaction::default().when(Compare::absent(key)).then(claim);
-                let _keep_alive = lease.keep_alive(lifetime);
-                // From here on, any failure revokes the lease, and so a claim with an unknown outcome.
-                let mut lock = Self { key: key.into(), token: 0, lease, _keep_alive };
-                match strong.transact(&claim) {
-                    Ok(outcome) if outcome.succeeded => {
-                        lock.token = outcome.revision;
-                        return Ok(Some(lock));
-                    }
-                    Err(it) if !matches!(it.kind(), ErrorKind::NotFound | ErrorKind::Unknown) => {
-                        return Err(it);
-                    }
-                    result => is_late = result.is_err(),
+            if is_free(strong, key)? {
+                match Self::claim(strong, key, lifetime) {
+                    Err(error) if error.code() == "lock_late" => is_late = true,
+                    Ok(None) => {}
+                    result => return result,
                 }
             }
+
             if wait <= began.elapsed() {
                 return if is_late { Err(late(key)) } else { Ok(None) };
             }
             thread::sleep(POLL);
         }
+    }
+
+    /// One attempt to create the key. `None` if another client was faster.
+    fn claim(strong: &Strong, key: &[u8], lifetime: Duration) -> Result<Option<Self>> {
+        let lease = strong.lease(key, lifetime)?;
+        let put = Step::put_with_lease(key, lease.id(), &lease);
+        let claim = Transaction::default().when(Compare::absent(key)).then(put);
+
+        // From here on, any failure revokes the lease, and so a claim with an unknown outcome.
+        let keep_alive = Some(lease.keep_alive(lifetime));
+        let mut lock = Self { key: key.into(), token: 0, lease, is_claimed: false, keep_alive };
+        match strong.transact(&claim) {
+            Ok(outcome) if outcome.succeeded => {
+                lock.token = outcome.revision;
+                lock.is_claimed = true;
+                Ok(Some(lock))
+            }
+            Ok(_) => Ok(None),
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::Unknown) => {
+                Err(late(key))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The key of the lock.
+    #[must_use]
+    pub fn key(&self) -> &[u8] {
+        &self.key
     }
 
     /// The fencing token: greater than that of every earlier holder. Send it to other systems, which must refuse a
@@ -135,24 +91,94 @@ impl Lock {
         self.token
     }
 
+    /// Keys that are put with this lease end with the lock.
+    #[must_use]
+    pub fn lease(&self) -> &Lease {
+        &self.lease
+    }
+
     /// The condition that the lock is still held, for a transaction in the shard of its key.
     pub fn is_held(&self) -> Compare {
         Compare::created(&self.key, self.token)
     }
 
     /// Stores a value in the shard of the lock, only if the lock is still held. Otherwise, the error is a conflict with
-    /// the code `lock_lost`.
+    /// the code `lock_lost`. The lock's own key keeps its lease, so a holder can write its name there.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<u64> {
-        let write = Transaction::default().when(self.is_held()).then(Step::put(key, value));
-        let outcome = self.lease.strong.transact(&write)?;
-        outcome.succeeded.then_some(outcome.revision).ok_or_else(|| {
-            let message = format!(
-                "the lock {} is lost; nothing was changed. Take it again",
-                self.key.escape_ascii()
-            );
-            Error::new(ErrorKind::Conflict, "lock_lost", message)
-        })
+        let put = if key.as_ref() == self.key {
+            Step::put_with_lease(key, value, &self.lease)
+        } else {
+            Step::put(key, value)
+        };
+
+        let outcome = self.transact_if_held(put)?;
+        if !outcome.succeeded {
+            return Err(self.lost("is lost; nothing was changed. Take it again"));
+        }
+        Ok(outcome.revision)
     }
+
+    /// Frees the lock. If it was lost meanwhile, the error is a conflict with the code `lock_lost`. After any other
+    /// error, that is not known, and the lock ends with its lifetime at the latest.
+    pub fn release(mut self) -> Result<()> {
+        self.lease.check_process()?;
+        self.is_claimed = false;
+        self.check_held()
+    }
+
+    /// Fails unless the lock was held until now. Revoking its lease then frees it.
+    fn check_held(&self) -> Result<()> {
+        let found = self.lease.strong.get(&self.key)?;
+        if found.created != Some(self.token) {
+            return Err(self.lost(
+                "was lost before its release, so another client may have held it meanwhile. Check the work that it should have protected",
+            ));
+        }
+
+        // A plain put has taken the key off its lease, so it would stay for ever.
+        if found.lease.as_deref() != Some(self.lease.id()) {
+            self.transact_if_held(Step::delete(&self.key))?;
+        }
+        Ok(())
+    }
+
+    fn transact_if_held(&self, step: Step) -> Result<Outcome> {
+        self.lease.strong.transact(&Transaction::default().when(self.is_held()).then(step))
+    }
+
+    fn lost(&self, rest: &str) -> Error {
+        let message = format!("the lock {} {rest}", self.key.escape_ascii());
+        Error::new(ErrorKind::Conflict, "lock_lost", message)
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        if self.lease.check_process().is_err() {
+            // The channel leads to a thread that only the parent has.
+            mem::forget(self.keep_alive.take());
+            return;
+        }
+
+        if self.is_claimed {
+            drop(self.check_held());
+        }
+        // If this fails, the lease ends by itself.
+        self.keep_alive = None;
+        drop(self.lease.revoke());
+    }
+}
+
+fn is_free(strong: &Strong, key: &[u8]) -> Result<bool> {
+    let found = strong.get(key)?;
+    if found.exists() && found.lease.is_none() {
+        let message = format!(
+            "the key {} has a value without a lease, so it is not a lock; nothing was changed. Delete it, or choose another key",
+            key.escape_ascii()
+        );
+        return Err(Error::new(ErrorKind::Invalid, "not_a_lock", message));
+    }
+    Ok(!found.exists())
 }
 
 /// The lock was free, but its lease has ended before the claim, or the claim got no answer.
@@ -162,11 +188,4 @@ fn late(key: &[u8]) -> Error {
         key.escape_ascii()
     );
     Error::new(ErrorKind::Unavailable, "lock_late", message)
-}
-
-impl Drop for Lock {
-    fn drop(&mut self) {
-        // If this fails, the lease ends by itself.
-        drop(self.lease.revoke());
-    }
 }

@@ -1,13 +1,15 @@
 //! Transactions: conditions, and the steps that depend on them.
 
+use std::time::Duration;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::Lease;
 use crate::Record;
 use crate::http::encoded;
+use crate::record::millis;
 
 /// If all conditions hold, the steps of `then` are carried out, and else those of `otherwise`, all at one revision.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -82,14 +84,19 @@ impl Compare {
         Self(json!({ "key": encoded(key), "value_base64": STANDARD.encode(value) }))
     }
 
-    /// The key was last written at this revision.
-    pub fn revision(key: impl AsRef<[u8]>, revision: u64) -> Self {
-        Self(json!({ "key": encoded(key), "revision": revision }))
+    /// The key was last written at this revision. As in a record, `None` stands for an absent key, here and below.
+    pub fn revision(key: impl AsRef<[u8]>, revision: impl Into<Option<u64>>) -> Self {
+        Self(json!({ "key": encoded(key), "revision": revision.into().unwrap_or(0) }))
     }
 
     /// The key was created at this revision, and has existed since.
-    pub fn created(key: impl AsRef<[u8]>, revision: u64) -> Self {
-        Self(json!({ "key": encoded(key), "created": revision }))
+    pub fn created(key: impl AsRef<[u8]>, revision: impl Into<Option<u64>>) -> Self {
+        Self(json!({ "key": encoded(key), "created": revision.into().unwrap_or(0) }))
+    }
+
+    /// The key was written so many times since it was created.
+    pub fn version(key: impl AsRef<[u8]>, version: impl Into<Option<u64>>) -> Self {
+        Self(json!({ "key": encoded(key), "version": version.into().unwrap_or(0) }))
     }
 }
 
@@ -109,10 +116,25 @@ impl Step {
         Self(json!({ "put": { "key": encoded(key), "value_base64": STANDARD.encode(value) } }))
     }
 
-    /// Stores a value that ends with a lease.
-    pub fn put_with_lease(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, lease: &Lease) -> Self {
+    /// Stores a value that ends with a [`Lease`](crate::Lease), or the lease with this id.
+    pub fn put_with_lease(
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        lease: impl AsRef<str>,
+    ) -> Self {
         let mut step = Self::put(key, value);
-        step.0["put"]["lease"] = lease.id().into();
+        step.0["put"]["lease"] = lease.as_ref().into();
+        step
+    }
+
+    /// Stores a value that ends after this time.
+    pub fn put_with_lifetime(
+        key: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+        lifetime: Duration,
+    ) -> Self {
+        let mut step = Self::put(key, value);
+        step.0["put"]["ttl_ms"] = millis(lifetime).into();
         step
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kv_client::{
     Causal, Client, Compare, Error, ErrorKind, Lease, Lock, Record, Result, Step, Transaction,
-    Watch,
+    Update, Watch,
 };
 use serde_json::{Value, json};
 
@@ -72,12 +72,12 @@ impl InRust {
                 self.calls += 1;
                 let items = carts.iter().flat_map(|cart| cart.split(|&byte| byte == b' '));
                 let items = BTreeSet::from_iter(items.chain([*item]).map(text));
-                Some(Vec::from_iter(items).join(" "))
+                Update::Put(Vec::from_iter(items).join(" "))
             })?),
             ("increment", [key]) => {
                 let written = strong.update(key, |value| {
                     self.calls += 1;
-                    Some((value.map_or(0, |it| number(it)) + 1).to_string())
+                    Update::Put((value.map_or(0, |it| number(it)) + 1).to_string())
                 })?;
                 number(written.unwrap().as_bytes()).into()
             }
@@ -96,6 +96,60 @@ impl InRust {
             }
             ("next", []) => pairs(&self.watch.as_mut().unwrap().next().unwrap()?.records),
             ("position", []) => json!(self.watch.as_ref().unwrap().position()),
+            _ => self.pass_results(name, words)?,
+        })
+    }
+
+    /// The commands that look at a result, or give it to another call.
+    fn pass_results(&mut self, name: &str, words: &[&[u8]]) -> Result<Value> {
+        let eventual = self.client.eventual();
+        let strong = self.client.strong();
+        Ok(match (name, words) {
+            ("value", [keyspace, key]) => {
+                let record = match *keyspace {
+                    b"eventual" => eventual.get(key)?,
+                    b"causal" => self.causal.get(key)?,
+                    _ => strong.get(key)?,
+                };
+                json!([record.exists(), record.value()?.map(|value| text(value))])
+            }
+            ("discard", [b"eventual", key]) => {
+                json!(eventual.update(key, |_| Update::<String>::Delete)?)
+            }
+            ("discard", [b"strong", key]) => {
+                json!(strong.update(key, |_| Update::<String>::Delete)?)
+            }
+            ("resume", [keyspace, prefix, id]) => {
+                self.watch = Some(match *keyspace {
+                    b"eventual" => eventual.watch_after(prefix, &text(id))?,
+                    _ => strong.watch_after(prefix, &text(id))?,
+                });
+                Value::Null
+            }
+            ("copy", [source, target]) => {
+                let source = strong.get(source)?;
+                let old = strong.get(target)?;
+                let value = source.value()?.unwrap();
+                let put = match &source.lease {
+                    Some(lease) => Step::put_with_lease(target, value, lease),
+                    None => Step::put_with_lifetime(target, value, source.lifetime().unwrap()),
+                };
+                let copy = Transaction::default()
+                    .when(Compare::revision(&old.key, old.revision))
+                    .when(Compare::created(&old.key, old.created))
+                    .when(Compare::version(&old.key, old.version))
+                    .then(put);
+                strong.transact(&copy)?.succeeded.into()
+            }
+            ("attach", [key]) => {
+                strong.with_lease(self.lease.as_ref().unwrap()).put(key, "leased")?.into()
+            }
+            ("free", [key]) => {
+                strong.lease_by_id(&strong.get(key)?.lease.unwrap()).revoke()?.into()
+            }
+            ("scan_errors", []) => {
+                self.causal.scan("").take(3).filter(Result::is_err).count().into()
+            }
             _ => self.coordinate(name, words)?,
         })
     }
@@ -130,10 +184,7 @@ impl InRust {
             ("fenced", [key, value]) => {
                 self.lock.as_ref().unwrap().put(key, value).map(drop)?.into()
             }
-            ("unlock", []) => {
-                self.lock = None;
-                Value::Null
-            }
+            ("unlock", []) => self.lock.take().unwrap().release()?.into(),
             _ => panic!("there is no command {name} for {words:?}"),
         })
     }

@@ -25,7 +25,7 @@ pub(super) fn a_lock_excludes_others_and_fences_off_its_old_holder(language: Lan
     let second = bob.receive().unwrap().as_u64();
     bob.ok(&["fenced", "{job}/report", "bob"]);
     ann.fails(&["fenced", "{job}/report", "ann"], "Conflict lock_lost");
-    ann.ok(&["unlock"]);
+    ann.fails(&["unlock"], "Conflict lock_lost");
     ann.fails(&["lock", "{job}/lock", "4", "0"], "Conflict lock_held");
     assert_eq!(ann.ok(&["get", "strong", "{job}/report"]), json!(["bob"]));
 
@@ -33,6 +33,43 @@ pub(super) fn a_lock_excludes_others_and_fences_off_its_old_holder(language: Lan
     let third = ann.ok(&["lock", "{job}/lock", "4", "0"]).as_u64();
     assert!(first < second && second < third, "{first:?}, {second:?}, {third:?}");
     ann.ok(&["unlock"]);
+}
+
+pub(super) fn a_lock_never_outlives_its_holder(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let [ann, bob] = [(); 2].map(|()| language.client(&node.address));
+    let take = ["lock", "leader", "600", "0"];
+
+    ann.ok(&take);
+    ann.ok(&["fenced", "leader", "ann"]);
+    assert_eq!(bob.ok(&["get", "strong", "leader"]), json!(["ann"]));
+    assert!(node.fetch("/v1/strong/keys/leader").headers.contains_key("kv-lease"));
+    bob.fails(&take, "Conflict lock_held");
+    ann.ok(&["unlock"]);
+
+    // A plain put takes the key off its lease.
+    bob.ok(&take);
+    bob.ok(&["put", "strong", "leader", "bob"]);
+    ann.fails(&take, "Invalid not_a_lock");
+    bob.ok(&["unlock"]);
+    ann.ok(&take);
+    ann.ok(&["unlock"]);
+}
+
+pub(super) fn a_lost_lock_is_reported_at_its_release(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let [ann, bob] = [(); 2].map(|()| language.client(&node.address));
+    let take = ["lock", "leader", "600", "0"];
+
+    // Ann's lease lives on, and the lock of Bob must survive her release.
+    ann.ok(&take);
+    bob.ok(&["delete", "strong", "leader"]);
+    bob.ok(&take);
+    ann.fails(&["unlock"], "Conflict lock_lost");
+    bob.ok(&["fenced", "report", "bob"]);
+
+    ann.ok(&["free", "leader"]);
+    bob.fails(&["unlock"], "Conflict lock_lost");
 }
 
 pub(super) fn a_lease_ends_with_its_keys(language: Language) {
