@@ -8,7 +8,7 @@ use kv_sim::nemesis::Nemesis;
 use kv_sim::trial::{self, Plan, Requirements, Schedule};
 use kv_sim::{Action, InFlight, SimConfig, World};
 
-use crate::pass;
+use crate::{act, pass};
 
 const NODES: u16 = 20;
 
@@ -159,4 +159,19 @@ fn a_tenth_of_every_search_has_thirteen_nodes_or_more() {
     }
     // Some tests try only every eighth seed.
     assert_eq!((0..80).step_by(8).filter(is_large).count(), 1);
+}
+
+/// Large clusters build up such a backlog by themselves on the narrowest links. One large value does it here.
+#[test]
+#[ignore = "slow"]
+fn the_time_for_recovery_begins_when_a_narrow_link_has_delivered_its_backlog() {
+    let mut world = World::new(SimConfig { nodes: 3, ..SimConfig::default() }).unwrap();
+    pass(&mut world, 5_000);
+    world.act(Action::Bandwidth { per_second: 1_024, queue: 1 << 20 }).unwrap();
+    act(&mut world, &format!("put n1 k {}", "v".repeat(60_000)));
+    pass(&mut world, 500);
+
+    let schedule = Schedule::of(&world.run());
+    let report = trial::of_schedule(&schedule, &Requirements::default()).unwrap();
+    assert_eq!(report.violation, None);
 }

@@ -16,7 +16,6 @@ use crate::check::answer_deadlines::ANSWER_LIMIT;
 use crate::check::consistency::Guarantee;
 use crate::check::end_state;
 use crate::clients::operations::OperationRecord;
-use crate::search::nemesis;
 use crate::testbed::action::{Action, ClientOperation, Verb};
 
 /// How many writes and reads each node of a small cluster gets.
@@ -39,7 +38,7 @@ impl Trial {
         let is_full =
             |node: &u16| self.world.disk(*node).is_some_and(|disk| disk.capacity().is_some());
         let Some(full) = (0..self.world.nodes()).find(is_full) else { return };
-        nemesis::end_faults(&mut self.world, Some(full));
+        self.end_faults(Some(full));
         // Moving a shard's leadership may take most of the short request timeout that applies during an
         // attack.
         self.pass_at_most(Micros(RECOVERY.0 / 2), Self::is_healthy);

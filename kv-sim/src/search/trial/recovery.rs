@@ -31,13 +31,16 @@ const PROMPTLY: Micros = Micros::from_millis(100);
 /// For how long the load continues after all faults have ended, at most.
 const LOAD_DURING_RECOVERY: Micros = Micros::from_millis(3_000);
 
+/// For how long messages from the attack may still be under way when the time for recovery begins.
+const LATE_MESSAGES: Micros = Micros::from_millis(2_000);
+
 /// How often the watches get more time to catch up.
 const WAITS: u32 = 20;
 
 impl Trial {
     pub(super) fn recover(&mut self) {
         self.serve_with_full_disk();
-        nemesis::end_faults(&mut self.world, None);
+        self.end_faults(None);
         let deadline = self.world.now() + RECOVERY;
         self.continue_mixed_load();
         let mut recovered = self.recovers_by(deadline);
@@ -75,6 +78,17 @@ impl Trial {
             self.report_violation(Guarantee::Convergence, problem);
         }
         self.check_mixed_clients();
+    }
+
+    /// Ends all faults, except that the disk of `stays_full` gets no more space.
+    ///
+    /// A message keeps the time of arrival that it got when it was sent, and all later ones of its lane wait for it. So
+    /// a narrow link stays a fault until it has delivered its backlog, which can take longer than a whole recovery.
+    pub(super) fn end_faults(&mut self, stays_full: Option<u16>) {
+        nemesis::end_faults(&mut self.world, stays_full);
+        if let Some(last_arrival) = self.world.in_flight().map(|message| message.arrives).max() {
+            self.pass_until(Mono(last_arrival.0.saturating_sub(LATE_MESSAGES.0)));
+        }
     }
 
     /// The mixed clients keep the cluster busy while it recovers.
