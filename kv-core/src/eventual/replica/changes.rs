@@ -124,11 +124,7 @@ impl Replica {
                 Err(fault) => return Err(Failure { error: fault.into(), unreadable: Some(key) }),
             };
             let before = Summary::of(&key, found.as_ref());
-            let mut object = found.unwrap_or_default();
-            // No read shows expired values, so they must not count against the limits.
-            if let Some(now) = env.certain_time() {
-                object.drop_expired(now);
-            }
+            let mut object = without_expired(env, found.unwrap_or_default());
             // A key that is beyond the limit still takes writes that add no sibling.
             let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
             dot = dot_for(&object, dot);
@@ -162,11 +158,7 @@ impl Replica {
             objects.push((key, object));
             check_siblings(&objects, siblings_max)?;
         }
-        let at = self.apply(env, &changes).map_err(|error| match error {
-            StoreError::Full => RequestError::Full,
-            StoreError::Busy => RequestError::Busy,
-            StoreError::Failed(error) => Unknown::Disk(error.into()).into(),
-        })?;
+        let at = self.apply(env, &changes).map_err(error_for_client)?;
         self.counters.confirm(partition, counter, at);
         for (key, _) in &objects {
             self.restores.cancel(key);
@@ -388,6 +380,22 @@ impl Replica {
             }
         }
         Ok(at)
+    }
+}
+
+/// No read shows expired values, so they must not count against the limits of a write.
+fn without_expired(env: &Env<'_>, mut object: Object) -> Object {
+    if let Some(now) = env.certain_time() {
+        object.drop_expired(now);
+    }
+    object
+}
+
+fn error_for_client(error: StoreError) -> RequestError {
+    match error {
+        StoreError::Full => RequestError::Full,
+        StoreError::Busy => RequestError::Busy,
+        StoreError::Failed(error) => Unknown::Disk(error.into()).into(),
     }
 }
 
