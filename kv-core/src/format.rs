@@ -43,10 +43,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::model::causality::Version;
+use crate::model::error::{Invalid, RequestError};
 use crate::model::message::Message;
 use crate::model::message::eventual::EventualMessage;
 use crate::model::message::eventual::anti_entropy::AntiEntropy;
-use crate::model::message::raft::Manifest;
+use crate::model::message::raft::{Manifest, Payload, RaftBody, RaftMessage};
+use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::release::ClusterVersion;
 use crate::model::ring::layout::Layout;
 use crate::model::settings::SettingsDocument;
@@ -105,6 +107,9 @@ records! {
     150 => backup::Page<'_>,
     151 => strong::Stepwise,
     152 => strong::Deletions,
+    153 => strong::SessionCommand,
+    154 => strong::CheckedSession,
+    155 => strong::ReplyPart<'_>,
 }
 
 /// A key of the store with its value, which is itself a record or empty.
@@ -170,8 +175,29 @@ pub fn version_of(message: &Message) -> ClusterVersion {
         Message::Eventual(EventualMessage::AntiEntropy(
             AntiEntropy::Census { .. } | AntiEntropy::Holdings { .. },
         )) => ClusterVersion::CENSUS,
+        Message::Strong(messages) if messages.iter().any(refuses_reused_seq) => {
+            ClusterVersion::CHECKED_SESSIONS
+        }
+        Message::Raft(messages) if messages.iter().any(appends_session_command) => {
+            ClusterVersion::CHECKED_SESSIONS
+        }
         _ => ClusterVersion::OLDEST,
     }
+}
+
+fn refuses_reused_seq(message: &StrongMessage) -> bool {
+    let StrongMessage::Answer { result: Err(StrongRefusal::Error(error)), .. } = message else {
+        return false;
+    };
+    matches!(error, RequestError::Invalid(Invalid::ReusedSeq { .. }))
+}
+
+fn appends_session_command(message: &RaftMessage) -> bool {
+    let RaftBody::Append { entries, .. } = &message.body else { return false };
+    entries.iter().any(|entry| match &entry.payload {
+        Payload::Command(command) => command.first() == Some(&strong::SessionCommand::TAG),
+        Payload::Empty | Payload::Membership(_) => false,
+    })
 }
 
 /// Serializes a slice as one byte string, not byte by byte.

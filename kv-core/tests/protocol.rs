@@ -32,6 +32,7 @@ mod repair;
 mod request_rules;
 mod requests;
 mod scan;
+mod sessions;
 mod slow_reads;
 mod stragglers;
 mod strong;

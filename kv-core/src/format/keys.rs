@@ -69,6 +69,8 @@ pub mod shard {
     pub const LEASES: u8 = b'l';
     /// The value that a revision has replaced or deleted. The escaped key and the revision follow.
     pub const OLD: u8 = b'o';
+    /// A part of a large reply that a session remembers. The session, the number of the write and that of the part follow.
+    pub const REPLIES: u8 = b'r';
     /// Says that something expires, and has no value. The time follows, and then [`DATA`] with a client's key or
     /// [`LEASES`] with a lease.
     pub const EXPIRING: u8 = b'x';

@@ -31,6 +31,11 @@ pub(crate) struct Stepwise {
     pub(crate) command: Command,
 }
 
+/// A command that opens or uses a session, under the rules of cluster version 5. Replicas learn of that version at
+/// different times, so the entry must say which rules apply.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionCommand(pub(crate) Stepwise);
+
 /// A number of records and their size, whichever is reached first. The last record may exceed the size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Portion {
@@ -188,9 +193,8 @@ pub(crate) struct StoredLease {
     pub(crate) bytes: u64,
 }
 
-/// The session of one client.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-
+/// How a [`CheckedSession`] is stored while it has no digests. Cluster version 4 knows only this form.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Session {
     /// When the session was opened or last wrote, by the clock of the log.
     pub(crate) last_active: LogTime,
@@ -199,6 +203,41 @@ pub(crate) struct Session {
     /// The answers to later writes, by number.
     pub(crate) replies: BTreeMap<u64, StrongReply>,
 }
+
+/// The session of one client.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CheckedSession {
+    /// When the session was opened or last wrote, by the clock of the log.
+    pub(crate) last_active: LogTime,
+    /// The client has the answers to all writes up to this number.
+    pub(crate) floor: u64,
+    /// The answers to later writes, by number.
+    pub(crate) answers: BTreeMap<u64, SessionAnswer>,
+}
+
+/// What a session remembers of one write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionAnswer {
+    /// The hash of the request. `None` if the write followed the rules of cluster version 4.
+    pub(crate) digest: Option<u64>,
+    pub(crate) reply: SessionReply,
+}
+
+/// Where a remembered reply is. Sessions are kept in memory, so they contain only small replies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum SessionReply {
+    Small(StrongReply),
+    /// The encoded reply has this many bytes, and is stored as [`ReplyPart`]s.
+    Large {
+        bytes: u64,
+    },
+}
+
+/// A part of an encoded [`StrongReply`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ReplyPart<'a>(
+    #[serde(borrow, serialize_with = "super::as_bytes")] pub(crate) &'a [u8],
+);
 
 /// Identifies one copy of a shard in the store, which records how much of its state is in tables.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

@@ -299,6 +299,8 @@ pub enum Bug {
     DeletesNotCompared,
     /// While a member is down, a node writes as a new actor after each start.
     ActorForEachStart,
+    /// Strong: a different request with a used number gets the answer that the session remembers.
+    DigestIgnored,
 }
 
 /// A constant of the core that the page can alter, to show what it is for.
@@ -442,7 +444,8 @@ impl Bug {
     ];
 
     /// The bugs in the `strong` keyspace, and in the storage below it.
-    pub const STRONG: [Self; 8] = [
+    pub const STRONG: [Self; 9] = [
+        Self::DigestIgnored,
         Self::SessionForgotten,
         Self::SessionsNotInSnapshot,
         Self::WriteWithoutSessionRepeated,

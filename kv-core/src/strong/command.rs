@@ -5,12 +5,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::Env;
+use super::sessions::SessionRules;
 use super::state::WorkLimit;
-use crate::format::strong::Stepwise;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
+use crate::format::strong::{SessionCommand, Stepwise};
 use crate::format::{self, Record};
 use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
+use crate::model::release::ClusterVersion;
 use crate::model::request::strong::{
     Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Step, Transaction,
     WriteOperation,
@@ -76,7 +78,52 @@ pub fn summary_of(command: &[u8]) -> Summary {
     })
 }
 
+/// A command from a log, with everything else that decides its effect.
+pub(super) struct Decoded {
+    pub(super) command: Command,
+    /// How much the command may delete by itself. `None` if it must refuse what is too much for one step.
+    pub(super) portion: Option<Portion>,
+    pub(super) work_limit: WorkLimit,
+    pub(super) session_rules: SessionRules,
+}
+
+impl Decoded {
+    fn of(stepwise: Stepwise, session_rules: SessionRules) -> Self {
+        Self {
+            command: stepwise.command,
+            portion: Some(stepwise.portion),
+            work_limit: WorkLimit::new(stepwise.keys_max),
+            session_rules,
+        }
+    }
+}
+
+impl Change {
+    fn needs_session(&self) -> bool {
+        matches!(
+            self,
+            Self::OpenSession
+                | Self::Write { id: Some(_), .. }
+                | Self::Transact { id: Some(_), .. }
+        )
+    }
+}
+
 impl Command {
+    /// Encodes a client's command with its limits, and with the rules for sessions that this cluster version has.
+    pub(super) fn encode_for(
+        self,
+        version: ClusterVersion,
+        portion: Portion,
+        work_limit: WorkLimit,
+    ) -> Bytes {
+        if version < ClusterVersion::CHECKED_SESSIONS || !self.change.needs_session() {
+            return self.encode_with(Some(portion), work_limit);
+        }
+        let stepwise = Stepwise { portion, keys_max: work_limit.keys_max(), command: self };
+        format::encode_exactly(&SessionCommand(stepwise))
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         format::encode_exactly(self)
     }
@@ -102,16 +149,22 @@ impl Command {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
-        Self::decode_with_limits(bytes).map(|(command, ..)| command)
+        Self::decode_with_limits(bytes).map(|decoded| decoded.command)
     }
 
-    pub(super) fn decode_with_limits(
-        bytes: &[u8],
-    ) -> Result<(Self, Option<Portion>, WorkLimit), ReadFault> {
+    pub(super) fn decode_with_limits(bytes: &[u8]) -> Result<Decoded, ReadFault> {
         let decoded = match bytes.first() {
-            Some(&Stepwise::TAG) => format::decode(bytes)
-                .map(|it: Stepwise| (it.command, Some(it.portion), WorkLimit::new(it.keys_max))),
-            _ => format::decode(bytes).map(|command| (command, None, WorkLimit::USUAL)),
+            Some(&SessionCommand::TAG) => format::decode(bytes)
+                .map(|SessionCommand(stepwise)| Decoded::of(stepwise, SessionRules::Current)),
+            Some(&Stepwise::TAG) => {
+                format::decode(bytes).map(|stepwise| Decoded::of(stepwise, SessionRules::Version4))
+            }
+            _ => format::decode(bytes).map(|command| Decoded {
+                command,
+                portion: None,
+                work_limit: WorkLimit::USUAL,
+                session_rules: SessionRules::Version4,
+            }),
         };
         decoded.map_err(|_| ReadFault::Undecodable("a command of a shard"))
     }
@@ -132,20 +185,20 @@ impl Command {
     /// Whether an encoded command adds no values, so that a full disk should accept it.
     pub(super) fn only_deletes(bytes: &[u8]) -> bool {
         let is_put = |operation: &WriteOperation| matches!(operation.action, Action::Put { .. });
-        match Self::decode(bytes).map(|command| command.change) {
-            Ok(Change::Write { operations, .. }) => !operations.iter().any(is_put),
-            Ok(Change::Transact { transaction, .. }) => {
+        let Ok(decoded) = Self::decode_with_limits(bytes) else { return false };
+        match decoded.command.change {
+            Change::Write { operations, .. } => !operations.iter().any(is_put),
+            Change::Transact { transaction, .. } => {
                 !transaction.0.iter().any(|step| matches!(step, Step::Put { .. }))
             }
-            Ok(Change::Lease { action, .. }) => !matches!(action, LeaseAction::Grant(_)),
-            Ok(
-                Change::Tick { .. }
-                | Change::Compact(_)
-                | Change::Advance(_)
-                | Change::Resume(_)
-                | Change::ContinueDeletion(_),
-            ) => true,
-            Ok(Change::OpenSession) | Err(_) => false,
+            Change::Lease { action, .. } => !matches!(action, LeaseAction::Grant(_)),
+            Change::Tick { .. }
+            | Change::Compact(_)
+            | Change::Advance(_)
+            | Change::Resume(_)
+            | Change::ContinueDeletion(_) => true,
+            // A new client needs a session before it can delete anything.
+            Change::OpenSession => decoded.session_rules == SessionRules::Current,
         }
     }
 }

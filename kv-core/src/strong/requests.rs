@@ -274,7 +274,7 @@ impl Operations {
             Phase::Waiting(_) | Phase::Here => None,
             Phase::InLog => return None,
         };
-        (operation.has_effect() && !operation.in_doubt).then(|| (operation.as_write(), forward))
+        (operation.has_effect() && operation.doubts == 0).then(|| (operation.as_write(), forward))
     }
 
     pub(super) fn check_invariants(&self) {

@@ -1,9 +1,12 @@
 //! Client sessions, with which each write is carried out at most once.
 //!
-//! A session keeps the answers that its client has not acknowledged yet. If the client repeats a write, it
-//! gets the stored answer. An acknowledged write is never carried out again. All of this follows from the
-//! log, so the replicas remember and forget the same sessions. The sessions are part of the shard's state
-//! and of its snapshots.
+//! A session keeps the answers that its client has not acknowledged yet, each with a digest of its request. If the
+//! client repeats a write, it gets the stored answer. A different request with the same number is refused, and an
+//! acknowledged write is never carried out again. All of this follows from the log, so the replicas remember and
+//! forget the same sessions. The sessions are part of the shard's state and of its snapshots.
+//!
+//! Clients need not close their sessions, because a new one replaces the one that has been idle longest. Forgetting
+//! a session is always safe: its writes are refused from then on, and the client opens another.
 //!
 //! After Ongaro's dissertation, section 6.3, but with a window of open writes instead of one.
 //!
@@ -13,25 +16,36 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::command::WriteId;
-use crate::format::strong::Session;
+use crate::format::strong::{CheckedSession, Session, SessionAnswer, SessionReply};
+use crate::format::{self, Record};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
-use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW, StrongReply};
+use crate::model::request::strong::{SESSION_TTL, SESSION_WINDOW};
 use crate::model::time::{LogTime, Micros};
+use crate::primitives::codec::DecodeError;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
 
 /// The maximum number of sessions in a shard. When it is reached, a new session replaces an idle one.
 const SESSIONS_MAX: usize = 10_000;
 
-/// How long a session must be idle before it may be replaced.
+/// How long a session must be idle before it may be replaced, under [`SessionRules::Version4`].
 const IDLE_MIN: Micros = Micros::from_millis(60_000);
+
+/// The rules that an entry of the log follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SessionRules {
+    /// Those of release 0.4.0: no digests, only small answers, and no new session while all others are in use.
+    Version4,
+    /// Those that this module describes.
+    Current,
+}
 
 /// The sessions of a shard.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sessions {
-    all: BTreeMap<Index, Session>,
-    /// The same sessions in the order in which they are replaced: those without answers first, and the
+    all: BTreeMap<Index, CheckedSession>,
+    /// The same sessions in another order: those without answers first, and the
     /// longest idle first within each kind.
     idle: BTreeSet<(bool, LogTime, Index)>,
 }
@@ -40,29 +54,36 @@ pub(super) struct Sessions {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SessionCheck {
     /// Carry it out, and then store the answer in this session.
-    New(Session),
+    New(CheckedSession),
     /// It was carried out before. Return this answer.
-    Repeated(StrongReply),
+    Repeated(SessionReply),
     /// Do not carry it out.
     Refused(RequestError),
 }
 
 impl Sessions {
     /// Adds a session that was read from the store.
-    pub(super) fn restore(&mut self, id: Index, session: Session) {
+    pub(super) fn restore(&mut self, id: Index, session: CheckedSession) {
         self.idle.insert((session.has_answers(), session.last_active, id));
         self.all.insert(id, session);
     }
 
-    /// Decides what to do with a numbered write.
-    pub(super) fn check_write(&self, id: WriteId) -> SessionCheck {
+    pub(super) fn get(&self, id: Index) -> Option<&CheckedSession> {
+        self.all.get(&id)
+    }
+
+    /// Decides what to do with a numbered write whose request has this digest.
+    pub(super) fn check_write(&self, id: WriteId, digest: u64) -> SessionCheck {
         let Some(session) = self.all.get(&id.session) else {
             return SessionCheck::Refused(Conflict::SessionExpired.into());
         };
-        if let Some(reply) = session.replies.get(&id.seq)
+        if let Some(answer) = session.answers.get(&id.seq)
             && remembers_replies()
         {
-            return SessionCheck::Repeated(reply.clone());
+            if answer.digest.is_some_and(|first| first != digest) && compares_digests() {
+                return SessionCheck::Refused(Invalid::ReusedSeq { seq: id.seq }.into());
+            }
+            return SessionCheck::Repeated(answer.reply.clone());
         }
         let floor = session.floor.max(id.acknowledged.min(id.seq.saturating_sub(1)));
         if id.seq <= session.floor {
@@ -82,12 +103,12 @@ impl Sessions {
         }
         let mut session = session.clone();
         session.floor = floor;
-        session.replies.retain(|seq, _| floor < *seq);
+        session.answers.retain(|seq, _| floor < *seq);
         SessionCheck::New(session)
     }
 
     /// Adds a session or replaces it.
-    pub(super) fn put(&mut self, id: Index, session: Session) {
+    pub(super) fn put(&mut self, id: Index, session: CheckedSession) {
         self.remove(id);
         self.restore(id, session);
     }
@@ -104,19 +125,30 @@ impl Sessions {
         [false, true].into_iter().flat_map(expired).collect()
     }
 
-    /// Checks whether a new session can be opened when `expiring` others are about to be removed. Returns
-    /// the idle session that it must replace, if any, or an error if all are in use.
+    /// The session that a new one must replace, if any, when `expiring` others are about to be removed. Only
+    /// [`SessionRules::Version4`] can refuse the new one.
     pub(super) fn session_to_replace(
         &self,
         clock: LogTime,
         expiring: usize,
+        rules: SessionRules,
     ) -> Result<Option<Index>, RequestError> {
         if self.all.len() - expiring < SESSIONS_MAX {
             return Ok(None);
         }
+        if rules == SessionRules::Current {
+            return Ok(self.longest_idle());
+        }
         let idle = |has_answers| self.idle_for(IDLE_MIN, has_answers, clock);
         let mut idle = [false, true].into_iter().flat_map(idle);
         idle.next().map(Some).ok_or(RequestError::Busy)
+    }
+
+    fn longest_idle(&self) -> Option<Index> {
+        let first_of_kind =
+            |has_answers| self.idle.range((has_answers, LogTime(0), Index(0))..).next();
+        let candidates = [false, true].into_iter().filter_map(first_of_kind);
+        candidates.min_by_key(|(_, last_active, id)| (*last_active, *id)).map(|(.., id)| *id)
     }
 
     /// The sessions that have been idle for longer than `span`, the longest idle first. `has_answers`
@@ -153,7 +185,7 @@ impl Sessions {
             invariant!(session.last_active <= clock, "no session is ahead of the clock of the log");
             invariant!(
                 session
-                    .replies
+                    .answers
                     .keys()
                     .all(|seq| (1..=SESSION_WINDOW).contains(&seq.saturating_sub(session.floor))),
                 "a session keeps only the answers in its window"
@@ -162,24 +194,50 @@ impl Sessions {
     }
 }
 
-impl Session {
+impl CheckedSession {
+    /// Reads either stored form.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        if bytes.first() == Some(&Self::TAG) {
+            return format::decode(bytes);
+        }
+        let Session { last_active, floor, replies } = format::decode(bytes)?;
+        let mut answers = BTreeMap::new();
+        for (seq, reply) in replies {
+            answers.insert(seq, SessionAnswer { digest: None, reply: SessionReply::Small(reply) });
+        }
+        Ok(Self { last_active, floor, answers })
+    }
+
+    /// The form of cluster version 4; `None` if that cannot hold this session. A session must be stored in that form
+    /// whenever possible, so that replicas of both releases store the same bytes.
+    pub(super) fn as_version_4(&self) -> Option<Session> {
+        let mut replies = BTreeMap::new();
+        for (seq, answer) in &self.answers {
+            let SessionAnswer { digest: None, reply: SessionReply::Small(reply) } = answer else {
+                return None;
+            };
+            replies.insert(*seq, reply.clone());
+        }
+        Some(Session { last_active: self.last_active, floor: self.floor, replies })
+    }
+
     /// A session that was opened at this time of the log.
     pub(super) fn opened(clock: LogTime) -> Self {
         Self { last_active: clock, ..Self::default() }
     }
 
     fn has_answers(&self) -> bool {
-        !self.replies.is_empty()
+        !self.answers.is_empty()
     }
 
     /// Stores the answer to a write.
-    pub(super) fn remember(&mut self, clock: LogTime, seq: u64, reply: StrongReply) {
+    pub(super) fn remember(&mut self, clock: LogTime, seq: u64, answer: SessionAnswer) {
         invariant!(
-            self.floor < seq && !self.replies.contains_key(&seq),
+            self.floor < seq && !self.answers.contains_key(&seq),
             "a session carries out each write once"
         );
         self.last_active = clock;
-        self.replies.insert(seq, reply);
+        self.answers.insert(seq, answer);
     }
 }
 
@@ -187,54 +245,71 @@ fn remembers_replies() -> bool {
     !is_injected(Bug::SessionForgotten)
 }
 
+fn compares_digests() -> bool {
+    !is_injected(Bug::DigestIgnored)
+}
+
 #[cfg(test)]
 mod tests {
+    use super::SessionRules::Version4;
     use super::*;
     use crate::model::id::Revision;
+    use crate::model::request::strong::StrongReply;
 
     const NAME: Index = Index(7);
+    const DIGEST: u64 = 5;
 
     fn id(seq: u64, acknowledged: u64) -> WriteId {
         WriteId { session: NAME, seq, acknowledged }
     }
 
-    fn reply(revision: u64) -> StrongReply {
-        StrongReply::Written { revision: Revision(revision), replaced: Vec::new() }
+    fn reply(revision: u64) -> SessionReply {
+        SessionReply::Small(StrongReply::Written {
+            revision: Revision(revision),
+            replaced: Vec::new(),
+        })
+    }
+
+    fn answer(revision: u64) -> SessionAnswer {
+        SessionAnswer { digest: Some(DIGEST), reply: reply(revision) }
     }
 
     fn carry_out(sessions: &mut Sessions, write: WriteId, revision: u64) {
-        let SessionCheck::New(mut session) = sessions.check_write(write) else {
+        let SessionCheck::New(mut session) = sessions.check_write(write, DIGEST) else {
             panic!("{write:?} is not new")
         };
-        session.remember(LogTime(revision), write.seq, reply(revision));
+        session.remember(LogTime(revision), write.seq, answer(revision));
         sessions.put(NAME, session);
     }
 
     #[test]
     fn a_write_is_carried_out_once_and_its_answer_is_kept_until_acknowledged() {
         let mut sessions = Sessions::default();
-        sessions.put(NAME, Session::opened(LogTime(1)));
+        sessions.put(NAME, CheckedSession::opened(LogTime(1)));
         for (seq, revision) in [(2, 10), (1, 11), (3, 12)] {
             carry_out(&mut sessions, id(seq, 0), revision);
-            assert_eq!(sessions.check_write(id(seq, 0)), SessionCheck::Repeated(reply(revision)));
+            assert_eq!(
+                sessions.check_write(id(seq, 0), DIGEST),
+                SessionCheck::Repeated(reply(revision))
+            );
         }
         carry_out(&mut sessions, id(4, 2), 13);
-        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
-        assert!(matches!(sessions.check_write(id(2, 0)), SessionCheck::Refused(_)));
-        assert_eq!(sessions.check_write(id(3, 0)), SessionCheck::Repeated(reply(12)));
+        assert!(matches!(sessions.check_write(id(1, 0), DIGEST), SessionCheck::Refused(_)));
+        assert!(matches!(sessions.check_write(id(2, 0), DIGEST), SessionCheck::Refused(_)));
+        assert_eq!(sessions.check_write(id(3, 0), DIGEST), SessionCheck::Repeated(reply(12)));
     }
 
     #[test]
     fn the_number_of_unacknowledged_writes_is_limited() {
         let mut sessions = Sessions::default();
-        sessions.put(NAME, Session::opened(LogTime(1)));
+        sessions.put(NAME, CheckedSession::opened(LogTime(1)));
         carry_out(&mut sessions, id(SESSION_WINDOW, 0), 10);
-        let ahead = sessions.check_write(id(SESSION_WINDOW + 1, 0));
+        let ahead = sessions.check_write(id(SESSION_WINDOW + 1, 0), DIGEST);
         assert!(matches!(ahead, SessionCheck::Refused(RequestError::Invalid(_))));
         carry_out(&mut sessions, id(SESSION_WINDOW + 1, 1), 11);
-        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
+        assert!(matches!(sessions.check_write(id(1, 0), DIGEST), SessionCheck::Refused(_)));
         assert!(
-            matches!(sessions.check_write(id(0, 0)), SessionCheck::Refused(_)),
+            matches!(sessions.check_write(id(0, 0), DIGEST), SessionCheck::Refused(_)),
             "numbers begin at 1"
         );
     }
@@ -242,11 +317,11 @@ mod tests {
     #[test]
     fn an_idle_session_expires() {
         let mut sessions = Sessions::default();
-        sessions.put(NAME, Session::opened(LogTime(1)));
+        sessions.put(NAME, CheckedSession::opened(LogTime(1)));
         assert_eq!(sessions.expired(LogTime(1 + SESSION_TTL.0)), []);
         assert_eq!(sessions.expired(LogTime(2 + SESSION_TTL.0)), [NAME]);
         sessions.remove(NAME);
-        assert!(matches!(sessions.check_write(id(1, 0)), SessionCheck::Refused(_)));
+        assert!(matches!(sessions.check_write(id(1, 0), DIGEST), SessionCheck::Refused(_)));
         assert_eq!(sessions.all.len(), 0);
     }
 
@@ -254,10 +329,10 @@ mod tests {
     fn full() -> Sessions {
         let mut sessions = Sessions::default();
         for number in 0..SESSIONS_MAX as u64 {
-            assert_eq!(sessions.session_to_replace(LogTime(u64::MAX), 0), Ok(None));
-            let mut session = Session::opened(LogTime(number));
+            assert_eq!(sessions.session_to_replace(LogTime(u64::MAX), 0, Version4), Ok(None));
+            let mut session = CheckedSession::opened(LogTime(number));
             if number.is_multiple_of(10) {
-                session.remember(LogTime(number), 1, reply(number));
+                session.remember(LogTime(number), 1, answer(number));
             }
             sessions.put(Index(number), session);
         }
@@ -265,30 +340,39 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_idle_session_without_answers_is_replaced_first() {
+    fn in_version_4_the_longest_idle_session_without_answers_is_replaced_first() {
         let mut sessions = full();
         let later = LogTime(SESSIONS_MAX as u64 + IDLE_MIN.0);
-        assert_eq!(sessions.session_to_replace(later, 0), Ok(Some(Index(1))));
+        assert_eq!(sessions.session_to_replace(later, 0, Version4), Ok(Some(Index(1))));
         assert_eq!(
-            sessions.session_to_replace(later, 1),
+            sessions.session_to_replace(later, 1, Version4),
             Ok(None),
             "another one is about to expire"
         );
         for number in (0..SESSIONS_MAX as u64).filter(|number| !number.is_multiple_of(10)) {
-            sessions.put(Index(number), Session::opened(later));
+            sessions.put(Index(number), CheckedSession::opened(later));
         }
         assert_eq!(
-            sessions.session_to_replace(later, 0),
+            sessions.session_to_replace(later, 0, Version4),
             Ok(Some(Index(0))),
             "then one with answers"
         );
     }
 
     #[test]
-    fn a_session_in_use_is_never_replaced() {
+    fn in_version_4_a_session_in_use_is_never_replaced() {
         let sessions = full();
-        assert_eq!(sessions.session_to_replace(LogTime(IDLE_MIN.0), 0), Err(RequestError::Busy));
-        assert_eq!(sessions.session_to_replace(LogTime(IDLE_MIN.0 + 1), 0), Ok(Some(Index(0))));
-        assert_eq!(sessions.session_to_replace(LogTime(IDLE_MIN.0 + 2), 0), Ok(Some(Index(1))));
+        assert_eq!(
+            sessions.session_to_replace(LogTime(IDLE_MIN.0), 0, Version4),
+            Err(RequestError::Busy)
+        );
+        assert_eq!(
+            sessions.session_to_replace(LogTime(IDLE_MIN.0 + 1), 0, Version4),
+            Ok(Some(Index(0)))
+        );
+        assert_eq!(
+            sessions.session_to_replace(LogTime(IDLE_MIN.0 + 2), 0, Version4),
+            Ok(Some(Index(1)))
+        );
     }
 }

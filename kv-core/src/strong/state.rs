@@ -21,6 +21,7 @@ mod pending_effects;
 mod read_at_revision;
 mod replaced;
 mod selection;
+mod session_writes;
 #[cfg(test)]
 mod tests;
 mod transaction;
@@ -36,12 +37,12 @@ pub(super) use self::history::Bounds;
 pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
 pub(super) use self::work_limit::WorkLimit;
-use super::command::{Change, Command, Retention, WriteId};
+use super::command::{Change, Command, Decoded, Retention};
 use super::prefetch::EntryPrefetch;
-use super::sessions::{SessionCheck, Sessions};
+use super::sessions::Sessions;
 use super::store_key;
 use crate::format;
-use crate::format::strong::{Deletions, History, Info, Session};
+use crate::format::strong::{CheckedSession, Deletions, History, Info};
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, ReadFault, RequestError, Unreadable};
 use crate::model::id::{Index, Revision, ShardId};
@@ -53,9 +54,6 @@ use crate::model::timers::earliest;
 use crate::primitives::invariant;
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, StoreError};
-
-/// The most bytes of a transaction's answer that a session keeps.
-const SESSION_REPLY_BYTES: u64 = 8 << 10;
 
 /// The part of a shard's state that is kept in memory. Records are in the store only.
 #[derive(Clone, Debug)]
@@ -156,7 +154,7 @@ impl State {
         let mut scan = store.scan_prefix(&prefix, &prefix);
         while let Some(item) = scan.next(disk)? {
             let id = item.key.get(prefix.len()..).and_then(|id| id.try_into().ok());
-            let (Some(id), Ok(session)) = (id, format::decode(item.value)) else {
+            let (Some(id), Ok(session)) = (id, CheckedSession::decode(item.value)) else {
                 return Err(ReadFault::Undecodable("a session of a shard"));
             };
             state.sessions.restore(Index(u64::from_be_bytes(id)), session);
@@ -259,12 +257,15 @@ impl State {
             self.skip_to(index);
             return Ok(Applied::default());
         };
-        let (Command { stamp, keeps_history, change }, portion, work_limit) =
+        let Decoded { command, portion, work_limit, session_rules } =
             Command::decode_with_limits(bytes)?;
+        let Command { stamp, keeps_history, change } = command;
         let info = Info { applied: index, clock: self.info.clock.max(stamp), ..self.info };
         let new_draft = || {
             let mut draft = Draft::new(self.shard, info, &self.deletions, keeps_history);
-            (draft.portion, draft.ended_sessions) = (portion, self.sessions.expired(info.clock));
+            draft.portion = portion;
+            draft.session_rules = session_rules;
+            draft.ended_sessions = self.sessions.expired(info.clock);
             draft
         };
         let work = |store: &mut Store, disk: &dyn Disk, known: &mut KnownRecords| {
@@ -319,28 +320,19 @@ impl State {
             Change::ContinueDeletion(portion) => {
                 return draft.continue_deletion(view, portion).map(|()| None);
             }
-            Change::OpenSession => {
-                let Info { applied, clock, session_base, .. } = draft.info;
-                let name = Index(session_base.saturating_add(applied.0));
-                let replaced =
-                    self.sessions.session_to_replace(clock, draft.ended_sessions.len())?;
-                draft.ended_sessions.extend(replaced);
-                draft.session = Some((name, Session::opened(clock)));
-                StrongReply::Session(name)
-            }
-            Change::Write { ref operations, id } => self.once(id, draft, |draft| {
-                let outcome =
-                    draft.transact(view, &Transaction::of_batch(operations), &Scope::ALL)?;
-                Ok(outcome.of_batch(operations))
-            })?,
-            Change::Transact { ref transaction, ref scope, reply_limit, id } => {
-                self.once(id, draft, |draft| {
-                    let reply = StrongReply::Outcome(draft.transact(view, transaction, scope)?);
-                    if id.is_some() && SESSION_REPLY_BYTES < reply.bytes() {
-                        return Err(Conflict::TooMuchData.into());
-                    }
-                    Ok(fitting(reply, reply_limit)?)
+            Change::OpenSession => StrongReply::Session(self.open_session(draft)?),
+            Change::Write { ref operations, .. } => {
+                self.once(change, draft, view, |draft, view| {
+                    let outcome =
+                        draft.transact(view, &Transaction::of_batch(operations), &Scope::ALL)?;
+                    Ok(outcome.of_batch(operations))
                 })?
+            }
+            Change::Transact { ref transaction, ref scope, reply_limit, .. } => {
+                let reply = self.once(change, draft, view, |draft, view| {
+                    Ok(StrongReply::Outcome(draft.transact(view, transaction, scope)?))
+                })?;
+                fitting(reply, reply_limit)?
             }
             Change::Lease { id, action, ref scope } => {
                 let lease = draft.change_lease(view, id, action, scope)?;
@@ -365,33 +357,11 @@ impl State {
         }))
     }
 
-    /// Carries out a write, unless its session has done so before or is invalid.
-    fn once(
-        &self,
-        id: Option<WriteId>,
-        draft: &mut Draft,
-        write: impl FnOnce(&mut Draft) -> Result<StrongReply, Failure>,
-    ) -> Result<StrongReply, Failure> {
-        let Some(id) = id else { return write(draft) };
-        if draft.ended_sessions.contains(&id.session) {
-            return Err(Conflict::SessionExpired.into());
-        }
-        match self.sessions.check_write(id) {
-            SessionCheck::Repeated(reply) => Ok(reply),
-            SessionCheck::Refused(error) => Err(error.into()),
-            SessionCheck::New(mut session) => {
-                let reply = write(draft)?;
-                session.remember(draft.info.clock, id.seq, reply.clone());
-                draft.session = Some((id.session, session));
-                Ok(reply)
-            }
-        }
-    }
-
     /// Writes a draft to the store, and then updates the state in memory.
     fn commit(&mut self, mut draft: Draft, store: &mut Store) -> Result<Applied, NotApplied> {
         invariant!(self.info.clock <= draft.info.clock, "the clock of a log never goes back");
         draft.complete(&self.deletions);
+        self.store_sessions(&mut draft);
         store.apply_unlogged_part(&draft.batch, draft.shared).map_err(NotApplied::Refused)?;
         let freed = draft.freed + draft.removed_history;
         self.unwritten =

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::format;
 use crate::format::keys::SHARDS;
 pub(super) use crate::format::keys::shard::{
-    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, SESSIONS,
+    DATA, DELETIONS, EXPIRING, HISTORY, INFO, LEASED, LEASES, OLD, REPLIES, SESSIONS,
 };
 pub(super) use crate::format::strong::{End, Stored};
 use crate::model::auth::KeyRange;
@@ -97,6 +97,10 @@ pub fn data(shard: ShardId, client_key: &[u8]) -> Key {
 
 pub(super) fn session(shard: ShardId, name: Index) -> Key {
     key(shard, SESSIONS, &[&name.0.to_be_bytes()])
+}
+
+pub(super) fn reply_part(shard: ShardId, session: Index, seq: u64, part: u64) -> Key {
+    key(shard, REPLIES, &[&session.0.to_be_bytes(), &seq.to_be_bytes(), &part.to_be_bytes()])
 }
 
 /// The first store key and the exclusive end of a range of the kind [`DATA`] or [`OLD`].
@@ -188,6 +192,7 @@ pub fn describe_key(store_key: &[u8]) -> Option<String> {
         DELETIONS => String::from("large deletes"),
         INFO => String::from("last applied entry"),
         SESSIONS => format!("session {}", u64::from_be_bytes(rest.try_into().ok()?)),
+        REPLIES => format!("large reply of session {}", parse_numbered(store_key)?.0),
         HISTORY => format!("change at revision {}", parse_numbered(store_key)?.0),
         OLD => parse_old(store_key)
             .map(|(key, at)| format!("{} before revision {}", text(&key), at.0))?,

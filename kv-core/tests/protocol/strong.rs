@@ -4,13 +4,12 @@ use bytes::Bytes;
 use kv_core::Caller;
 use kv_core::io::{Founding, Input};
 use kv_core::model::error::RequestError;
-use kv_core::model::id::{Index, LeaseId, RequestId, Revision, ShardId};
+use kv_core::model::id::{LeaseId, RequestId, Revision, ShardId};
 use kv_core::model::message::Message;
 use kv_core::model::message::raft::RaftBody;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::strong::{
-    Action, Condition, Freshness, LeaseAction, Scope, Session, SessionSeq, StrongReply,
-    StrongRequest, WriteOperation,
+    Action, Condition, Freshness, LeaseAction, Scope, StrongReply, StrongRequest, WriteOperation,
 };
 use kv_core::model::request::{Reply, ReplyLimit, Request};
 use kv_core::model::time::Micros;
@@ -18,6 +17,7 @@ use kv_core::raft::Group;
 
 use super::calls::{has_raft, remove};
 use super::net::{Answer, Net, id};
+use super::sessions::{open_session, put_in_session};
 use super::watch::{changes, outsider, watch_request};
 
 pub(crate) fn bytes(text: &str) -> Bytes {
@@ -43,11 +43,6 @@ pub(crate) fn put(key: &str, value: &str) -> Request {
 
 fn put_if(key: &str, value: &str, condition: Condition) -> Request {
     write(vec![WriteOperation { condition, ..put_operation(key, value) }])
-}
-
-fn put_in_session(key: &str, value: &str, session: &Session, seq: u64) -> Request {
-    let session = Some(SessionSeq { session: session.clone(), seq, acknowledged: 0 });
-    strong(StrongRequest::Write { operations: vec![put_operation(key, value)], session })
 }
 
 pub(crate) fn get(key: &str) -> Request {
@@ -77,14 +72,6 @@ fn value_of(answer: &Answer) -> Option<String> {
             record.as_ref().map(|record| String::from_utf8_lossy(&record.value).into_owned())
         }
         other => panic!("expected a read, got {other:?}"),
-    }
-}
-
-fn open_session(net: &mut Net, node: usize) -> Session {
-    let shard = ShardId(0);
-    match net.ask(node, strong(StrongRequest::OpenSession { shard })) {
-        Ok(Reply::Strong(StrongReply::Session(name))) => Session(vec![name]),
-        other => panic!("expected a session, got {other:?}"),
     }
 }
 
@@ -245,41 +232,6 @@ fn acknowledged_writes_survive_a_power_failure_of_all_nodes() {
         let text = Some(format!("v{number}"));
         assert_eq!(value(&mut net, number % 3, get(&format!("k{number}"))), text);
     }
-}
-
-#[test]
-fn a_write_in_a_session_is_carried_out_once() {
-    let mut net = Net::cluster(3);
-    let session = open_session(&mut net, 1);
-    let first = written(&mut net, 1, put_in_session("k", "1", &session, 1));
-    written(&mut net, 2, put("k", "2"));
-    assert_eq!(written(&mut net, 0, put_in_session("k", "1", &session, 1)), first);
-    assert_eq!(value(&mut net, 0, get("k")).as_deref(), Some("2"));
-    let unknown = Session(vec![Index(999)]);
-    net.assert_conflict(0, put_in_session("k", "3", &unknown, 1));
-}
-
-/// A client that opens a session for each request fills the table of sessions, but does not evict sessions in
-/// use.
-#[test]
-#[ignore = "slow"]
-fn a_session_in_use_is_never_evicted() {
-    let mut net = Net::cluster(1);
-    let session = open_session(&mut net, 0);
-    let open = || strong(StrongRequest::OpenSession { shard: ShardId(0) });
-    let opened = |net: &mut Net, more: usize| {
-        let asked: Vec<_> = (0..more).map(|_| net.request(0, open())).collect();
-        net.run(100);
-        asked.into_iter().filter(|id| matches!(net.answer(0, *id), Some(Ok(_)))).count()
-    };
-    let first = written(&mut net, 0, put_in_session("k", "1", &session, 1));
-    assert_eq!(opened(&mut net, 10_050), 9_999);
-    assert_eq!(net.ask(0, open()), Err(RequestError::Busy));
-    assert_eq!(written(&mut net, 0, put_in_session("k", "1", &session, 1)), first);
-    // A minute later, sessions that never wrote are evicted first.
-    net.run(61_000);
-    assert_eq!(opened(&mut net, 9_000), 9_000);
-    assert_eq!(written(&mut net, 0, put_in_session("k", "1", &session, 1)), first);
 }
 
 #[test]

@@ -51,6 +51,9 @@ codes! {
     /// A setting is unknown, out of range, or contradicts another one.
     /// Choose a value that the message allows.
     InvalidSetting,
+    /// The session has already used this number for a different request.
+    /// Give each write a new `KV-Seq`, and each process its own session.
+    InvalidSeq,
     /// The request is wrong in another way.
     /// Correct it as the message says.
     InvalidRequest,

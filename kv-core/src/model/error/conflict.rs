@@ -46,9 +46,9 @@ pub enum Conflict {
     NothingToKeep,
     #[error(
         "the request would examine more keys than transaction_keys_max allows, or replace or return \
-         too many bytes (16 MiB by default, 8 KiB in a session); nothing was changed. Raise that \
-         setting, use smaller ranges, or delete without asking for the deleted records. Such a \
-         delete may have any size"
+         too many bytes (16 MiB by default; in a session, 8 KiB until the upgrade from 0.4.0 is \
+         finalized); nothing was changed. Raise that setting, use smaller ranges, or delete without \
+         asking for the deleted records. Such a delete may have any size"
     )]
     TooMuchData,
     #[error("that node has no vote in the shard; nothing was changed. Choose one of its replicas")]

@@ -105,6 +105,11 @@ pub enum Invalid {
     RoleName { max: u64 },
     #[error("there is no role {role:?}; nothing was changed. Create it first")]
     UnknownRole { role: Box<str> },
+    #[error(
+        "the session has already used the number {seq} for a different request; nothing was \
+         changed. Give each write a new number, and each process its own session"
+    )]
+    ReusedSeq { seq: u64 },
 }
 
 impl Invalid {
@@ -129,6 +134,7 @@ impl Invalid {
             | Self::WrittenTwice
             | Self::RepeatedKey { .. } => Code::InvalidBatch,
             Self::SessionWindow { .. } => Code::SessionWindow,
+            Self::ReusedSeq { .. } => Code::InvalidSeq,
             Self::NotForwardable
             | Self::NodeName
             | Self::Weight { .. }

@@ -37,7 +37,7 @@ pub const SESSION_WINDOW: u64 = 32;
 /// The maximum number of records or changes in one answer.
 pub const PAGE_MAX: u32 = 10_000;
 
-/// How long a session lives without a write.
+/// How long a session lives without a write, unless its shard needs the room for new sessions.
 pub const SESSION_TTL: Micros = Micros::from_millis(10 * 60 * 1_000);
 
 /// The maximum time to live of a record: a hundred years.
@@ -108,7 +108,7 @@ pub enum StrongRequest {
         transaction: Transaction,
         /// The keys that the leases in it may have.
         scope: Scope,
-        /// Identifies the transaction, so that it is carried out at most once. Its answer must then be small.
+        /// Identifies the transaction, so that it is carried out at most once.
         session: Option<SessionSeq>,
         /// Whether the answer to a read may be stale.
         freshness: Freshness,
@@ -256,7 +256,7 @@ pub enum Action {
 pub struct Session(pub Vec<Index>);
 
 /// Identifies a write, so that it is carried out at most once. A client that repeats the write gets the
-/// first answer again (Ongaro's dissertation, 6.3).
+/// first answer again (Ongaro's dissertation, 6.3). A different request with the same number is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionSeq {
     /// The client's sessions.

@@ -144,10 +144,10 @@ fn has_state(shards: &Shards, shard: ShardId, group: &Group) -> bool {
 pub(crate) fn first_commands(survivor: Option<&Group>, now: Wall) -> Vec<Bytes> {
     let doubtful = survivor.into_iter().flat_map(Group::uncommitted);
     let (mut keys, mut portion) = (BTreeSet::new(), None);
-    for (command, its_portion, _) in doubtful.flat_map(|it| Command::decode_with_limits(it)) {
-        keys.extend(command.into_written_keys());
+    for decoded in doubtful.flat_map(|bytes| Command::decode_with_limits(bytes)) {
+        keys.extend(decoded.command.into_written_keys());
         // Without one, the key of a large lease could not be written.
-        portion = portion.or(its_portion);
+        portion = portion.or(decoded.portion);
     }
     let resume = Some(Change::Resume(now)).filter(|_| !is_injected(Bug::RevisionsReused));
     let rewrites =

@@ -40,7 +40,7 @@ impl Operations {
     pub(super) fn finish(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
         let Some(result) = self.await_counts(env, id, result) else { return };
         let Some(operation) = self.open.get(&id) else { return };
-        let in_doubt = operation.in_doubt && operation.has_effect();
+        let in_doubt = operation.doubts > 0 && operation.has_effect();
         // An error of the last attempt says nothing about earlier ones that may have taken effect.
         let result = result.map_err(|refusal| match refusal {
             StrongRefusal::Error(error) if in_doubt && !operation.is_final(&error) => {

@@ -7,7 +7,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::operation::{Need, Phase, unknown_outcome};
+use super::operation::{Need, Phase, is_refusal, unknown_outcome};
 use super::outgoing::lane_of_request;
 use super::{Answer, Operations};
 use crate::model::error::RequestError;
@@ -153,7 +153,7 @@ impl Operations {
     ) {
         let Some(operation) = self.open.get_mut(&id) else { return };
         operation.hint = hint.filter(|node| *node != self.me);
-        operation.in_doubt |= is_unknown;
+        operation.doubts += u32::from(is_unknown);
         if let Phase::Forwarded(_, attempt, _) = operation.phase {
             self.attempts.remove(&attempt);
         }
@@ -200,7 +200,7 @@ impl Operations {
         };
         self.ask_first.extend(better.map(|node| (operation.shard, node)));
         if operation.overdue.contains(&attempt) {
-            return self.on_late_answer(env, id, result);
+            return self.on_late_answer(env, id, attempt, result);
         }
         if !matches!(operation.phase, Phase::Forwarded(to, ..) if to == from) {
             return;
@@ -217,11 +217,31 @@ impl Operations {
     }
 
     /// Handles the answer to an attempt that has been repeated since. On slow links, every answer is late.
-    fn on_late_answer(&mut self, env: &mut Env<'_>, id: CorrelationId, result: Answer) {
+    fn on_late_answer(
+        &mut self,
+        env: &mut Env<'_>,
+        id: CorrelationId,
+        attempt: CorrelationId,
+        result: Answer,
+    ) {
         match (result, self.open.get_mut(&id)) {
             (Ok(reply), _) => self.finish(env, id, Ok(reply)),
             (Err(StrongRefusal::Error(error)), Some(operation)) if operation.is_final(&error) => {
                 self.fail(env, id, error);
+            }
+            (Err(StrongRefusal::Error(error)), Some(operation)) if is_refusal(&error) => {
+                // This attempt has changed nothing. A copy of its answer must not count again.
+                self.attempts.remove(&attempt);
+                operation.doubts -= 1;
+                match operation.phase {
+                    // Further attempts would keep the outcome in doubt, so the current one is the last.
+                    Phase::Forwarded(to, current, Some(retry_at)) => {
+                        self.retries.remove(&(retry_at, id));
+                        operation.phase = Phase::Forwarded(to, current, None);
+                    }
+                    Phase::Waiting(_) if operation.doubts == 0 => self.fail(env, id, error),
+                    _ => {}
+                }
             }
             (Err(StrongRefusal::NotHere(Some(leader))), Some(operation)) if leader != self.me => {
                 operation.hint = Some(leader);

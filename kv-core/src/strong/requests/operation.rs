@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::deleting::Deleting;
 use super::validation;
-use crate::model::error::{Conflict, RequestError, Unavailable, Unknown};
+use crate::model::error::{Conflict, Invalid, RequestError, Unavailable, Unknown};
 use crate::model::id::{NodeId, ShardId};
 use crate::model::message::CorrelationId;
 use crate::model::request::strong::{
@@ -37,8 +37,8 @@ pub(super) struct Operation {
     pub(super) overdue: Vec<CorrelationId>,
     /// The node that was named as leader by the last refusal.
     pub(super) hint: Option<NodeId>,
-    /// Whether the outcome of an earlier attempt is unknown.
-    pub(super) in_doubt: bool,
+    /// How many earlier attempts have an unknown outcome.
+    pub(super) doubts: u32,
     /// When it began, if it is a [probe](super::watch_sources).
     pub(super) probes_since: Option<Mono>,
     /// The answer that it completes, if it continues a transaction.
@@ -120,7 +120,7 @@ impl Operation {
             tries: 0,
             overdue: Vec::new(),
             hint: None,
-            in_doubt: false,
+            doubts: 0,
             probes_since: None,
             deleting: None,
             waits: Waits::default(),
@@ -168,14 +168,9 @@ impl Operation {
             (StrongRequest::Lease { action: LeaseAction::Renew, .. }, error) => {
                 matches!(error, RequestError::Conflict(Conflict::NoLease { .. }))
             }
-            (
-                _,
-                RequestError::Invalid(_)
-                | RequestError::Conflict(_)
-                | RequestError::Denied(_)
-                | RequestError::Unavailable(Unavailable::ReplyTooLarge { .. }),
-            ) => !self.has_effect(),
-            _ => false,
+            // The number belongs to another request, so no attempt can have used it.
+            (_, RequestError::Invalid(Invalid::ReusedSeq { .. })) => true,
+            (_, error) => is_refusal(error) && !self.has_effect(),
         }
     }
 
@@ -187,7 +182,7 @@ impl Operation {
     /// Whether it may have changed something, or may still do so.
     pub(super) fn may_take_effect(&self) -> bool {
         let is_in_progress = matches!(self.phase, Phase::InLog | Phase::Forwarded(..));
-        self.has_effect() && (self.in_doubt || is_in_progress) || self.deleting.is_some()
+        self.has_effect() && (self.doubts > 0 || is_in_progress) || self.deleting.is_some()
     }
 
     pub(super) fn is_watch(&self) -> bool {
@@ -219,6 +214,17 @@ impl Operation {
         }
         Unavailable::NoMajority { shard: self.shard }.into()
     }
+}
+
+/// Whether an attempt has changed nothing, and repeating it would not help.
+pub(super) fn is_refusal(error: &RequestError) -> bool {
+    matches!(
+        error,
+        RequestError::Invalid(_)
+            | RequestError::Conflict(_)
+            | RequestError::Denied(_)
+            | RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })
+    )
 }
 
 /// The size of the keys and values in a write. 0 for other requests.

@@ -80,8 +80,11 @@ impl Shards {
                     }
                     _ => WorkLimit::of(env.settings),
                 };
-                let command = Command { stamp, keeps_history, change }
-                    .encode_with(Some(first_portion(env)), work_limit);
+                let command = Command { stamp, keeps_history, change }.encode_for(
+                    env.layout.version,
+                    first_portion(env),
+                    work_limit,
+                );
                 proposals.push(Proposal { shard: *shard, correlation, command });
             }
         }

@@ -9,13 +9,14 @@ use bytes::Bytes;
 
 use super::selection::Selection;
 use super::{Failure, Info, View};
-use crate::format::strong::{Deletion, Deletions, Event, Portion, Session, StoredLease};
+use crate::format::strong::{CheckedSession, Deletion, Deletions, Event, Portion, StoredLease};
 use crate::model::id::{Index, LeaseId, Revision, ShardId};
 use crate::model::request::strong::{KeyChange, Record};
 use crate::model::time::LogTime;
 use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::{Batch, Key};
+use crate::strong::sessions::SessionRules;
 use crate::strong::store_key::{self, End, Expiring, Stored};
 
 /// About what the event of a change adds to a batch, besides the key.
@@ -36,7 +37,8 @@ pub(super) struct Draft {
     pub(super) deletions: Arc<Deletions>,
     /// How much it may delete by itself. Without one, it must refuse what is too much for one step.
     pub(super) portion: Option<Portion>,
-    keeps_history: bool,
+    pub(super) session_rules: SessionRules,
+    pub(super) keeps_history: bool,
     /// The number of those changes.
     position: u32,
     pub(super) changes: Vec<KeyChange>,
@@ -46,7 +48,7 @@ pub(super) struct Draft {
     /// The leases that were changed; `None` if one has ended.
     pub(super) leases: BTreeMap<LeaseId, Option<StoredLease>>,
     pub(super) ended_sessions: Vec<Index>,
-    pub(super) session: Option<(Index, Session)>,
+    pub(super) session: Option<(Index, CheckedSession)>,
     /// The earliest expiry that it has added or seen, and whether no other can be earlier.
     pub(super) next_expiry: Option<LogTime>,
     pub(super) knows_all_expiries: bool,
@@ -72,6 +74,7 @@ impl Draft {
             info,
             deletions: Arc::clone(deletions),
             portion: None,
+            session_rules: SessionRules::Version4,
             keeps_history,
             position: 0,
             changes: Vec::new(),
@@ -249,15 +252,9 @@ impl Draft {
                 None => self.batch.remove(store_key::lease(self.shard, *id)),
             }
         }
-        for id in &self.ended_sessions {
-            self.batch.remove(store_key::session(self.shard, *id));
-        }
-        if let Some((id, session)) = &self.session {
-            self.batch.put_record(store_key::session(self.shard, *id), session);
-        }
     }
 
-    fn put(&mut self, key: Key, record: &Bytes) {
+    pub(super) fn put(&mut self, key: Key, record: &Bytes) {
         match record.len() {
             ..SHARED_BYTES => self.batch.put(key, record),
             _ => self.shared.push((key, record.clone())),

@@ -1,6 +1,7 @@
 //! Tests the state machine by itself, without Raft: what is too rare or too large for the simulator.
 
 mod deletions;
+mod sessions;
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -56,6 +57,10 @@ impl Machine {
     fn apply(&mut self, change: Change) -> Applied {
         let command = Command { stamp: self.now, keeps_history: self.keeps_history, change }
             .encode_with(self.portion, self.work_limit);
+        self.apply_encoded(command)
+    }
+
+    fn apply_encoded(&mut self, command: Bytes) -> Applied {
         let entry = Entry {
             id: EntryId { term: Term(1), index: self.state.applied().next() },
             payload: Payload::Command(command),

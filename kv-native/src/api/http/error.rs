@@ -190,6 +190,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         | Code::InvalidContext
         | Code::InvalidBatch
         | Code::InvalidSetting
+        | Code::InvalidSeq
         | Code::InvalidRequest
         | Code::SessionWindow
         | Code::TooFewNodes => StatusCode::BAD_REQUEST,

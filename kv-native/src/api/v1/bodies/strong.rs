@@ -142,7 +142,7 @@ pub(crate) struct ShardRevision {
 /// A new session.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct SessionOpened {
-    /// The session may end if it is not used for this long.
+    /// The session ends if it is not used for this long, or earlier if 10,000 others have been used since.
     pub(crate) idle_ms: u64,
     /// The value for `KV-Session`.
     pub(crate) session: String,

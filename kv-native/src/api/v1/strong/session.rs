@@ -22,7 +22,7 @@ use crate::service::{Error, decimal};
     responses(
         WriteErrors,
         (status = 200, body = SessionOpened, description = "The session is open in every shard"),
-        (status = 503, description = "A shard has no leader, the node is busy, or too many sessions are in use"),
+        (status = 503, description = "A shard has no leader, or the node is busy"),
         (status = 504, description = "The request timed out; if a session was opened, it will expire"),
     ),
 )]
