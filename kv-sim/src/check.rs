@@ -13,6 +13,7 @@ mod expiry;
 mod last_write;
 mod longest_step;
 pub(crate) mod monitor;
+pub(crate) mod numbered_writes;
 mod operations;
 pub(crate) mod receipts;
 pub(crate) mod scans;
@@ -48,6 +49,7 @@ pub(crate) const OF_EXCHANGES: &[Check] = &[
     |run| scans::check(run, Keyspace::Eventual),
     |run| scans::check(run, Keyspace::Causal),
     answer_deadlines::check_failures,
+    numbered_writes::check,
     strong::check,
     watches::check,
 ];

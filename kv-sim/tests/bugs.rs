@@ -205,7 +205,7 @@ fn plans_for(bug: Bug) -> Vec<Plan> {
         }
         // Only varied runs have the client that scans.
         Bug::ScanIgnoresContext => vec![Plan { varied: true, ..with_faults("loss,cut,pause") }],
-        Bug::GapHidesNewKey => vec![Plan { varied: true, ..Plan::default() }],
+        Bug::GapHidesNewKey | Bug::DigestIgnored => vec![Plan { varied: true, ..Plan::default() }],
         // Only the short logs of varied runs are trimmed. Other replicas would repair the loss.
         Bug::TrimLogged => vec![Plan { varied: true, nodes: Some(1), ..with_faults("crash") }],
         Bug::SettingsReadTwice => vec![with_faults("settings,loss")],

@@ -2,7 +2,7 @@
 
 use alloc::format;
 
-use kv_core::model::error::{Conflict, RequestError, Unavailable};
+use kv_core::model::error::{Conflict, Invalid, RequestError, Unavailable};
 use kv_core::model::id::NodeId;
 use kv_core::model::time::Micros;
 
@@ -57,6 +57,12 @@ pub(super) fn check_failures(run: &Evidence<'_>) -> Option<Violation> {
     run.history.exchanges().iter().filter(|it| it.kind != Exchange::OF_DRILL).find_map(|it| {
         let (error, kind) = (it.outcome.as_ref().err()?, it.kind);
         let is_excused = match error {
+            // `numbered_writes` knows which of these refusals are right.
+            RequestError::Invalid(Invalid::ReusedSeq { .. }) | RequestError::Conflict(_)
+                if it.shares_session() && it.number().is_some() =>
+            {
+                return None;
+            }
             RequestError::Conflict(Conflict::Compacted { .. }) => true,
             // The model knows which conflicts are right.
             RequestError::Conflict(_) => {

@@ -11,12 +11,15 @@ use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{RequestError, Unavailable, Unknown};
 use kv_core::model::id::Revision;
-use kv_core::model::request::strong::{Step, StrongReply, StrongRequest, WriteOperation};
+use kv_core::model::request::strong::{
+    SessionSeq, Step, StrongReply, StrongRequest, WriteOperation,
+};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Mono;
 
 use crate::clients::Clients;
 use crate::clients::disk_losses::DiskLosses;
+use crate::clients::mixed::shared_session;
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Outcome;
 use crate::testbed::Testbed;
@@ -161,12 +164,35 @@ impl Exchange {
         matches!(self.outcome, Err(RequestError::Unknown(_)))
     }
 
+    /// Whether it belongs to the clients that share a session. Their keys and their repeated answers are outside the
+    /// model of `strong`, so [`Self::strong`] and [`Self::reply`] leave them out.
+    pub(crate) fn shares_session(&self) -> bool {
+        shared_session::KINDS.contains(&self.kind)
+    }
+
     pub(crate) fn strong(&self) -> Option<&StrongRequest> {
-        if let Request::Strong { request, .. } = &self.request { Some(request) } else { None }
+        match &self.request {
+            Request::Strong { request, .. } if !self.shares_session() => Some(request),
+            _ => None,
+        }
     }
 
     pub(crate) fn reply(&self) -> Option<&StrongReply> {
-        if let Ok(Reply::Strong(reply)) = &self.outcome { Some(reply) } else { None }
+        match &self.outcome {
+            Ok(Reply::Strong(reply)) if !self.shares_session() => Some(reply),
+            _ => None,
+        }
+    }
+
+    /// The session and the number of a write, if it has them.
+    pub(crate) fn number(&self) -> Option<&SessionSeq> {
+        let Request::Strong { request, .. } = &self.request else { return None };
+        match request {
+            StrongRequest::Write { session, .. } | StrongRequest::Transact { session, .. } => {
+                session.as_ref()
+            }
+            _ => None,
+        }
     }
 
     pub(crate) fn steps(&self) -> &[Step] {

@@ -3,6 +3,7 @@
 pub(crate) mod batches;
 mod eventual_watch;
 pub(crate) mod scans;
+pub(crate) mod shared_session;
 pub(crate) mod strong_watch;
 pub(crate) mod transactions;
 mod unique_keys;
@@ -37,6 +38,8 @@ pub(super) const CLIENTS: &[(u64, Create)] = &[
     (100, || Box::new(users::User::default())),
     (400, || Box::new(users::Administrator)),
     (100, || Box::new(scans::CausalReader::default())),
+    (400, || Box::new(shared_session::SharedSession)),
+    (400, || Box::new(shared_session::SharedSession)),
 ];
 
 /// How many requests of each kind have succeeded. Empty if there were none.

@@ -1,22 +1,30 @@
 //! Upgrades: two releases share a cluster under faults, and no node gets a message that it cannot understand.
 
+use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
 use kv_core::model::error::{Code, RequestError};
 use kv_core::model::release::ClusterVersion;
-use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
+use kv_core::model::request::strong::{
+    Action as WriteAction, Condition, Session, SessionSeq, StrongReply, StrongRequest,
+    WriteOperation,
+};
+use kv_core::model::request::{Reply, Request};
 
 use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, key, put};
 use super::{Verdict, require};
+use crate::clients::operations::strong;
 use crate::testbed::action::Action;
 use crate::testbed::machine;
 
 const OLD: ClusterVersion = ClusterVersion::OLDEST;
 const NEW: ClusterVersion = ClusterVersion::NEWEST;
+
+const SESSION_KEY: &str = "in a session";
 
 /// Nodes crash, and return with either release, while links are cut. Then all are upgraded, and that is finalized.
 pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
@@ -30,6 +38,8 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         cluster.act(Action::Cut { from: last, to: node })?;
         switch(cluster, node, release)?;
         write(cluster, &mut written)?;
+        let session = open_session(cluster)?;
+        cluster.insist(&put_in_session(&session, 1, "mixed"))?;
         cluster.act(Action::Heal)?;
         let outcome = cluster.call(node, AdminRequest::FinalizeUpgrade.into())?;
         require!(cluster.layout()?.version == OLD, "the version was raised too early");
@@ -39,7 +49,10 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         switch(cluster, node, NEW)?;
     }
     switch(cluster, last, NEW)?;
+    let session = open_session(cluster)?;
+    let before = cluster.insist(&put_in_session(&session, 1, "before"))?;
     finalize(cluster)?;
+    continue_session(cluster, &session, &before)?;
     write(cluster, &mut written)?;
     let unknown = cluster.world.monitor().misunderstood();
     require!(unknown.is_none(), "a release was sent a message that it does not know: {unknown:?}");
@@ -53,6 +66,35 @@ pub(super) fn rolling(cluster: &mut Cluster) -> Verdict {
         refusal.contains("was upgraded"),
         "the earlier release opens an upgraded folder: {refusal:?}"
     );
+    Ok(())
+}
+
+fn open_session(cluster: &mut Cluster) -> Verdict<Session> {
+    let layout = cluster.layout()?;
+    let shard = layout.shard_of(SESSION_KEY.as_bytes()).ok_or("the cluster has no shards")?;
+    match cluster.insist(&strong(StrongRequest::OpenSession { shard }))? {
+        // Only the name in the shard of the key matters.
+        Reply::Strong(StrongReply::Session(name)) => Ok(Session(vec![name; layout.shards.len()])),
+        _ => Err("a session is not opened".into()),
+    }
+}
+
+fn put_in_session(session: &Session, seq: u64, value: &'static str) -> Request {
+    let action = WriteAction::Put { value: value.into(), ttl: None };
+    let operation = WriteOperation { key: SESSION_KEY.into(), condition: Condition::Any, action };
+    let number = SessionSeq { session: session.clone(), seq, acknowledged: 0 };
+    strong(StrongRequest::Write { operations: vec![operation], session: Some(number) })
+}
+
+/// Requires that a session from before the upgrade still has its first answer, and now refuses a reused number.
+fn continue_session(cluster: &mut Cluster, session: &Session, first: &Reply) -> Verdict {
+    cluster.insist(&put_in_session(session, 2, "after"))?;
+    let again = cluster.insist(&put_in_session(session, 1, "before"))?;
+    require!(again == *first, "a repeated write ends with {again:?} instead of {first:?}");
+
+    let node = cluster.any_node();
+    let outcome = cluster.call(node, put_in_session(session, 2, "other"))?;
+    require!(outcome.is_err(), "a reused number ends with {outcome:?}");
     Ok(())
 }
 

@@ -1,0 +1,74 @@
+//! Checks the answers to the writes that have the same number in a session of `strong`.
+//!
+//! At most one of the different requests may succeed, and always with the same reply. A number may be called reused
+//! only if a different request may have taken it.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+use kv_core::model::error::{Conflict, Invalid, RequestError};
+
+use crate::check::Evidence;
+use crate::check::consistency::{Guarantee, Violation};
+use crate::clients::history::Exchange;
+
+pub(super) fn check(run: &Evidence<'_>) -> Option<Violation> {
+    let mut by_number: BTreeMap<_, Vec<&Exchange>> = BTreeMap::new();
+    for write in run.history.exchanges().iter().filter(|exchange| exchange.shares_session()) {
+        if let Some(number) = write.number() {
+            by_number.entry((&number.session.0, number.seq)).or_default().push(write);
+        }
+    }
+
+    for ((_, seq), writes) in &by_number {
+        for write in writes {
+            if let Some(Problem { guarantee, what }) = problem_of(write, writes) {
+                let node = write.node + 1;
+                let at = write.ended.0;
+                let description = format!("at {at} µs, n{node} {what} (write {seq} of a session)");
+                return run.violation(guarantee, description);
+            }
+        }
+    }
+    None
+}
+
+struct Problem {
+    guarantee: Guarantee,
+    /// What the node has done.
+    what: &'static str,
+}
+
+/// What is wrong with the outcome of a write. `all` are the writes with its number.
+fn problem_of(write: &Exchange, all: &[&Exchange]) -> Option<Problem> {
+    let problem = |guarantee, what| Some(Problem { guarantee, what });
+    let confirmed =
+        all.iter().filter(|other| other.outcome.is_ok()).min_by_key(|other| other.ended);
+    match &write.outcome {
+        Ok(_) if confirmed.is_some_and(|first| first.request != write.request) => {
+            problem(Guarantee::NoLostWrite, "confirms a different request with a used number")
+        }
+        Ok(_) if confirmed.is_some_and(|first| first.outcome != write.outcome) => {
+            problem(Guarantee::Linearizability, "gives a repeated request another answer")
+        }
+        Err(RequestError::Invalid(Invalid::ReusedSeq { .. })) => {
+            let may_have_taken_it = |other: &&Exchange| {
+                other.request != write.request && other.called <= write.ended && !other.has_failed()
+            };
+            let is_confirmed = confirmed.is_some_and(|first| first.request == write.request);
+            if is_confirmed || !all.iter().any(may_have_taken_it) {
+                return problem(Guarantee::ValidRequestsAreAccepted, "refuses a number wrongly");
+            }
+            None
+        }
+        // A slow request may be overtaken by an acknowledgement, and a recovery ends all sessions.
+        Err(RequestError::Conflict(
+            Conflict::AlreadyAcknowledged { .. } | Conflict::SessionExpired,
+        )) => None,
+        Err(RequestError::Conflict(_)) => {
+            problem(Guarantee::ValidRequestsAreAccepted, "reports a conflict where none can be")
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,121 @@
+//! The mixed clients that share one session of `strong`, as the children of a forked process do.
+//!
+//! They repeat each other's writes, which is allowed. They also give a used number to a different write, which is a
+//! mistake. Both can happen while the first write is still open. [`crate::check::numbered_writes`] checks the answers.
+
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use bytes::Bytes;
+use kv_core::model::auth::KeyRange;
+use kv_core::model::error::{Conflict, RequestError};
+use kv_core::model::id::ShardId;
+use kv_core::model::request::strong::{
+    Action, Condition, Detail, Freshness, Lifetime, Range, Scope, Session, SessionSeq, Step,
+    StrongReply, StrongRequest, Transaction, WriteOperation,
+};
+use kv_core::model::request::{Reply, Request};
+use kv_core::primitives::rng::Rng;
+
+use super::one_of;
+use crate::clients::client::{Client, Question, Situation};
+use crate::clients::history::Exchange;
+use crate::clients::operations::strong;
+
+const OPEN: &str = "strong: open a session";
+const NEW: &str = "strong: write in a session";
+const REPEATED: &str = "strong: repeated write in a session";
+const REUSED: &str = "strong: other write with a used number";
+
+/// The kinds of all their requests.
+pub(crate) const KINDS: &[&str] = &[OPEN, NEW, REPEATED, REUSED];
+
+/// The keys have one tag, so they share a shard. No other client uses them.
+const KEYS: [&str; 2] = ["{session}a", "{session}b"];
+
+/// How many of the latest writes stay unacknowledged, so that they can be repeated.
+const UNACKNOWLEDGED: u64 = 4;
+
+#[derive(Clone, Debug)]
+pub(super) struct SharedSession;
+
+impl Client for SharedSession {
+    fn kinds(&self) -> &'static [&'static str] {
+        KINDS
+    }
+
+    fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Question {
+        let layout = world.testbed.layout();
+        let shards = layout.map_or(1, |layout| layout.shards.len());
+        let shard = layout.and_then(|layout| layout.shard_of(KEYS[0].as_bytes()));
+        let Some(used) = latest_session(world, shards) else {
+            let shard = shard.unwrap_or(ShardId(0));
+            return Question::Other(OPEN, strong(StrongRequest::OpenSession { shard }));
+        };
+
+        let unique = world.exchanges.len();
+        let earlier = used.writes.get(rng.below(UNACKNOWLEDGED) as usize);
+        match (rng.below(4), earlier) {
+            (0, Some(&(write, _))) => Question::Other(REPEATED, write.request.clone()),
+            (1, Some(&(_, number))) => Question::Other(REUSED, write(number.clone(), unique, rng)),
+            _ => {
+                let last = used.writes.iter().map(|(_, number)| number.seq).max().unwrap_or(0);
+                let acknowledged = last.saturating_sub(UNACKNOWLEDGED);
+                let number = SessionSeq { session: used.session, seq: last + 1, acknowledged };
+                Question::Other(NEW, write(number, unique, rng))
+            }
+        }
+    }
+}
+
+/// A session, with the writes that were sent in it.
+struct UsedSession<'a> {
+    session: Session,
+    /// The latest write comes first.
+    writes: Vec<(&'a Exchange, &'a SessionSeq)>,
+}
+
+/// The session that was opened last; `None` if there is none, or it has ended.
+fn latest_session<'a>(world: &Situation<'a>, shards: usize) -> Option<UsedSession<'a>> {
+    let mut writes: Vec<(&Exchange, &SessionSeq)> = Vec::new();
+    for exchange in world.exchanges.iter().rev().filter(|exchange| KINDS.contains(&exchange.kind)) {
+        if let Ok(Reply::Strong(StrongReply::Session(name))) = exchange.outcome {
+            // Only the name in the shard of the keys matters.
+            let session = Session(vec![name; shards]);
+            writes.retain(|(_, number)| number.session == session);
+            let expired = Err(RequestError::Conflict(Conflict::SessionExpired));
+            if writes.iter().any(|(write, _)| write.outcome == expired) {
+                return None;
+            }
+            return Some(UsedSession { session, writes });
+        }
+        writes.extend(exchange.number().map(|number| (&**exchange, number)));
+    }
+    None
+}
+
+/// A batch or a transaction that puts a value which contains `unique`.
+fn write(number: SessionSeq, unique: usize, rng: &mut Rng) -> Request {
+    let key = Bytes::from(one_of(&KEYS, rng));
+    let session = Some(number);
+    if rng.below(2) == 0 {
+        let condition = one_of(&[Condition::Any, Condition::Any, Condition::Absent], rng);
+        let action = Action::Put { value: format!("{unique}").into(), ttl: None };
+        let operations = vec![WriteOperation { key, condition, action }];
+        return strong(StrongRequest::Write { operations, session });
+    }
+
+    // With many reads of its value, the reply is too large for a session to keep it in memory.
+    let reads = one_of(&[0, 1, 1, 16], rng);
+    let read = Step::Read(Range::of(KeyRange::of_key(&key)));
+    let value = Some(format!("{unique:0500}").into());
+    let put = Step::Put { key, value, lifetime: Lifetime::Unlimited, previous: Detail::Keys };
+    let mut steps = vec![put];
+    steps.extend(vec![read; reads]);
+    strong(StrongRequest::Transact {
+        transaction: Transaction(steps),
+        scope: Scope::ALL,
+        session,
+        freshness: Freshness::Linearizable,
+    })
+}
