@@ -32,6 +32,7 @@ mod lessons;
 mod limits;
 mod manual;
 mod mgmt;
+mod mixed_up;
 mod monitoring;
 mod node_crashes;
 mod openapi;

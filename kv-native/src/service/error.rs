@@ -35,7 +35,7 @@ pub(crate) enum Error {
     TooManyWatches,
     /// A watch has ended, because the node has had no memory or no turn for its next change for too long.
     WatchBusy,
-    /// No owner of some `eventual` keys still knows the changes after the position of a watch.
+    /// The position of a watch is from another cluster, or no owner of some `eventual` keys knows the changes after it.
     ChangesMissed,
     /// A watch has ended for this cause, but can continue on another node.
     WatchInterrupted(RequestError),
@@ -155,7 +155,7 @@ impl fmt::Display for Error {
             Self::InvalidPosition => "this is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes",
             Self::TooManyWatches => "this node has reached its maximum number of watches, each of which counts once per shard; nothing was changed. Close some watches, use another node, or raise --memory",
             Self::WatchBusy => "the watch has ended, because this node is too busy to read the next change (--memory); no change was lost. Continue after the last id shortly, or on another node",
-            Self::ChangesMissed => "changes may have been missed, because too many members have restarted, left or discarded those changes, or the cluster was restored. Start a watch without an id, then read the keys",
+            Self::ChangesMissed => "changes may have been missed, because too many members have restarted, left or discarded those changes, or the id is from another cluster or from before a restore. Start a watch without an id, then read the keys",
             // A watch changes nothing, so it has no outcome that could be unknown.
             Self::WatchInterrupted(RequestError::Unknown(cause)) => return write!(f, "{cause}; {ELSEWHERE}"),
             Self::WatchInterrupted(cause) => return write!(f, "{cause}; {ELSEWHERE}"),

@@ -140,7 +140,7 @@ pub(crate) enum Polled<E> {
 /// The watch of a whole keyspace, which has begun.
 pub(crate) struct Watch<F> {
     running: Running<F>,
-    position: fn(&F) -> String,
+    position: Box<dyn Fn(&F) -> String + Send + Sync>,
     _memory: WatchMemory,
 }
 
@@ -148,11 +148,11 @@ impl<C, F: Watcher<Event = Event<C>>> Watch<F> {
     /// Waits until a follower has begun.
     pub(super) async fn begin(
         mut running: Running<F>,
-        position: fn(&F) -> String,
+        position: impl Fn(&F) -> String + Send + Sync + 'static,
         _memory: WatchMemory,
     ) -> Result<Self, Error> {
         running.next().await?;
-        Ok(Self { running, position, _memory })
+        Ok(Self { running, position: Box::new(position), _memory })
     }
 
     /// Waits for the next event. An error ends the watch.

@@ -63,11 +63,13 @@ fn a_large_lease_ends_in_one_revision_although_the_node_is_killed_meanwhile() {
         let event = events.next_data();
         assert_eq!(event.data["revision"], revision);
         deleted += event.data["changes"].as_array().unwrap().len() as u64;
+        let (position, _cluster) = event.id.split_once('-').unwrap();
         if event.data["more"] != true {
-            assert_eq!((event.id, deleted), (revision.to_string(), MANY));
+            assert_eq!(position, revision.to_string());
+            assert_eq!(deleted, MANY);
             break;
         }
-        assert_eq!(event.id, before);
+        assert_eq!(position, before);
     }
 }
 

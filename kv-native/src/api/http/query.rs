@@ -107,6 +107,19 @@ impl Query {
         }
     }
 
+    /// Refuses the key in a position that no scan of this prefix returns. The scan would leave out keys, and seem to
+    /// be complete. An empty key stands for the beginning.
+    pub(crate) fn check_scan_key(&self, key: &[u8]) -> Result<(), Failure> {
+        // A page may end just before the first key of the prefix, so the next possible key counts.
+        let following = [key, &[0]].concat();
+        if key.is_empty() || following.starts_with(&self.prefix()) {
+            return Ok(());
+        }
+        Err(refused(
+            "cursor or after is not from a scan of this prefix; send the previous page's `next` field with the same prefix".into(),
+        ))
+    }
+
     /// The option `read` of a scan in `eventual` or `causal`.
     pub(crate) fn coverage(&self) -> Result<Coverage, Failure> {
         let coverage = self.parsed("read", "complete or stale", |text| match text {

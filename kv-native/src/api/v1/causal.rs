@@ -110,6 +110,7 @@ pub(super) async fn scan(call: Call) -> Result<Response, Failure> {
         let message = "cursor or after must be the previous page's `next` field";
         Failure::new(Code::InvalidOption, message)
     })?;
+    call.query.check_scan_key(&start.key)?;
     let (values, coverage) = (call.query.flag("values")?.unwrap_or(true), call.query.coverage()?);
     let context = context_of(&call)?;
     if coverage == Coverage::Reachable && context != CausalContext::default() {

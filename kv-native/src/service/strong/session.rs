@@ -2,8 +2,10 @@
 //!
 //! A session token contains the name of the session in every shard, and is opaque to the client. If the cluster
 //! has users, the token is sealed for the user who opened the session, because the names can be guessed.
+//! Otherwise, the token names its cluster.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use kv_core::model::error::{Conflict, RequestError};
 use kv_core::model::id::Index;
 use kv_core::model::request::strong::{Session, StrongReply, StrongRequest};
 use kv_core::model::time::Micros;
@@ -26,12 +28,14 @@ impl Strong<'_> {
         let text = revisions::text(names.iter().map(|name| name.0));
         Ok(match self.0.handle.permissions().user() {
             Some(user) => seal(user, &text),
-            None => text,
+            None => revisions::in_cluster(&text, self.cluster()),
         })
     }
 
     /// The session of a token that [`Self::open_session`] returned to the same caller.
     pub(crate) fn session(self, token: &str) -> Result<Session, Error> {
+        let token = revisions::without_cluster(token, self.cluster())
+            .ok_or(RequestError::from(Conflict::ForeignSession))?;
         parse(token, self.0.handle.permissions().user()).ok_or(Error::InvalidSession)
     }
 }

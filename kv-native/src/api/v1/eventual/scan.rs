@@ -34,6 +34,7 @@ pub(super) async fn scan(call: Call) -> Answer<EventualPage> {
         read_quorum: call.query.count("r")?,
         timeout: call.query.timeout()?,
     };
+    call.query.check_scan_key(request.after.as_deref().unwrap_or_default())?;
     if request.local && (request.read_quorum.is_some() || request.coverage == Coverage::Complete) {
         let message = "local asks only this node, so it cannot be combined with r or read=complete";
         return Err(Failure::new(Code::InvalidOption, message));

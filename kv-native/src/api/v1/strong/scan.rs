@@ -23,6 +23,7 @@ use crate::service::strong::Scan;
 pub(super) async fn scan(call: Call) -> Answer<StrongPage> {
     let Options { prefix, after, end, limit, revision, freshness, timeout, .. } =
         Options::of(&call)?;
+    call.query.check_scan_key(after.as_deref().unwrap_or_default())?;
     let has_values = call.query.flag("values")?.unwrap_or(true);
     let scan = Scan { prefix, after, end, limit, freshness, timeout };
     let page = match revision {
