@@ -7,6 +7,7 @@ mod keyspaces;
 mod leases;
 mod programs;
 mod results;
+mod sessions;
 mod watches;
 
 use std::process::Command;
@@ -58,6 +59,8 @@ scenarios! {
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,
     failures::calls_end_although_nodes_are_frozen_or_down,
     failures::tls_and_tokens_are_checked,
+    sessions::a_transaction_returns_large_values_although_its_response_is_lost,
+    sessions::short_lived_clients_do_not_use_up_the_sessions,
     watches::a_watch_counts_only_the_time_without_a_stream,
     watches::a_watch_begins_again_and_reports_what_was_deleted,
     watches::a_watch_leaves_a_frozen_node_soon,

@@ -5,12 +5,20 @@
 //! has one write at a time here, so there are as many as there were concurrent writes.
 
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 
 use crate::client::lock;
 use crate::http::{HeaderName, Method, Request, Response};
 use crate::{Client, Error, ErrorKind, Result};
+
+/// The codes with which a node refuses the session of a write. The write may succeed in another one.
+const SESSION_REFUSED: [&str; 4] =
+    ["session_expired", "already_acknowledged", "invalid_seq", "invalid_header"];
+
+/// How many sessions one write may open. If all of them are refused, a further one would not help.
+const OPENED_MAX: u32 = 3;
 
 /// The sessions that are not in use.
 #[derive(Default)]
@@ -22,17 +30,26 @@ struct Session {
     /// The number of its last write.
     #[serde(skip)]
     last: u64,
+    /// After how many milliseconds without a write the cluster ends it.
+    idle_ms: u64,
+    #[serde(skip, default = "Instant::now")]
+    last_used: Instant,
 }
 
 impl Sessions {
     /// Sends a write until its outcome is known, or the client's timeout has passed.
     pub(super) fn write(&self, client: &Client, request: &Request) -> Result<Response> {
+        let mut opened = 0;
         loop {
-            let idle = lock(&self.0).pop();
-            let is_new = idle.is_none();
+            let idle = self.take_idle();
+            opened += u32::from(idle.is_none());
             let mut session = idle.map_or_else(|| Session::open(client), Ok)?;
             match session.write(client, request) {
-                Err(error) if error.code() == "session_expired" && !is_new => {}
+                Err(error) if SESSION_REFUSED.contains(&error.code()) => {
+                    if opened == OPENED_MAX {
+                        return Err(error);
+                    }
+                }
                 // The write may still arrive, so no later one may say that it has ended.
                 Err(error) if error.kind() == ErrorKind::Unknown => return Err(error),
                 result => {
@@ -41,6 +58,15 @@ impl Sessions {
                 }
             }
         }
+    }
+
+    /// Takes a session that is far from its end. In one that has ended, a lost response would leave the outcome unknown.
+    fn take_idle(&self) -> Option<Session> {
+        let mut idle = lock(&self.0);
+        idle.retain(|session| {
+            session.last_used.elapsed() < Duration::from_millis(session.idle_ms / 2)
+        });
+        idle.pop()
     }
 }
 
@@ -53,6 +79,7 @@ impl Session {
 
     fn write(&mut self, client: &Client, request: &Request) -> Result<Response> {
         self.last += 1;
+        self.last_used = Instant::now();
         let request = request
             .clone()
             .header(HeaderName::from_static("kv-session"), Some(&self.session))

@@ -77,17 +77,19 @@ pub(super) fn tls_and_tokens_are_checked(language: Language) {
     let mut command = node.command(&["auth", "login", "ann", &login]);
     command.run_with(PASSWORD).ok();
     node.kv(&["auth", "token", "backend", token, "--token-file", &login]).ok();
-    node.kv(&["auth", "enable", "--token-file", &login]).ok();
-    wait_for("tokens are required", 401, || node.get("/v1/members").status);
-
     let client = |token_file, ca_file| {
         let urls = format!("https://{},https://{}", kv_tests::free_address(), node.address);
         language.client_with(&urls, Options { token_file, ca_file, ..PATIENT })
     };
     let put = ["put", "strong", "app/name", "kv"];
+    // Its session belongs to no user, so the client must replace it once tokens are required.
+    let trusted = client(Some(token), Some(&chain));
+    trusted.ok(&put);
+    node.kv(&["auth", "enable", "--token-file", &login]).ok();
+    wait_for("tokens are required", 401, || node.get("/v1/members").status);
+
     client(Some(token), None).fails(&put, "Denied untrusted");
     client(None, Some(&chain)).fails(&put, "Denied unauthenticated");
-    let trusted = client(Some(token), Some(&chain));
     trusted.ok(&put);
     trusted.ok(&["watch", "strong", "app/"]);
     assert_eq!(trusted.ok(&["next"]), json!([["app/name", ["kv"]]]));
