@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use kv_core::cluster::health::NearLimit;
 use kv_core::model::error::{Conflict, RequestError, Unavailable, Unknown};
-use kv_core::model::id::{ClusterId, NodeId, Revision, ShardId};
+use kv_core::model::id::{NodeId, Revision, ShardId};
 use kv_core::model::request::strong::{
     Action, Freshness, Outcome, Record, Scope, SessionSeq, Step, StrongReply, StrongRequest,
     Transaction, WriteOperation,
@@ -200,10 +200,6 @@ impl Strong<'_> {
             Reply::Strong(reply) => Ok(reply),
             other => Err(Error::unexpected(&other)),
         })
-    }
-
-    fn cluster(self) -> ClusterId {
-        self.0.status().hello.cluster.unwrap_or_default()
     }
 
     /// All shards, in order.

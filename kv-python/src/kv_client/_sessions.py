@@ -1,11 +1,48 @@
 """Writes to `strong` that take effect at most once, however often they are sent."""
 
-from dataclasses import replace
+import time
+from dataclasses import dataclass, replace
 
 from ._errors import Error, Unavailable, Unknown
 from ._nodes import Nodes, retrying
 from ._process import PerProcess
 from ._wire import Request, Response
+
+# The codes with which a node refuses the session of a write. The write may succeed in another one.
+SESSION_REFUSED = {"session_expired", "already_acknowledged", "invalid_seq", "invalid_header"}
+
+# How many sessions one write may open. If all of them are refused, a further one would not help.
+OPENED_MAX = 3
+
+
+@dataclass
+class Session:
+    """An open session. The cluster ends it after `idle_seconds` without a write."""
+
+    token: str
+    idle_seconds: float
+    # When the last write began, by `time.monotonic`.
+    last_used: float
+    # The number of the last write.
+    last: int = 0
+
+    def number(self, request: Request) -> Request:
+        """Makes a request the next write of this session, and acknowledges the earlier ones."""
+        self.last += 1
+        self.last_used = time.monotonic()
+        numbers = {"kv-session": self.token, "kv-seq": str(self.last), "kv-ack": str(self.last - 1)}
+        return replace(request, headers={**request.headers, **numbers})
+
+
+def take_idle(idle: list[Session]) -> Session | None:
+    """Takes a session that is far from its end. After its end, a lost response would leave the outcome unknown."""
+    while True:
+        try:
+            session = idle.pop()
+        except IndexError:
+            return None
+        if time.monotonic() - session.last_used < session.idle_seconds / 2:
+            return session
 
 
 class Sessions:
@@ -13,31 +50,35 @@ class Sessions:
 
     def __init__(self, nodes: Nodes) -> None:
         self._nodes = nodes
-        # Each session that is not in use, with the number of its last write. `pop` and `append` are atomic.
-        self._idle = PerProcess[list[tuple[str, int]]](list)
+        # The sessions that are not in use. `pop` and `append` are atomic.
+        self._idle = PerProcess[list[Session]](list)
 
     def write(self, request: Request) -> Response:
         """Sends a write until its outcome is known. A write that is interrupted never returns its session."""
         idle = self._idle.get()
+        opened = 0
         while True:
+            session = take_idle(idle)
+            if session is None:
+                session = self._open()
+                opened += 1
             try:
-                session, last = idle.pop()
-            except IndexError:
-                # One that nobody uses does no harm.
-                opened = self._nodes.call(Request("POST", "/v1/strong/sessions", is_repeatable=True))
-                session, last = opened.json()["session"], 0
-            numbers = {"kv-session": session, "kv-seq": str(last + 1), "kv-ack": str(last)}
-            try:
-                response = self._until_known(replace(request, headers={**request.headers, **numbers}))
+                response = self._until_known(session.number(request))
             except Error as error:
-                if error.code == "session_expired" and last > 0:
-                    continue
+                if error.code in SESSION_REFUSED:
+                    if opened < OPENED_MAX:
+                        continue
                 # A write with an unknown outcome may still arrive, so no later one may say that it has ended.
-                if not isinstance(error, Unknown):
-                    idle.append((session, last + 1))
+                elif not isinstance(error, Unknown):
+                    idle.append(session)
                 raise
-            idle.append((session, last + 1))
+            idle.append(session)
             return response
+
+    def _open(self) -> Session:
+        # A session that nobody uses does no harm.
+        opened = self._nodes.call(Request("POST", "/v1/strong/sessions", is_repeatable=True)).json()
+        return Session(opened["session"], opened["idle_ms"] / 1000, time.monotonic())
 
     def _until_known(self, request: Request) -> Response:
         doubts: list[Unknown] = []

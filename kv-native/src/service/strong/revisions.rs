@@ -2,27 +2,8 @@
 //!
 //! The text has the revisions in the order of the shards, separated by dots. Each list has exactly one
 //! text.
-//!
-//! Every cluster counts from the same numbers. So clients get a list together with the id of its cluster, and no
-//! other cluster takes it for its own. A list without that id is accepted everywhere.
-
-use kv_core::model::id::ClusterId;
 
 use crate::service::decimal;
-
-/// Stands between a list and its cluster. Release 0.4.0 ignores what follows a dash in a session token.
-const IN_CLUSTER: &str = "-in.";
-
-/// Appends the id of its cluster to the text of a list.
-pub(super) fn in_cluster(list: &str, cluster: ClusterId) -> String {
-    format!("{list}{IN_CLUSTER}{cluster}")
-}
-
-/// Removes what [`in_cluster`] has appended; `None` if that names another cluster.
-pub(super) fn without_cluster(text: &str, cluster: ClusterId) -> Option<&str> {
-    let Some((list, origin)) = text.split_once(IN_CLUSTER) else { return Some(text) };
-    (origin == cluster.to_string()).then_some(list)
-}
 
 /// Formats a list.
 pub(super) fn text(revisions: impl IntoIterator<Item = u64>) -> String {
