@@ -20,6 +20,7 @@
 pub(crate) mod backup;
 pub(crate) mod causal;
 pub(crate) mod cluster;
+mod cluster_mark;
 pub(crate) mod decimal;
 mod error;
 pub(crate) mod eventual;

@@ -115,6 +115,16 @@ fn contexts_and_leases_are_valid_only_where_they_were_made() {
 }
 
 #[test]
+#[ignore = "needs two clusters"]
+fn a_backup_does_not_continue_in_another_cluster() {
+    let [node, other] = [(); 2].map(|()| NodeProcess::single(&[]));
+    let first = node.get("/v1/backup").expect(200);
+    let second = format!("/v1/backup?cursor={}", first.header("kv-next"));
+    node.get(&second).expect(200);
+    assert_refused(other.get(&second), 400, "invalid_option");
+}
+
+#[test]
 #[ignore = "checks a rare mistake"]
 fn a_scan_refuses_the_cursor_of_another_prefix() {
     let node = NodeProcess::single(&[]);

@@ -17,8 +17,8 @@ impl ClusterVersion {
     pub const CENSUS: Self = Self(5);
     /// Lets a session remember a digest of each request and answers of any size, and make room for a new session.
     pub const CHECKED_SESSIONS: Self = Self(5);
-    /// Lets the id of an event in a watch of `strong` name its cluster.
-    pub const CLUSTER_IN_EVENT_IDS: Self = Self(5);
+    /// Lets the event ids of `strong` and the cursors of backups name their cluster.
+    pub const MARKED_POSITIONS: Self = Self(5);
     /// The oldest version that this release supports.
     pub const OLDEST: Self = Self(4);
     /// The newest version that this release supports. New clusters begin with it.

@@ -46,6 +46,17 @@ impl Service {
         }
     }
 
+    /// A position as text for clients.
+    pub(crate) fn backup_cursor(&self, position: &Position) -> String {
+        URL_SAFE_NO_PAD.encode(codec::encode(position)) + &self.position_mark()
+    }
+
+    /// Parses a text that [`Self::backup_cursor`] has made in this cluster.
+    pub(crate) fn backup_position(&self, cursor: &str) -> Option<Position> {
+        let bytes = URL_SAFE_NO_PAD.decode(self.without_mark(cursor)?).ok()?;
+        codec::decode(&bytes).ok()
+    }
+
     /// The first page has the hashes of passwords and the keys that sign tokens, so it needs confirmed users, like a
     /// token. A stale backup that cannot have them gets no passwords, and new keys.
     async fn first_page(&self, stale: bool) -> Result<(Progress, Option<String>), Error> {
@@ -86,14 +97,4 @@ impl Service {
             }
         })
     }
-}
-
-/// A position as text for clients.
-pub(crate) fn cursor_of(position: &Position) -> String {
-    URL_SAFE_NO_PAD.encode(codec::encode(position))
-}
-
-/// Parses a text made by [`cursor_of`].
-pub(crate) fn position_of(cursor: &str) -> Option<Position> {
-    codec::decode(&URL_SAFE_NO_PAD.decode(cursor).ok()?).ok()
 }

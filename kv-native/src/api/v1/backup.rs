@@ -5,7 +5,6 @@ use axum::response::{IntoResponse, Response};
 
 use crate::api::http::names::{GAP, NEXT};
 use crate::api::http::{Binary, Call, Failure, ReadErrors};
-use crate::service::backup::{cursor_of, position_of};
 
 /// Returns one page of a backup. `kv backup` turns the pages into a folder that can be restored.
 #[utoipa::path(
@@ -21,13 +20,14 @@ use crate::service::backup::{cursor_of, position_of};
     ),
 )]
 pub(super) async fn page(call: Call) -> Result<Response, Failure> {
+    let expected = "the KV-Next header of the previous page from this cluster";
     let position =
-        call.query.parsed("cursor", "the previous page's KV-Next header", position_of)?;
+        call.query.parsed("cursor", expected, |text| call.service.backup_position(text))?;
     let (progress, gap) =
         call.service.backup(position, call.query.flag("stale")?.unwrap_or(false)).await?;
     let mut response = (gap.map(|gap| [(GAP, gap)]), progress.page).into_response();
     if let Some(Ok(next)) =
-        progress.next.as_ref().map(|next| HeaderValue::try_from(cursor_of(next)))
+        progress.next.as_ref().map(|next| HeaderValue::try_from(call.service.backup_cursor(next)))
     {
         response.headers_mut().insert(NEXT, next);
     }

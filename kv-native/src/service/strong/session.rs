@@ -28,14 +28,14 @@ impl Strong<'_> {
         let text = revisions::text(names.iter().map(|name| name.0));
         Ok(match self.0.handle.permissions().user() {
             Some(user) => seal(user, &text),
-            None => revisions::in_cluster(&text, self.cluster()),
+            None => text + &self.0.cluster_mark(),
         })
     }
 
     /// The session of a token that [`Self::open_session`] returned to the same caller.
     pub(crate) fn session(self, token: &str) -> Result<Session, Error> {
-        let token = revisions::without_cluster(token, self.cluster())
-            .ok_or(RequestError::from(Conflict::ForeignSession))?;
+        let token =
+            self.0.without_mark(token).ok_or(RequestError::from(Conflict::ForeignSession))?;
         parse(token, self.0.handle.permissions().user()).ok_or(Error::InvalidSession)
     }
 }

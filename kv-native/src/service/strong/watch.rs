@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use kv_core::model::id::{Revision, ShardId};
-use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Reply;
 use kv_core::model::request::strong::{Freshness, KeyChange, Record, StrongReply};
 use kv_core::model::time::Micros;
@@ -24,9 +23,8 @@ impl Strong<'_> {
         timeout: Option<Micros>,
     ) -> Result<Watch<StrongWatch>, Error> {
         let shards = self.shards()?.len();
-        let cluster = self.cluster();
         let parse = |text| {
-            let list = revisions::without_cluster(text, cluster).ok_or(Error::ChangesMissed)?;
+            let list = self.0.without_mark(text).ok_or(Error::ChangesMissed)?;
             revisions::parse(list, Revision).ok_or(Error::InvalidPosition)
         };
         let after = after.map(parse).transpose()?;
@@ -34,12 +32,9 @@ impl Strong<'_> {
         let memory = reserve(self.0, shards, 0).await?;
         let running = Running::new(self.0, follower);
 
-        // The client may continue at any member, and release 0.4.0 accepts only plain revisions.
-        let version = self.0.status().layout.as_ref().map(|layout| layout.version);
-        let names_cluster = Some(ClusterVersion::CLUSTER_IN_EVENT_IDS) <= version;
+        let mark = self.0.position_mark();
         let position = move |watch: &StrongWatch| {
-            let list = revisions::text(watch.position().map(|revision| revision.0));
-            if names_cluster { revisions::in_cluster(&list, cluster) } else { list }
+            revisions::text(watch.position().map(|revision| revision.0)) + &mark
         };
         Watch::begin(running, position, memory).await
     }

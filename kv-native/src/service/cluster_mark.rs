@@ -1,0 +1,36 @@
+//! The mark that ties a session token, an event id or a cursor to its cluster.
+//!
+//! All clusters count revisions and sessions from the same numbers. Without the mark, one cluster would take the ids of
+//! another for its own. A text without a mark is accepted everywhere, because release 0.4.0 adds none.
+
+use kv_core::model::release::ClusterVersion;
+
+use super::Service;
+
+/// Stands before the id of the cluster. No marked text contains it otherwise.
+const SEPARATOR: &str = "-in.";
+
+impl Service {
+    /// What to append to a session token. Release 0.4.0 ignores what follows a dash in one.
+    pub(super) fn cluster_mark(&self) -> String {
+        format!("{SEPARATOR}{}", self.status().hello.cluster.unwrap_or_default())
+    }
+
+    /// What to append to a position. It is empty while the client may continue at a member with release 0.4.0.
+    pub(super) fn position_mark(&self) -> String {
+        let version = self.status().layout.as_ref().map(|layout| layout.version);
+        if version < Some(ClusterVersion::MARKED_POSITIONS) {
+            return String::new();
+        }
+        self.cluster_mark()
+    }
+
+    /// The text before the mark; `None` if the mark is that of another cluster.
+    pub(super) fn without_mark<'a>(&self, text: &'a str) -> Option<&'a str> {
+        let Some(start) = text.find(SEPARATOR) else { return Some(text) };
+        let (unmarked, mark) = text.split_at(start);
+        // A node without a cluster cannot tell. It refuses the request for that reason, and the client asks another.
+        let is_member = self.status().layout.is_some();
+        (!is_member || mark == self.cluster_mark()).then_some(unmarked)
+    }
+}
