@@ -61,6 +61,7 @@ scenarios! {
     failures::tls_and_tokens_are_checked,
     sessions::a_transaction_returns_large_values_although_its_response_is_lost,
     sessions::short_lived_clients_do_not_use_up_the_sessions,
+    sessions::a_session_is_not_used_close_to_its_end,
     watches::a_watch_counts_only_the_time_without_a_stream,
     watches::a_watch_begins_again_and_reports_what_was_deleted,
     watches::a_watch_leaves_a_frozen_node_soon,

@@ -1,5 +1,8 @@
 //! Scenarios in which the sessions that a client opens by itself must not get in its user's way.
 
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::mpsc;
 use std::thread;
 
 use kv_tests::NodeProcess;
@@ -45,4 +48,36 @@ pub(super) fn short_lived_clients_do_not_use_up_the_sessions(language: Language)
     earlier.ok(&["put", "strong", "earlier", "2"]);
     let stored = earlier.ok(&["scan", "strong", ""]);
     assert_eq!(stored, json!([["earlier", ["2"]], ["later", ["1"]]]));
+}
+
+pub(super) fn a_session_is_not_used_close_to_its_end(language: Language) {
+    for (idle_ms, expected) in [(600_000, 1), (0, 3)] {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let (sender, requests) = mpsc::channel();
+        thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                confirm(&stream, idle_ms, &sender);
+            }
+        });
+
+        let client = language.client(&address);
+        for _ in 0..3 {
+            client.ok(&["put", "strong", "k", ""]);
+        }
+        let opened = requests.try_iter().filter(|line| line.contains("/v1/strong/sessions"));
+        assert_eq!(opened.count(), expected, "sessions that end after {idle_ms} ms");
+    }
+}
+
+/// Plays a node whose sessions end after `idle_ms`. Reports the first line of a request without a body, and confirms it.
+fn confirm(mut stream: &TcpStream, idle_ms: u64, requests: &mpsc::Sender<String>) {
+    let lines = BufReader::new(stream).lines().map_while(Result::ok);
+    let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+    let Some(first_line) = head.into_iter().next() else { return };
+    requests.send(first_line).unwrap();
+
+    let body = json!({ "session": "1", "idle_ms": idle_ms, "revision": 2 }).to_string();
+    let headers = format!("connection: close\r\ncontent-length: {}", body.len());
+    write!(stream, "HTTP/1.1 200 OK\r\n{headers}\r\n\r\n{body}").unwrap();
 }
