@@ -77,8 +77,8 @@ impl Census {
             .collect();
         for &member in &awaited {
             let partitions = partitions.clone();
-            let question = AntiEntropy::Census { correlation, epoch, partitions };
-            replica.traffic.send(env, member, None, LogPosition::START, question);
+            let request = AntiEntropy::Census { correlation, epoch, partitions };
+            replica.traffic.send(env, member, None, LogPosition::START, request);
         }
 
         self.open = Some(Inquiry { correlation, epoch, losses: replica.losses(), awaited, claims });
