@@ -13,6 +13,7 @@ mod file;
 mod folder;
 mod next_segment;
 mod outdated;
+mod probes;
 mod slow_reads;
 
 use std::io;
@@ -29,6 +30,7 @@ use folder::Folder;
 pub use folder::FolderError;
 pub(crate) use folder::{make_folder, sync_folder};
 pub(crate) use outdated::OutdatedFiles;
+use probes::Probes;
 use slow_reads::SlowReads;
 
 /// The files of one node.
@@ -119,7 +121,7 @@ impl FileDisk {
     /// A handle that makes this folder's log durable.
     #[must_use]
     pub fn log_sync(&self) -> LogSync {
-        LogSync { folder: Arc::clone(&self.folder), last: None }
+        LogSync { folder: Arc::clone(&self.folder), last: None, probes: Probes::default() }
     }
 }
 
@@ -193,6 +195,7 @@ impl JobDisk for FileDisk {
 pub struct LogSync {
     folder: Arc<Folder>,
     last: Option<LastSync>,
+    probes: Probes,
 }
 
 /// What the next sync learns from the last one.
@@ -228,7 +231,7 @@ impl LogSync {
             files.iter().try_for_each(|file| self.folder.sync(file).map(drop))?;
             return Ok(upto);
         };
-        newest.probe_if_clean()?;
+        self.probes.before_sync(&self.folder, &newest, Instant::now())?;
         let last = self.last.take().filter(|last| last.segment == upto.segment);
         if let Some(last) = &last {
             newest.await_writes(

@@ -232,14 +232,24 @@ impl OpenFile {
         self.failed.get().map_or(Ok(durable), |error| Err(error.clone()))
     }
 
-    /// If there is nothing to sync, lets the device write the time of the file instead, to show that it works.
-    pub(super) fn probe_if_clean(&self) -> Result<(), DiskError> {
-        if self.dirty.load(Ordering::Acquire) {
-            return Ok(());
-        }
+    /// Whether there is nothing to sync.
+    pub(super) fn is_clean(&self) -> bool {
+        !self.dirty.load(Ordering::Acquire)
+    }
+
+    /// Lets the device write the time of the file, to show that it works. With a journal, that takes about 16 KiB.
+    pub(super) fn probe_with_write(&self) -> Result<(), DiskError> {
         // Only the owner may set the time. For others, the sync still flushes the cache of the device.
         let _ = self.file.set_modified(SystemTime::now());
         wait_for_device(&self.file, File::sync_all).map_err(|error| self.fail(error))
+    }
+
+    /// Goes the way of a write without changing a byte. The empty write waits if the file system is frozen, and the sync
+    /// lets the device flush its cache.
+    pub(super) fn probe_without_write(&self) -> Result<(), DiskError> {
+        // A failure would lose nothing, and the next real write reports its own.
+        let _ = self.file.write_at(&[], 0);
+        wait_for_device(&self.file, File::sync_data).map_err(|error| self.fail(error))
     }
 
     /// The number of writes to the log since it was opened.
