@@ -117,6 +117,7 @@ def compose(processes, options):
             load.wait_until_healthy(3)
         docker(*project.words("up", "--detach", "--no-build", "proxy"))
         wait_for("the proxy to answer to its name", lambda: project.client("curl -sf http://proxy:8080/metrics"))
+        project.client(f"curl -sf http://{project.name}-proxy-1:8080/metrics")
         saved = load.writes()
         project.client("kv backup - >/secret/backup")
         docker("kill", writer)

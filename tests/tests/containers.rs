@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use kv_tests::{Execute, call, cargo};
+use kv_tests::{Execute, NodeProcess, call, cargo};
 
 use crate::play::{Play, with_embedded_page};
 
@@ -102,5 +102,27 @@ fn play_is_reachable_from_outside_with_the_variables_of_the_image() {
     for port in play.nodes..play.nodes + 3 {
         call("PUT", &format!("http://{host}:{port}/items/a"), &[], Some(br#"{"value":1}"#))
             .expect(200);
+    }
+}
+
+#[test]
+#[ignore = "starts three nodes, one after the other"]
+fn each_node_of_compose_answers_to_the_name_of_its_container() {
+    let compose = read("compose.yaml").replace("${COMPOSE_PROJECT_NAME}", "my_shop");
+    for name in ["a", "b", "c"] {
+        let (_, rest) = compose.split_once(&format!("\n  {name}:\n")).expect("the service exists");
+        let mut service = rest.lines().take_while(|line| line.starts_with("    "));
+        let allowed = service.find_map(|line| line.split_once("KV_ALLOW_HOST: \""));
+        let (_, quoted) = allowed.expect("the service allows a host name");
+        let (hosts, _) = quoted.split_once('"').expect("the value ends");
+
+        let folder = tempfile::tempdir().unwrap();
+        let mut node = NodeProcess::new(folder.path(), name, &[]);
+        node.set("KV_ALLOW_HOST", hosts);
+        node.start().wait_healthy();
+
+        let container = format!("my_shop-{name}-1:7101");
+        node.call("GET", "/metrics", &[("Host", &container)], b"").expect(200);
+        node.call("GET", "/metrics", &[("Host", "other:7101")], b"").expect(403);
     }
 }
