@@ -55,8 +55,9 @@ while [ "$port" -lt $((first + count)) ]; do
 done
 
 printf %s "$down" | each restart
-# The first node founds the cluster, and the others join it.
-if [ "$(echo "$known" | wc -l)" -le 1 ]; then
+# If there is no cluster to join, the first node founds one. Stopped nodes at other ports stay as they are.
+running=$(echo "$known" | awk 'NR > 1 && $3 != "down"')
+if [ -z "$running$down" ]; then
     # Each node needs several partitions for an even share of the keys.
     partitions=64
     while [ "$partitions" -lt $((4 * count)) ]; do partitions=$((2 * partitions)); done

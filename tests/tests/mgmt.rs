@@ -333,6 +333,19 @@ fn nodes_can_be_recovered_after_damage_to_the_registry() {
 
 #[test]
 #[ignore = "slow"]
+fn the_script_founds_a_cluster_beside_a_stopped_node() {
+    let mgmt = Mgmt::default();
+    let stopped = free_ports(3);
+    mgmt.server(&format!("start -h {}", local(stopped)));
+    mgmt.server(&format!("stop -h {}", local(stopped)));
+
+    let output = mgmt.script("scripts/cluster-start.sh", &format!("2 {}", stopped + 1)).ok();
+    assert_contains(&output, "is running in a cluster of 2 nodes");
+    assert_eq!(mgmt.list().values().filter(|node| node.health == "down").count(), 1);
+}
+
+#[test]
+#[ignore = "slow"]
 fn the_scripts_start_and_stop_a_cluster() {
     let mgmt = Mgmt::default();
     let first = free_ports(3);
