@@ -205,6 +205,7 @@ impl Eventual {
 
     /// Continues the scans and the recovery that have waited for a read.
     pub fn on_prefetched(&mut self, env: &mut Env<'_>, read: PrefetchId) {
+        self.coordinator.with(env, &mut self.replica).on_prefetched(read);
         self.scans.on_prefetched(env, &mut self.replica, read);
         self.repairs.recoveries.on_prefetched(env, &mut self.replica, read);
     }

@@ -14,4 +14,5 @@ mod log_damage;
 mod model;
 mod removals;
 mod roots;
+mod slow_reads;
 mod write_path;

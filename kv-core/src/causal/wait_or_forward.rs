@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use super::replica::Replica;
 use super::scan_barrier::Barrier;
 use super::state::Claims;
+use super::stored::version_key;
 use super::timers::BUSY_TICK;
 use super::{CHANGES_MAX, Env, OPERATIONS_MAX, send};
 use crate::io::outbox::Outbox;
@@ -41,6 +42,8 @@ struct Operation {
     awaits: Awaited,
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
+    /// Whether it was put aside before, so that a job may have moved its key since it began.
+    has_waited: bool,
     waits: Waits,
 }
 
@@ -149,6 +152,7 @@ impl Router {
             reply_limit,
             awaits,
             barrier: None,
+            has_waited: false,
             waits: Waits::default(),
         };
         self.route(env, local, operation);
@@ -162,7 +166,7 @@ impl Router {
         }
     }
 
-    /// Tries again with the scans that have waited for a read.
+    /// Tries again with the operations that have waited for a read.
     pub(super) fn on_prefetched(
         &mut self,
         env: &mut Env<'_>,
@@ -228,6 +232,7 @@ impl Router {
                 return send(env.out, node, LogPosition::START, answer);
             }
         };
+        operation.has_waited = true;
         self.operations.insert(correlation, operation);
         local.timers.tick_soon(env.now.mono);
     }
@@ -325,6 +330,12 @@ impl Operation {
         }
         if self.is_write() && self.must_wait(env, local) {
             return Err(RequestError::Busy);
+        }
+        if self.has_waited
+            && let CausalRequest::Key { key, .. } = &self.request
+            && env.store.poll_keys([version_key(key)], &mut self.waits, &*env.disk).is_pending()
+        {
+            return Ok(None);
         }
         let served = local.serve(env, &self.request, self.partition, &mut self.waits)?;
         if let Some((reply, _)) = served.as_ref().filter(|_| !self.is_write()) {

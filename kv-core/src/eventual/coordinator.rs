@@ -30,7 +30,7 @@ use super::replica::Replica;
 use super::{Env, OPERATIONS_MAX};
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unknown};
-use crate::model::id::{NodeId, RequestId};
+use crate::model::id::{NodeId, PrefetchId, RequestId};
 use crate::model::request::ReplyLimit;
 use crate::model::request::eventual::{EventualRequest, KeyWrite, Receipt};
 use crate::model::time::{Micros, Mono};
@@ -230,10 +230,27 @@ impl Steps<'_, '_> {
                 let renewed = self.replica.new_correlation();
                 self.replica.restores.renumber(&operation.call.plan.key, correlation, renewed);
                 self.open.insert(renewed, operation);
-                self.begin_read(renewed);
+                self.restart_read(renewed);
             }
         }
         self.hedging.follow_layout(self.env.layout);
+    }
+
+    /// Continues the operations that have waited for this read of the disk.
+    pub(super) fn on_prefetched(&mut self, read: PrefetchId) {
+        let awaiting = self.open.select(|operation| {
+            operation.call.waits.awaited() == Some(read) && !operation.is_answered()
+        });
+        for correlation in awaiting {
+            let Some((call, state)) = find(self.open, correlation) else { continue };
+            if let State::Draft { .. } = state {
+                self.write_draft(correlation);
+            } else if call.readers.asked().next().is_none() {
+                self.restart_read(correlation);
+            } else if call.has_key_at_hand(self.env) {
+                self.check_read(correlation);
+            }
+        }
     }
 
     /// Ends the operations that have timed out, and hedges the reads that are late.

@@ -5,8 +5,8 @@
 //! - Any other work that only reads is *attempted* ([`Store::attempt`](super::Store::attempt)). If it misses something, its result is dropped,
 //!   and it begins again later. Each further wait reads farther ahead.
 //!
-//! Prefetching never changes what a read returns. If it fails, or the work needs several times the size of the cache, the work reads the disk
-//! itself.
+//! Prefetching never changes what a read returns. Work that does not get to its end takes ever smaller steps. It reads the disk
+//! itself only if a prefetch fails, or if even its smallest step needs several times the size of the cache.
 
 use alloc::vec::Vec;
 
@@ -21,11 +21,15 @@ use super::table::reader::unseal;
 use crate::model::id::{FileId, PrefetchId};
 use crate::model::time::Micros;
 
-/// How often one piece of work waits. Without a limit, work that needs more than the memory holds would never begin.
+/// After this many waits, the steps of work are as small as they get, and it no longer asks for the blocks of named keys.
+/// Without a limit, keys whose blocks do not fit the cache together would never be looked up.
 const WAITS_MAX: u8 = 32;
 
 /// From this wait on, work that can be divided takes smaller steps.
 const WAITS_BEFORE_SHRINKING: u8 = 4;
+
+/// Work that has run out of memory halves its step this many times at once.
+const HALVINGS_AFTER_OVERFLOW: u8 = 4;
 
 /// All waiting work together may keep this many times the size of the cache.
 const CACHES_MAX: u64 = 3;
@@ -45,7 +49,7 @@ pub struct Waits {
     count: u8,
     /// What its attempts have asked for.
     bytes: u64,
-    /// How much had been read ahead for anybody when it first did so.
+    /// How much had been read ahead for anybody when the first of that arrived.
     since: u64,
     awaited: Option<PrefetchId>,
 }
@@ -78,13 +82,16 @@ impl Waits {
         (self.count, self.bytes) = (self.count.min(1), 0);
     }
 
-    /// Lets work that nobody waits for go on waiting, however often flushes and compactions replace what it has fetched.
-    pub fn extend(&mut self) {
-        self.count = self.count.min(WAITS_MAX - 1);
+    /// Begins again with a much smaller step, because the memory cannot keep all that the work has fetched.
+    fn shrink(&mut self) {
+        let count = self.count.max(WAITS_BEFORE_SHRINKING) + HALVINGS_AFTER_OVERFLOW;
+        self.count = count.min(WAITS_MAX);
+        self.bytes = 0;
     }
 
     pub(super) fn wait_for(&mut self, read: PrefetchId) {
-        (self.count, self.awaited) = (self.count + 1, Some(read));
+        self.count = WAITS_MAX.min(self.count + 1);
+        self.awaited = Some(read);
     }
 }
 
@@ -94,6 +101,8 @@ enum Attempt {
     #[default]
     None,
     Running,
+    /// Running, but the blocks of named keys have been lost too often. Only what it misses is fetched.
+    RunningWithoutCache,
     /// It must wait for this read.
     Awaits(PrefetchId),
 }
@@ -194,14 +203,20 @@ impl Prefetcher {
         !matches!(self.attempt, Attempt::None)
     }
 
+    /// Whether such work may wait for the blocks of keys that it names.
+    pub(super) fn expects_lookups(&self) -> bool {
+        matches!(self.attempt, Attempt::Running | Attempt::Awaits(_))
+    }
+
     /// Lends what was read ahead to an attempt.
-    pub(super) fn begin_attempt(&mut self) -> Fetched {
-        self.attempt = Attempt::Running;
+    pub(super) fn begin_attempt(&mut self, waits: Waits) -> Fetched {
+        self.attempt =
+            if waits.are_used_up() { Attempt::RunningWithoutCache } else { Attempt::Running };
         core::mem::take(&mut self.fetched)
     }
 
     /// Takes that back, and asks for what the attempt has missed. Returns whether it was complete. If not, and `waits`
-    /// awaits nothing, there is no room to wait.
+    /// awaits nothing, even the smallest step of the work does not fit the memory.
     pub(super) fn end_attempt(
         &mut self,
         (fetched, missed): (Fetched, Vec<FileRange>),
@@ -224,34 +239,63 @@ impl Prefetcher {
         missed.is_empty()
     }
 
-    /// Asks for the ranges that work has missed, and for what it may need next. Does nothing if that would push out what
-    /// the work has fetched before, because it would then never get to its end.
+    /// Asks for the ranges that work has missed, and for what it may need next. Does nothing if the memory cannot hold
+    /// what the smallest step of the work has asked for, because it would then never get to its end.
+    ///
+    /// Other work may push out what this work has fetched, and jobs may replace its tables. It then asks again. Each
+    /// wait counts towards its limit, so it cannot wait for ever.
     fn read_ahead(&mut self, missed: &[FileRange], waits: &mut Waits, disk: &dyn Disk) {
+        let room = CACHES_MAX * self.cache_bytes;
+        let is_opening = waits.is_first_try();
+        if waits.count <= 1 || waits.bytes == 0 {
+            // What others have fetched while the work waited for its first turn takes none of its room.
+            waits.since = self.total.saturating_sub(waits.bytes);
+        }
+
+        let mut reads = self.plan_reads(missed, *waits, disk);
+        if room < self.needed_bytes(&reads, *waits) && !waits.are_used_up() {
+            waits.shrink();
+            waits.since = self.total;
+            reads = self.plan_reads(missed, *waits, disk);
+        }
+        if room < waits.bytes + bytes_of(&reads) {
+            return;
+        }
+
+        let needed = self.needed_bytes(&reads, *waits);
+        self.fetched.allow((self.usual_bytes() + needed).min(room));
+        waits.bytes += bytes_of(&reads).max(AHEAD_MIN);
+        let ask =
+            |read| if is_opening { self.reads.ask_for_opening(read) } else { self.reads.ask(read) };
+        if let Some(last) = reads.into_iter().map(ask).max() {
+            waits.wait_for(last);
+        }
+    }
+
+    /// The memory that it takes to keep all that work has fetched: these reads, and everybody's since its first one.
+    fn needed_bytes(&self, reads: &[Prefetch], waits: Waits) -> u64 {
+        self.total - waits.since + self.reads.scan_bytes() + bytes_of(reads)
+    }
+
+    /// The missed ranges, each extended by what the work may need next.
+    fn plan_reads(&self, missed: &[FileRange], waits: Waits, disk: &dyn Disk) -> Vec<Prefetch> {
         let blocks = BLOCKS_AHEAD[usize::from(waits.count).min(BLOCKS_AHEAD.len() - 1)];
         // A scan reads several tables at once.
         let ahead = (blocks * self.block_bytes).min(self.usual_bytes() / 8);
         let ahead = ahead.max(waits.bytes / 3).max(AHEAD_MIN).min(self.usual_bytes());
-        let reads = missed.iter().map(|&FileRange { file, start, end }| {
+        let extend = |&FileRange { file, start, end }: &FileRange| {
             let end = end.max((start + ahead).min(disk.len(file).unwrap_or(0)));
             Prefetch { file, offset: start, length: end - start, is_block: false }
-        });
-        if waits.bytes == 0 {
-            waits.since = self.total;
-        }
-        let bytes: u64 = reads.clone().map(|read| read.length).sum();
-        let needed = self.total - waits.since + self.reads.scan_bytes() + bytes;
-        if CACHES_MAX * self.cache_bytes < needed {
-            return;
-        }
-        self.fetched.allow((self.usual_bytes() + needed).min(CACHES_MAX * self.cache_bytes));
-        waits.bytes += bytes;
-        if let Some(last) = reads.map(|read| self.reads.ask(read)).max() {
-            waits.wait_for(last);
-        }
+        };
+        missed.iter().map(extend).collect()
     }
 
     /// How much of the cache is usually spent on what was read ahead.
     fn usual_bytes(&self) -> u64 {
         self.cache_bytes / 4
     }
+}
+
+fn bytes_of(reads: &[Prefetch]) -> u64 {
+    reads.iter().map(|read| read.length).sum()
 }

@@ -1,8 +1,11 @@
 //! The blocks that are read in the background: which ones wait for their turn, and which ones the shell has.
 //!
 //! However many lookups need a block, it is read once.
+//!
+//! Reads start in the order in which they were asked for, with one exception: no further scan begins while one that has
+//! begun waits for its turn. Otherwise, many scans would push each other's bytes out of memory, and none would end.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -50,10 +53,15 @@ pub(super) struct Prefetches {
     /// The bytes of running reads from which on no further one starts.
     bytes_max: u64,
     ids: BTreeMap<Prefetch, PrefetchId>,
-    queued: VecDeque<(PrefetchId, Prefetch)>,
+    /// The waiting reads of blocks, and those of scans that have begun.
+    queued: BTreeMap<PrefetchId, Prefetch>,
+    /// How many of them are for scans.
+    queued_for_scans: usize,
+    /// The waiting reads with which scans begin.
+    openings: BTreeMap<PrefetchId, Prefetch>,
     running: BTreeMap<PrefetchId, Prefetch>,
     open_bytes: u64,
-    /// The part of them that is for scans.
+    /// The part of them that is for scans that have begun.
     scan_bytes: u64,
     running_bytes: u64,
     last: PrefetchId,
@@ -67,15 +75,27 @@ impl Prefetches {
     /// Queues a read, unless it is open already. Returns the read after which the caller should look again. If the
     /// queue is full, that is the last one in it.
     pub(super) fn ask(&mut self, read: Prefetch) -> PrefetchId {
+        let id = self.ask_for_opening(read);
+        if let Some(read) = self.openings.remove(&id) {
+            self.queued.insert(id, read);
+            if !read.is_block {
+                self.queued_for_scans += 1;
+                self.scan_bytes += read.length;
+            }
+        }
+        id
+    }
+
+    /// Like [`Self::ask`], for a read with which a scan begins.
+    pub(super) fn ask_for_opening(&mut self, read: Prefetch) -> PrefetchId {
         if let Some(id) = self.ids.get(&read) {
             return *id;
         }
         if self.ids.len() < OPEN_MAX {
             self.last.0 += 1;
             self.ids.insert(read, self.last);
-            self.queued.push_back((self.last, read));
+            self.openings.insert(self.last, read);
             self.open_bytes += read.length;
-            self.scan_bytes += if read.is_block { 0 } else { read.length };
         }
         self.last
     }
@@ -85,14 +105,14 @@ impl Prefetches {
         self.open_bytes < self.bytes_max && self.ids.len() < OPEN_MAX
     }
 
-    /// The bytes of the open reads that are for scans.
+    /// The bytes of the open reads that are for scans that have begun.
     pub(super) fn scan_bytes(&self) -> u64 {
         self.scan_bytes
     }
 
     /// Whether a read is queued or running.
     pub(super) fn is_open(&self, id: PrefetchId) -> bool {
-        self.running.contains_key(&id) || self.queued.front().is_some_and(|(first, _)| *first <= id)
+        [&self.running, &self.queued, &self.openings].iter().any(|reads| reads.contains_key(&id))
     }
 
     /// Starts the next read, if there is one and the limits allow it.
@@ -100,9 +120,23 @@ impl Prefetches {
         if RUNNING_MAX <= self.running.len() || self.bytes_max < self.running_bytes {
             return None;
         }
-        let (id, read) = self.queued.pop_front()?;
+        let (id, read) = self.take_next()?;
         self.running.insert(id, read);
         self.running_bytes += read.length;
+        Some((id, read))
+    }
+
+    fn take_next(&mut self) -> Option<(PrefetchId, Prefetch)> {
+        let first_queued = self.queued.keys().next();
+        let is_older = |opening| first_queued.is_none_or(|queued| opening < queued);
+        if self.queued_for_scans == 0 && self.openings.keys().next().is_some_and(is_older) {
+            let (id, read) = self.openings.pop_first()?;
+            self.scan_bytes += read.length;
+            return Some((id, read));
+        }
+
+        let (id, read) = self.queued.pop_first()?;
+        self.queued_for_scans -= usize::from(!read.is_block);
         Some((id, read))
     }
 

@@ -41,6 +41,8 @@ struct Host {
     answers: BTreeMap<RequestId, Answer>,
     /// The reads that only [`Net::end_prefetches`] ends.
     prefetches: Vec<(PrefetchId, Prefetch)>,
+    /// The reads of a slow disk that the node has waited for itself.
+    blocking_reads: u64,
 }
 
 /// Nodes, numbered from 0 and named n1, n2 and so on.
@@ -139,7 +141,15 @@ impl Net {
         };
         let disk = MemoryDisk::default();
         let (answers, prefetches) = Default::default();
-        self.hosts.push(Host { boot, node: None, disk, syncing: None, answers, prefetches });
+        self.hosts.push(Host {
+            boot,
+            node: None,
+            disk,
+            syncing: None,
+            answers,
+            prefetches,
+            blocking_reads: 0,
+        });
         self.start(index);
         index
     }
@@ -204,6 +214,11 @@ impl Net {
         let upto = host.syncing.take().expect("a sync is in progress");
         let result = host.disk.sync_log(upto);
         self.handle(index, Input::Synced { upto, result });
+    }
+
+    /// How many reads of a slow disk a node has waited for itself. Its jobs and prefetches do not count.
+    pub(crate) fn blocking_reads(&self, index: usize) -> u64 {
+        self.hosts[index].blocking_reads
     }
 
     /// Ends the reads that a node has asked for so far. Returns their number.
@@ -433,7 +448,11 @@ impl Net {
         let host = &mut self.hosts[index];
         if let Some(node) = &mut host.node {
             inject(self.bugs.get(&index).copied());
+            let reads_before = host.disk.reads();
             node.handle(self.now, input, &mut host.disk);
+            if host.disk.has_slow_reads() {
+                host.blocking_reads += host.disk.reads() - reads_before;
+            }
             self.inputs += 1;
             // The gaps grow, because a check takes longer with each open request.
             if self.inputs.isqrt().pow(2) == self.inputs {

@@ -3,18 +3,19 @@
 use std::ops::Range;
 
 use kv_core::model::auth::KeyRange;
-use kv_core::model::causality::CausalContext;
+use kv_core::model::causality::{CausalContext, PARTITIONS};
 use kv_core::model::error::RequestError;
 use kv_core::model::id::{RequestId, Revision, ShardId};
 use kv_core::model::limit::Scale;
 use kv_core::model::message::Message;
 use kv_core::model::message::causal::CausalMessage;
 use kv_core::model::request::admin::AdminRequest;
-use kv_core::model::request::causal::{Access, CausalRequest, CausalScan};
+use kv_core::model::request::causal::{Access, CausalReply, CausalRequest, CausalScan, Cursor};
 use kv_core::model::request::eventual::{EventualRequest, ScanRequest};
 use kv_core::model::request::strong::{Freshness, StrongReply, StrongRequest};
 use kv_core::model::request::{Reply, Request};
 use kv_core::model::time::Micros;
+use kv_core::primitives::rng::Rng;
 
 use super::damaged_tables::tables;
 use super::net::{Answer, Net, id};
@@ -380,4 +381,109 @@ fn a_stream_of_cold_writes_does_not_hold_up_those_of_another_replica() {
         }
         assert_shows(Some(&net.ask(1, get("absent"))), "new");
     }
+}
+
+/// The keys take ten times the memory that a node has for prefetches, and scans of clients compete for it.
+#[test]
+#[ignore = "slow"]
+fn a_copy_of_more_than_the_cache_holds_is_never_read_by_the_node_itself() {
+    let (put, _) = CAUSAL;
+    let mut net = Net::cluster(3);
+    net.ask(0, put("first", "v")).unwrap();
+    net.run(1_000);
+
+    net.crash(1);
+    let mut rng = Rng::new(1);
+    for number in 0..500 {
+        // No block of these values can be compressed.
+        let noise: String = (0..250).map(|_| format!("{:016x}", rng.any())).collect();
+        net.ask(0, put(&format!("k{number}"), &format!("new {noise}"))).unwrap();
+    }
+    net.run(1_000);
+    // After a restart, the others no longer have the writes in memory.
+    for node in [0, 2] {
+        net.change(node, Request::Admin(AdminRequest::Compact));
+        net.run(1_000);
+        net.restart(node);
+        net.run(3_000);
+    }
+
+    net.disk(0).set_slow_reads(true);
+    net.disk(2).set_slow_reads(true);
+    net.start_linked(1);
+    for _ in 0..300 {
+        for node in [0, 2] {
+            let start = Cursor::at(rng.below(PARTITIONS.into()) as u16);
+            let scan = CausalScan { start, limit: 100, values: true, ..CausalScan::default() };
+            net.request(
+                node,
+                Request::Causal { request: CausalRequest::Scan(scan), timeout: None },
+            );
+        }
+        for _ in 0..4 {
+            net.run(5);
+            net.end_prefetches(0);
+            net.end_prefetches(2);
+        }
+    }
+    // The scans ask for more than the disks can read, but the copy gets its turns.
+    let is_copied = |number: &u32| {
+        let answer = net.ask(1, causal(&format!("k{number}"), Access::Get));
+        format!("{answer:?}").contains("new")
+    };
+    assert!(20 <= (0..500).filter(is_copied).count());
+
+    for _ in 0..20 {
+        end_reads(&mut net);
+        net.run(100);
+    }
+    assert_has_new_values(&mut net, 0..500);
+    assert_eq!([net.blocking_reads(0), net.blocking_reads(2)], [0, 0]);
+}
+
+/// Moves all keys of node 0 to a new table, of which no block is cached.
+fn move_keys(net: &mut Net) {
+    net.change(0, Request::Admin(AdminRequest::Compact));
+    net.run(0);
+}
+
+#[test]
+fn a_put_whose_key_moves_while_it_reads_is_never_read_by_the_node_itself() {
+    let (put, get) = EVENTUAL;
+    let mut net = filled(EVENTUAL);
+    net.disk(1).set_slow_reads(false);
+    net.disk(2).set_slow_reads(false);
+    net.ask(0, put("hot", &"old".repeat(1_000))).unwrap();
+
+    net.hold(|envelope| envelope.to == id(0) && matches!(envelope.message, Message::Eventual(_)));
+    let write = net.request(0, put("hot", "new"));
+    move_keys(&mut net);
+    assert_eq!(net.answer(0, write), None);
+    net.release();
+    end_reads(&mut net);
+
+    assert!(net.answer(0, write).is_some_and(Result::is_ok));
+    assert_eq!(net.blocking_reads(0), 0);
+    assert_shows(Some(&net.ask(1, get("hot"))), "new");
+}
+
+#[test]
+fn a_get_whose_key_moves_while_it_awaits_a_write_is_never_read_by_the_node_itself() {
+    let (put, _) = CAUSAL;
+    let mut net = filled(CAUSAL);
+    net.disk(1).set_slow_reads(false);
+    net.ask(0, put("hot", &"old".repeat(1_000))).unwrap();
+
+    net.hold(|envelope| envelope.to == id(0) && matches!(envelope.message, Message::Causal(_)));
+    let Ok(Reply::Causal(CausalReply::Key(written))) = net.ask(1, put("absent", "v")) else {
+        panic!("the put fails");
+    };
+    let read = net.request(0, calls::causal("hot", Access::Get, written.context));
+    move_keys(&mut net);
+    assert_eq!(net.answer(0, read), None);
+    net.release();
+    end_reads(&mut net);
+
+    assert_shows(net.answer(0, read), "oldold");
+    assert_eq!(net.blocking_reads(0), 0);
 }

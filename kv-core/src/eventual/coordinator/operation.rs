@@ -15,6 +15,7 @@ use super::read_quorum::{BlockingRepair, Readers};
 use super::write_quorum::Write;
 use crate::eventual::Env;
 use crate::eventual::merge_copies::Copy;
+use crate::eventual::objects::poll_keys;
 use crate::eventual::replica::Replica;
 use crate::model::error::{Invalid, RequestError, Unavailable, Unknown};
 use crate::model::event::EventKind;
@@ -26,6 +27,7 @@ use crate::model::time::{Micros, Mono};
 use crate::model::version::Object;
 use crate::primitives::hash;
 use crate::requests::{self, InFlight, OpenRequest, Origin};
+use crate::storage::Waits;
 
 /// A read or write that this node coordinates or has forwarded.
 #[derive(Clone, Debug)]
@@ -45,6 +47,8 @@ pub(super) struct Call {
     pub(super) after: LogPosition,
     /// The size of the values that it writes.
     pub(super) bytes: u64,
+    /// How it has waited for its keys after it began.
+    pub(super) waits: Waits,
 }
 
 #[derive(Clone, Debug)]
@@ -153,7 +157,7 @@ impl Call {
         let needs_values = writes.is_empty() && !matches!(origin, Origin::Batch { .. });
         let plan = Plan::new(env, key, &options, needs_values.then_some(reply_limit))?;
         let (readers, after) = (Readers::default(), LogPosition::START);
-        Ok((Self { origin, plan, readers, after, bytes }, writes))
+        Ok((Self { origin, plan, readers, after, bytes, waits: Waits::default() }, writes))
     }
 
     pub(super) fn as_write(&self, writes: &[KeyWrite]) -> requests::Write {
@@ -166,6 +170,18 @@ impl Call {
     /// Whether readers that have not answered may still do so, and turn out to be stale.
     pub(super) fn awaits_readers(&self, reachable: &BTreeSet<NodeId>) -> bool {
         self.plan.repair != ReadRepair::Off && self.readers.expects_more(reachable)
+    }
+
+    /// Whether it is put aside until a read of the disk ends.
+    pub(super) fn awaits_disk(&self) -> bool {
+        self.waits.awaited().is_some()
+    }
+
+    /// Whether this node can look up the key without waiting. If not, the operation is put aside until it can.
+    ///
+    /// The key was at hand when the request began, but a job may have moved it while other nodes answered.
+    pub(super) fn has_key_at_hand(&mut self, env: &mut Env<'_>) -> bool {
+        poll_keys(env, [&self.plan.key], &mut self.waits).is_ready()
     }
 
     /// Adds this node's own copy to the answers of a read.
@@ -236,6 +252,9 @@ impl Operation {
 
     /// The error for an operation that has timed out, unless it is answered.
     pub(super) fn timeout_error(&self) -> Option<RequestError> {
+        if self.call.awaits_disk() && !self.is_answered() {
+            return Some(RequestError::Busy);
+        }
         Some(match &self.state {
             State::Read(read) => match &read.phase {
                 Phase::Asking => {

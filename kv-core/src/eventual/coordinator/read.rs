@@ -18,7 +18,7 @@ use super::plan::ReadRepair;
 use super::read_quorum::Readers;
 use crate::eventual::UNAWAITED;
 use crate::eventual::merge_copies::{Copy, are_equivalent, merge_all, record_of, values_of};
-use crate::eventual::objects::load;
+use crate::eventual::objects::{load, object_key};
 use crate::eventual::replica::answers::fit;
 use crate::model::error::Unavailable;
 use crate::model::event::EventKind;
@@ -34,6 +34,17 @@ impl Steps<'_, '_> {
         let read = Read { purpose, phase: Phase::Asking, receipt: self.new_receipt() };
         self.open.insert(correlation, Box::new(Operation { call, state: State::Read(read) }));
         self.begin_read(correlation);
+    }
+
+    /// Forgets the answers so far, and asks the current readers once the key is at hand.
+    pub(super) fn restart_read(&mut self, correlation: CorrelationId) {
+        let Some((call, State::Read(read))) = find(self.open, correlation) else { return };
+        // A restore leaves out the copy of this node.
+        if matches!(read.purpose, Purpose::Restore) || call.has_key_at_hand(self.env) {
+            return self.begin_read(correlation);
+        }
+        read.phase = Phase::Asking;
+        call.readers = Readers::default();
     }
 
     /// Asks the current readers, including this node if it is one.
@@ -184,7 +195,7 @@ impl Steps<'_, '_> {
     pub(super) fn check_read(&mut self, correlation: CorrelationId) {
         let Some((call, state)) = find(self.open, correlation) else { return };
         let State::Read(read) = state else { return };
-        if !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
+        if call.awaits_disk() || !call.readers.have_enough_answers(call.plan.quorums.owner_reads) {
             return;
         }
         read.receipt.acknowledged = call.readers.answers().keys().collect();
@@ -199,6 +210,9 @@ impl Steps<'_, '_> {
             }
             Purpose::Answer => {}
             Purpose::Write(writes) => {
+                if !call.has_key_at_hand(self.env) {
+                    return;
+                }
                 let seen = Context::of(&call.plan.key, call.readers.seen_in(&merged));
                 let (writes, receipt) = (mem::take(writes), mem::take(&mut read.receipt));
                 *state = State::Draft { writes, receipt };
@@ -211,6 +225,9 @@ impl Steps<'_, '_> {
         let waits = call.plan.repair == ReadRepair::Blocking;
         if (stale.is_empty() && call.readers.others_hold(&merged)) || !waits {
             return self.answer_read(correlation, &merged, seen);
+        }
+        if stale.contains(&self.replica.id()) && !call.has_key_at_hand(self.env) {
+            return;
         }
         // The answers may have been pruned, and a stale replica must learn all that they have replaced.
         let is_long = merged.reaches(call.plan.limits.clock_threshold);
@@ -242,6 +259,12 @@ impl Steps<'_, '_> {
         let merged = merge_all(call.readers.answers().values());
         let mut stale = call.readers.stale(&merged);
         stale.retain(|node| !read.receipt.repaired.contains(node));
+        // Nobody waits for this repair, so it is left to anti-entropy if this node would have to wait for its disk.
+        let me = self.replica.id();
+        let key = object_key(call.plan.partition, &call.plan.key);
+        if stale.contains(&me) && !self.env.store.is_at_hand(&key, &*self.env.disk) {
+            stale.retain(|node| *node != me);
+        }
         for node in stale {
             self.repair_replica(correlation, UNAWAITED, node, &merged);
         }

@@ -13,6 +13,7 @@ use super::operation::{Call, Operation, State, find};
 use super::plan::Plan;
 use super::write_quorum::{Write, reachable_quorums, skipped_replica};
 use crate::eventual::Outcome;
+use crate::eventual::objects::poll_keys;
 use crate::eventual::replica::changes::Failure;
 use crate::model::id::LogPosition;
 use crate::model::message::CorrelationId;
@@ -53,10 +54,21 @@ impl Steps<'_, '_> {
             Ok(EventualReply::Read { context, .. }) => {
                 writes[write].basis = Basis::Context(context);
                 if !writes.iter().any(reads_first) {
-                    self.begin_write(correlation, None);
+                    self.write_draft(correlation);
                 }
             }
             result => self.finish(correlation, result),
+        }
+    }
+
+    /// Writes a batch whose reads have ended, once its keys are at hand. A job may have moved them meanwhile.
+    pub(super) fn write_draft(&mut self, correlation: CorrelationId) {
+        let Some((call, State::Draft { writes, .. })) = find(self.open, correlation) else {
+            return;
+        };
+        let keys = writes.iter().map(|write| &write.key);
+        if poll_keys(self.env, keys, &mut call.waits).is_ready() {
+            self.begin_write(correlation, None);
         }
     }
 

@@ -82,7 +82,6 @@ impl Hashing {
         disk: &dyn Disk,
     ) -> Result<Option<PartDigest>, Unreadable> {
         let mut waits = self.waits;
-        waits.extend();
         let step = store.attempt(&mut waits, disk, |store, disk| {
             let mut next = self.clone();
             next.advance(settings, store, disk).map(|digest| (next, digest))

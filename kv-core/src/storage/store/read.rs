@@ -192,8 +192,8 @@ impl Store {
             store.is_in_attempt = before;
             result
         };
-        if !waits.are_used_up() && self.has_tables() {
-            let fetched = self.prefetcher.begin_attempt();
+        if self.has_tables() {
+            let fetched = self.prefetcher.begin_attempt(*waits);
             let non_blocking = NonBlocking::new(disk, &fetched);
             let result = work(self, &non_blocking);
             // The bytes may have been misread. Only the disk can say whether they are damaged.
@@ -224,7 +224,7 @@ impl Store {
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
         disk: &dyn Disk,
     ) -> Result<(), Unreadable> {
-        if self.prefetcher.is_attempting() && self.ask_for_blocks(keys, disk).is_some() {
+        if self.prefetcher.expects_lookups() && self.ask_for_blocks(keys, disk).is_some() {
             return Err(Unreadable { file: FileId::table(0), offset: 0, error: Some(WOULD_WAIT) });
         }
         Ok(())
