@@ -240,7 +240,7 @@ fn the_client_commands_work() {
         row.contains(" 25000 ms ") && row.contains(" 2000 ") && row.contains(" 10 to 60000 "),
         "{row}"
     );
-    assert!(done(&["settings", "read_quorum", "1"]).starts_with("read_quorum = 1 nodes"));
+    assert!(done(&["settings", "read_quorum", "1"]).starts_with("read_quorum = 1 node"));
     assert!(done(&["settings", "blocking_read_repair", "false"]).contains("= false"));
     assert!(failed(2, &["settings", "read_quorum", "99"]).contains("from 1 to 9"));
     assert!(failed(2, &["settings", "nonsense"]).contains("no setting"));

@@ -10,6 +10,28 @@ use std::collections::BTreeMap;
 use kv_core::model::status::{NodeStatus, RaftRole};
 use kv_tests::{Cluster, NodeProcess, eventually};
 
+#[test]
+#[ignore = "runs many commands"]
+fn one_of_a_thing_is_never_in_the_plural() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    node.store("/v1/strong/keys/k", b"v");
+    node.kv(&["compact"]).ok();
+
+    let mut text = node.get("/v1/strong/keys?shard=1").text();
+    for command in ["status", "members", "upgrade", "settings", "settings write_quorum 1"] {
+        let words: Vec<&str> = command.split(' ').collect();
+        text += &node.kv(&words).ok();
+    }
+    text += &node.log();
+
+    let words: Vec<&str> = text.split([' ', '\n', ',', ';', ':']).collect();
+    let nouns = ["members", "nodes", "replicas", "shards", "tables", "keys", "records", "versions"];
+    for pair in words.windows(2) {
+        assert!(pair[0] != "1" || !nouns.contains(&pair[1]), "{pair:?} in:\n{text}");
+    }
+}
+
 /// Dashboards depend on these names, so the manual pins them.
 #[test]
 fn the_reference_lists_all_metrics() {

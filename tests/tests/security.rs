@@ -217,7 +217,7 @@ fn tls_works_and_a_new_certificate_is_loaded() {
     node.get("/health?serializable=true").expect(200);
     let mut status = command(&["status", "--addr", &url]);
     status.run().says(7, "--ca-file");
-    status.arg("--ca-file").arg(given.join("node.pem")).run().prints(0, "1 members");
+    status.arg("--ca-file").arg(given.join("node.pem")).run().prints(0, "1 member,");
 
     // TLS on a node without a certificate.
     let plain = Cluster::start_separately(1);

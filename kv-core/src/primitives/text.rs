@@ -1,8 +1,17 @@
 //! Escapes untrusted text and bytes, so that people can read them safely: on one line, and without control
-//! sequences for terminals.
+//! sequences for terminals. Also counts things in words.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
+use core::fmt::Display;
+
+/// A number with a noun whose plural ends in "s", such as "1 member" or "3 members". `noun` is the singular.
+#[must_use]
+pub fn count(number: impl Display, noun: &str) -> String {
+    let number = number.to_string();
+    let ending = if number == "1" { "" } else { "s" };
+    format!("{number} {noun}{ending}")
+}
 
 /// Escapes all characters that end a line, control a terminal or change the direction of text.
 #[must_use]

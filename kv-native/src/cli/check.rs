@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::table::Table;
 use super::{CheckModel, Exit, report};
+use kv_core::primitives::text::count;
 
 /// Runs `kv check`.
 pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
@@ -70,7 +71,7 @@ fn check_json(model: &str, verdict: &Verdict) -> Value {
 }
 
 fn text(history: &[Operation], checked: &[(&str, Verdict)]) -> String {
-    let mut text = format!("{} operations\n", history.len());
+    let mut text = format!("{}\n", count(history.len(), "operation"));
     for (model, verdict) in checked {
         let result = match verdict {
             Verdict::Holds => "holds".into(),

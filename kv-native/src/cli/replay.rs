@@ -6,6 +6,7 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use indicatif::{ProgressBar, ProgressStyle};
 use kv_core::model::id::NodeId;
 use kv_core::model::time::Mono;
+use kv_core::primitives::text::count;
 use kv_sim::share_link::{self, LinkError};
 use kv_sim::trial::Schedule;
 use kv_sim::{ActionRefused, BUILD, Run, World};
@@ -34,10 +35,10 @@ pub(crate) fn run(what: &str, show: bool) -> Result<(), Exit> {
         false => exit.also(&other_build(&decoded.build)),
     })?;
     let summary = format!(
-        "{} of {} nodes, {} actions, {} events; hash {:016x}",
+        "{} of {}, {}, {} events; hash {:016x}",
         seconds(run.until),
-        run.config.nodes,
-        run.actions.len(),
+        count(run.config.nodes, "node"),
+        count(run.actions.len(), "action"),
         world.steps(),
         world.hash()
     );
@@ -105,7 +106,8 @@ pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
 /// The lines that describe a schedule, one for each action.
 pub(crate) fn schedule_lines(schedule: &Schedule) -> impl Iterator<Item = String> {
     let config = &schedule.config;
-    let first = format!("{}  {} nodes start, seed {}", seconds(Mono(0)), config.nodes, config.seed);
+    let start = if config.nodes == 1 { "node starts" } else { "nodes start" };
+    let first = format!("{}  {} {start}, seed {}", seconds(Mono(0)), config.nodes, config.seed);
     let actions = schedule.actions.iter();
     let actions = actions.map(|timed| format!("{}  {}", seconds(timed.at), timed.action));
     let last = format!("{}  all faults end", seconds(schedule.until));

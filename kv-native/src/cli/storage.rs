@@ -8,6 +8,7 @@ use std::path::Path;
 
 use kv_core::model::id::{FileId, FileKind};
 use kv_core::node::describe_entries::{describe_key, describe_last_key, describe_value};
+use kv_core::primitives::text::count;
 use kv_core::storage::disk::Disk;
 use kv_core::storage::inspect::{self, Checked, Entry, FileReport, Inspection, LogView, SlotView};
 use kv_core::storage::{Change, TableView, Unreadable};
@@ -117,7 +118,10 @@ fn summary(inspection: &Inspection) -> String {
             }
             let (versions, bytes) = log.memtable;
             let bytes = format_bytes(bytes);
-            text.push_str(&format!("memtable  {versions} versions, {bytes} after opening\n"));
+            text.push_str(&format!(
+                "memtable  {}, {bytes} after opening\n",
+                count(versions, "version")
+            ));
         }
         Err(error) => text.push_str(&format!("log       {error}\n")),
     }
@@ -212,9 +216,10 @@ fn describe(report: &FileReport) -> String {
     match &report.found {
         Checked::Valid(_) if report.file.kind() == Some(FileKind::Root) => "valid".into(),
         Checked::Valid(parts) if report.file.kind() == Some(FileKind::Log) => {
-            format!("valid, {parts} batches")
+            let noun = if *parts == 1 { "batch" } else { "batches" };
+            format!("valid, {parts} {noun}")
         }
-        Checked::Valid(parts) => format!("valid, {parts} sections"),
+        Checked::Valid(parts) => format!("valid, {}", count(parts, "section")),
         Checked::Torn(cut) => format!(
             "incomplete after offset {} of {}; as after a crash, the rest will be discarded on startup",
             cut.at.offset,

@@ -33,6 +33,12 @@
     if (proposal?.isApplied && current[proposal.name] === proposal.value) proposal = null;
   });
 
+  /** A number with its unit, such as "1 node" or "3 nodes". */
+  function amount(value: number, unit: string): string {
+    const isSingular = value === 1 && !['ms', 'bytes/s'].includes(unit);
+    return `${value.toLocaleString('en')} ${isSingular ? unit.replace(/s$/, '') : unit}`;
+  }
+
   /** Round numbers in the range of a setting, and its current value. */
   function stopsOf({ name, min, max, unit, default: usual }: Setting): number[] {
     const top = /^(read|write)_quorum$/.test(name) ? current['replicas']! : +max;
@@ -72,7 +78,7 @@
   {@const stops = stopsOf(setting)}
   {@const number = proposal?.name === name ? proposal.value : current[name]!}
   {@const value = typeof setting.default === 'boolean' ? number > 0 : number}
-  {@const text = value === true ? 'on' : value === false ? 'off' : `${value.toLocaleString('en')} ${unit}`}
+  {@const text = value === true ? 'on' : value === false ? 'off' : amount(value, unit)}
   <div title={meaning}>
     <p class="row"><span class="grow">{name}</span> <b>{text}</b></p>
     <input

@@ -15,10 +15,11 @@ use core::cmp::Reverse;
 
 use super::observations::Observations;
 use super::quorums::{Quorum, Service};
-use super::words::{by_number, count, listed, span};
+use super::words::{by_number, listed, span};
 use super::{Availability, Diagnosis, Finding, MemberReport, Presence, Problem, causes};
 use crate::model::settings::Setting;
 use crate::primitives::collections;
+use crate::primitives::text::count;
 
 /// The most observations that a finding lists.
 const EVIDENCE_MAX: usize = 12;

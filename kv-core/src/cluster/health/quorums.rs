@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::observations::Observations;
-use super::words;
 use crate::model::settings::Setting;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::text;
 
 /// What a quorum serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,9 +32,9 @@ impl Service {
     /// Such as "3 partitions of eventual".
     pub(super) fn parts(self, count: u64) -> String {
         match self {
-            Self::Eventual => format!("{} of eventual", words::count(count, "partition")),
+            Self::Eventual => format!("{} of eventual", text::count(count, "partition")),
             Self::Causal | Self::Strong => {
-                format!("{} of {}", words::count(count, "shard"), self.name())
+                format!("{} of {}", text::count(count, "shard"), self.name())
             }
             Self::Metadata => "the metadata group".into(),
         }

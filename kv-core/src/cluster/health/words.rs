@@ -3,6 +3,8 @@
 use alloc::format;
 use alloc::string::String;
 
+use crate::primitives::text::count;
+
 /// The most items that a list names.
 const LISTED_MAX: usize = 6;
 
@@ -15,10 +17,6 @@ pub(super) fn listed(items: &[String]) -> String {
         [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         _ => items.concat(),
     }
-}
-
-pub(super) fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// The first word for one item, and the second for more.

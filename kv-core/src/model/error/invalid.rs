@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::Code;
 use crate::model::settings::SettingError;
+use crate::primitives::text::count;
 
 /// Why a request must be corrected. Operations of a batch are counted from 0.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
@@ -28,7 +29,7 @@ pub enum Invalid {
         option.name()
     )]
     Quorum { option: QuorumOption, nodes: u64, replicas: u64 },
-    #[error("there is no such shard; this cluster has {shards} shards, numbered from 0")]
+    #[error("there is no such shard; this cluster has {}, numbered from 0", count(shards, "shard"))]
     UnknownShard { shards: u64 },
     #[error(
         "the context does not belong to this key in this cluster; nothing was changed. Read the \

@@ -7,29 +7,34 @@ use thiserror::Error;
 
 use super::{Code, Unreadable};
 use crate::model::id::{GroupId, ShardId};
+use crate::primitives::text::count;
 
 /// What a request needs and cannot have at the moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
 #[allow(missing_docs, reason = "each message describes its variant and the fields")]
 pub enum Unavailable {
     #[error(
-        "only {reachable} of {replicas} replicas can be reached, but the read needs {needed}; \
-         nothing was changed. Try again later or lower read_quorum"
+        "only {reachable} of {} can be reached, but the read needs {needed}; \
+         nothing was changed. Try again later or lower read_quorum",
+        count(replicas, "replica")
     )]
     ReadQuorum { reachable: u32, replicas: u32, needed: u32 },
     #[error(
-        "only {reachable} of {replicas} replicas can be reached, but the write needs {needed}; \
-         nothing was changed. Try again later or lower write_quorum"
+        "only {reachable} of {} can be reached, but the write needs {needed}; \
+         nothing was changed. Try again later or lower write_quorum",
+        count(replicas, "replica")
     )]
     WriteQuorum { reachable: u32, replicas: u32, needed: u32 },
     #[error(
-        "only {reachable} of {replicas} replicas of some keys can be reached, but the scan needs \
-         {needed}. Try again later or lower read_quorum"
+        "only {reachable} of {} of some keys can be reached, but the scan needs \
+         {needed}. Try again later or lower read_quorum",
+        count(replicas, "replica")
     )]
     ScanQuorum { reachable: u32, replicas: u32, needed: u32 },
     #[error(
-        "only {answered} of {needed} required replicas answered in time; nothing was changed. Try \
-         again or lower read_quorum"
+        "only {answered} of {} answered in time; nothing was changed. Try \
+         again or lower read_quorum",
+        count(needed, "required replica")
     )]
     ReadTimeout { answered: u32, needed: u32 },
     #[error(
@@ -164,9 +169,10 @@ pub enum Unavailable {
     )]
     Refilling,
     #[error(
-        "a delete without a context must first read {needed} replicas, but only {answered} \
+        "a delete without a context must first read {}, but only {answered} \
          answered; nothing was changed. Send the context of a read, try again later, or lower \
-         read_quorum"
+         read_quorum",
+        count(needed, "replica")
     )]
     DeleteQuorum { answered: u32, needed: u32 },
 }

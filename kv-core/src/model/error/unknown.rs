@@ -6,12 +6,16 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use super::{Code, DiskError};
+use crate::primitives::text::count;
 
 /// What happened after a request had begun.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Error)]
 #[allow(missing_docs, reason = "each message describes its variant and the fields")]
 pub enum Unknown {
-    #[error("only {confirmed} of {needed} required replicas confirmed the write in time")]
+    #[error(
+        "only {confirmed} of {} confirmed the write in time",
+        count(needed, "required replica")
+    )]
     WriteTimeout { confirmed: u32, needed: u32 },
     #[error("the coordinator did not answer in time")]
     CoordinatorTimeout,

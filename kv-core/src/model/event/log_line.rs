@@ -39,12 +39,13 @@ impl EventKind {
             }
             Self::Waiting { reason } => format!("is not in a cluster yet: {}", text::line(reason)),
             Self::LayoutChanged { epoch, members, moving } => format!(
-                "layout of epoch {}: {members} members{}",
+                "layout of epoch {}: {}{}",
                 epoch.0,
+                text::count(members, "member"),
                 if *moving { ", partitions are moving" } else { "" }
             ),
             Self::HandedOff { to, objects } => {
-                format!("handed over {objects} objects to {}", name(*to))
+                format!("handed over {} to {}", text::count(objects, "object"), name(*to))
             }
             Self::SettingChanged { setting, value, author } => {
                 format!("{} is now {value}, set on {}", setting.spec().name, name(*author))
@@ -175,7 +176,7 @@ impl EventKind {
                 "a request is close to transaction_keys_max, or beyond".into()
             }
             Self::ClockPruned { pairs, .. } => {
-                format!("dropped the {pairs} oldest pairs of a version vector")
+                format!("dropped the {} of a version vector", text::count(pairs, "oldest pair"))
             }
             other => other.name().to_string(),
         }
@@ -184,7 +185,8 @@ impl EventKind {
     fn describe_storage(&self) -> String {
         match self {
             Self::Opened { incarnation, boot, records } => {
-                format!("opened folder {incarnation}, boot {}, {records} records read", boot.0)
+                let records = text::count(records, "record");
+                format!("opened folder {incarnation}, boot {}, {records} read", boot.0)
             }
             Self::LogCut { at, bytes } => format!(
                 "removed {bytes} bytes that a crash left incomplete in segment {} at offset {}",
@@ -227,7 +229,10 @@ impl EventKind {
 fn describe_auth(users: u64, enabled: bool) -> String {
     match enabled {
         true => {
-            format!("users or roles changed; clients must authenticate as one of {users} users")
+            let users = text::count(users, "user");
+            format!(
+                "users or roles changed; clients must authenticate, and the cluster has {users}"
+            )
         }
         false => "users or roles changed; clients need not authenticate".into(),
     }

@@ -34,6 +34,7 @@ use crate::model::settings::Settings;
 use crate::primitives::collections;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
+use crate::primitives::text::count;
 
 /// Far beyond the epoch of any real cluster. Greater ones are refused, so incrementing one cannot overflow.
 const EPOCH_MAX: Epoch = Epoch(u64::MAX >> 1);
@@ -548,16 +549,17 @@ impl Layout {
             parts.push(format!("{} is being removed", leaving.join(", ")));
         }
         if let Some(moving) = &self.moving {
-            let (done, all) = (moving.done.len(), self.members.len());
+            let done = moving.done.len();
+            let all = count(self.members.len(), "member");
             parts.push(match moving.stage {
                 Stage::Copy => {
-                    format!("{done} of {all} members have copied their keys to new owners")
+                    format!("{done} of {all} have copied their keys to new owners")
                 }
-                Stage::Switch => format!("{done} of {all} members are using the new owners"),
+                Stage::Switch => format!("{done} of {all} are using the new owners"),
             });
         }
         if shards > 0 {
-            parts.push(format!("{shards} of {} shards are moving", self.shards.len()));
+            parts.push(format!("{shards} of {} are moving", count(self.shards.len(), "shard")));
         }
         (!parts.is_empty()).then(|| parts.join("; "))
     }

@@ -17,6 +17,7 @@ use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan, Resharding};
 use crate::cli::table::Table;
 use crate::cli::{Exit, Kind, ask, confirm, report, tell};
 use crate::service::status::{MemberList, MemberStatus};
+use kv_core::primitives::text::count;
 
 const PATH: &str = "/v1/members";
 /// The pause between two checks of the members.
@@ -118,8 +119,10 @@ fn plan_table(plan: &Plan) -> Table {
         let of_all = |partitions| format!("{partitions} of {}", plan.partitions);
         let to_copy = match (member.partitions_to_copy, member.keys_to_copy) {
             (0, _) => "nothing".to_owned(),
-            (partitions, None) => format!("{partitions} partitions"),
-            (partitions, Some(keys)) => format!("{partitions} partitions, about {keys} keys"),
+            (partitions, None) => count(partitions, "partition"),
+            (partitions, Some(keys)) => {
+                format!("{}, about {}", count(partitions, "partition"), count(keys, "key"))
+            }
         };
         table.row([
             member.name.clone(),

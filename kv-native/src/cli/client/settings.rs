@@ -101,7 +101,10 @@ fn range(row: &SettingRow) -> String {
 }
 
 fn with_unit(row: &SettingRow) -> String {
-    format!("{} {}", text(row.value), row.unit).trim_end().to_owned()
+    let value = text(row.value);
+    let is_plural = row.unit.ends_with('s') && !matches!(&*row.unit, "ms" | "bytes/s");
+    let unit = if value == "1" && is_plural { row.unit.trim_end_matches('s') } else { &row.unit };
+    format!("{value} {}", unit).trim_end().to_owned()
 }
 
 fn text(value: SettingValue) -> String {

@@ -6,6 +6,7 @@ use kv_core::model::status::{
     CausalStatus, ClusterStatus, GroupStatus, MemberCondition, NodeIdentity, Quotient,
     RepairStatus, SettingsStatus, StorageStatus,
 };
+use kv_core::primitives::text::count;
 use serde::Serialize;
 
 use super::args::AtArgs;
@@ -126,8 +127,9 @@ fn member_cells(member: &MemberStatus) -> Vec<String> {
 
 fn cluster_text(cluster: &ClusterStatus) -> String {
     let ClusterStatus { id, members, epoch, version, progress, .. } = cluster;
+    let members = count(members, "member");
     let mut text =
-        format!("cluster  {id} of {members} members, epoch {epoch}, cluster version {version}\n");
+        format!("cluster  {id} of {members}, epoch {epoch}, cluster version {version}\n");
     text.extend(progress.iter().map(|progress| format!("moving   {progress}\n")));
     text
 }
@@ -163,21 +165,39 @@ fn causal_text(causal: &CausalStatus) -> String {
     let note = if causal.settled { "" } else { "; not settled yet" };
     let shards = causal.shards.iter().map(|names| names.join(", ")).enumerate();
     let lines = shards.map(|(number, names)| format!("causal   shard {number} on {names}{note}\n"));
-    let lag = (causal.lag > 0).then(|| format!("causal   this node lacks {} writes\n", causal.lag));
+    let lag = (causal.lag > 0)
+        .then(|| format!("causal   this node lacks {}\n", count(causal.lag, "write")));
     lines.chain(lag).collect()
 }
 
 /// What owners of keys in `eventual` still lack, and the traffic of repairs. Empty if there is nothing to say.
 fn repairs_text(repairs: &RepairStatus) -> String {
-    let count = |number: u64, what: &str| (number > 0).then(|| format!("{number} {what}"));
+    let counted = |number: u64, one: &str, more: &str| match number {
+        0 => None,
+        1 => Some(format!("1 {one}")),
+        _ => Some(format!("{number} {more}")),
+    };
     let seconds = repairs.oldest_difference_ms.unwrap_or(0) / 1_000;
-    let differed = format!("copies on other nodes have differed for up to {seconds} s");
+    let differences =
+        counted(repairs.differences, "copy on another node has", "copies on other nodes have");
     let traffic = repairs.traffic_bytes;
     let waiting = [
-        count(repairs.missed_writes, "writes waiting for owners that missed them"),
-        count(repairs.unowned_keys, "keys waiting for their owners"),
-        count(repairs.differences, &differed),
-        count(repairs.under_replicated_keys, "keys have too few reachable copies"),
+        counted(
+            repairs.missed_writes,
+            "write waiting for an owner that missed it",
+            "writes waiting for owners that missed them",
+        ),
+        counted(
+            repairs.unowned_keys,
+            "key waiting for its owners",
+            "keys waiting for their owners",
+        ),
+        differences.map(|copies| format!("{copies} differed for up to {seconds} s")),
+        counted(
+            repairs.under_replicated_keys,
+            "key has too few reachable copies",
+            "keys have too few reachable copies",
+        ),
         (traffic > 0).then(|| format!("{} exchanged so far", format_bytes(traffic))),
     ];
     let waiting: Vec<String> = waiting.into_iter().flatten().collect();
@@ -187,10 +207,10 @@ fn repairs_text(repairs: &RepairStatus) -> String {
 fn storage_text(storage: &StorageStatus) -> String {
     let full = if storage.full { ", DISK FULL" } else { "" };
     let mut text = format!(
-        "storage  {} versions, {} in {} tables, {} in memtables, {} in the log{full}\n",
-        storage.entries,
+        "storage  {}, {} in {}, {} in memtables, {} in the log{full}\n",
+        count(storage.entries, "version"),
         format_bytes(storage.table_bytes),
-        storage.levels.iter().map(|level| level.tables.len()).sum::<usize>(),
+        count(storage.levels.iter().map(|level| level.tables.len()).sum::<usize>(), "table"),
         format_bytes(storage.memtable.bytes.saturating_add(storage.memtable.waiting_bytes)),
         format_bytes(storage.log_bytes),
     );

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use indicatif::HumanCount;
 use kv_core::model::time::Micros;
+use kv_core::primitives::text::count;
 use kv_sim::fault_table;
 use kv_sim::trial::Report;
 use serde_json::{Map, Value, json};
@@ -83,11 +84,11 @@ impl Totals {
         }
         let _ = writeln!(
             text,
-            "{} runs, {} client operations, {} simulator events, {} hours of simulated time.\n",
-            HumanCount(self.runs),
+            "{}, {} client operations, {} simulator events, {} of simulated time.\n",
+            count(HumanCount(self.runs), "run"),
             HumanCount(self.operations),
             HumanCount(self.events),
-            self.simulated.0 / 3_600_000_000,
+            count(self.simulated.0 / 3_600_000_000, "hour"),
         );
         text.push_str("| fault | times | in runs |\n| --- | ---: | ---: |\n");
         for kind in fault_table::names() {
@@ -106,9 +107,9 @@ impl Totals {
         text.push_str("\nVerdict: ");
         let _ = match (self.failed.len(), self.undecided.len()) {
             (0, 0) => writeln!(text, "no violation in any run."),
-            (failed, 0) => writeln!(text, "{failed} runs failed.\n"),
+            (failed, 0) => writeln!(text, "{} failed.\n", count(failed, "run")),
             (failed, undecided) => {
-                writeln!(text, "{failed} runs failed, {undecided} are undecided.\n")
+                writeln!(text, "{} failed, {undecided} undecided.\n", count(failed, "run"))
             }
         };
         for (seed, reason) in self.failed.iter().chain(&self.undecided) {
@@ -144,8 +145,8 @@ impl Totals {
         let seconds = took.as_secs_f64();
         let rate = if seconds > 0.0 { self.events as f64 / seconds } else { 0.0 };
         format!(
-            "{} seeds with {} operations and {} events in {seconds:.1} s, {} events per second",
-            HumanCount(self.runs),
+            "{} with {} operations and {} events in {seconds:.1} s, {} events per second",
+            count(HumanCount(self.runs), "seed"),
             HumanCount(self.operations),
             HumanCount(self.events),
             HumanCount(rate as u64),
@@ -170,7 +171,7 @@ mod tests {
         totals.add(2, &report);
         let undecided = totals.undecided().unwrap();
         assert_eq!(undecided, "1 undecided; the first is seed 2: it is too long");
-        let verdict = "\nVerdict: 0 runs failed, 1 are undecided.\n\n";
+        let verdict = "\nVerdict: 0 runs failed, 1 undecided.\n\n";
         assert!(totals.report(None).ends_with(&format!("{verdict}- seed 2: it is too long\n")));
     }
 }

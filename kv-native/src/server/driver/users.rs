@@ -12,6 +12,7 @@ use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::request::strong::StrongRequest;
 use kv_core::model::request::{Permissions, ReplyLimit, Request};
 use kv_core::model::time::Mono;
+use kv_core::primitives::text;
 use tracing::info;
 
 use super::{Caller, Handle};
@@ -87,7 +88,7 @@ fn describe_change(request: &Request) -> Option<String> {
             }
             AdminRequest::FindLostShards | AdminRequest::CheckUsers(_) => None,
             AdminRequest::RecoverShards(shards) => {
-                Some(format!("recover {} shards without their majority", shards.len()))
+                Some(format!("recover {} without a majority", text::count(shards.len(), "shard")))
             }
             AdminRequest::AddPeer { peer } => Some(format!("add member {peer}")),
             AdminRequest::RemoveMember { node, force } => {
@@ -103,7 +104,7 @@ fn describe_change(request: &Request) -> Option<String> {
             }),
         },
         Request::Causal { request: CausalRequest::Reshard(count), .. } => {
-            Some(format!("divide the causal keyspace into {count} shards"))
+            Some(format!("divide the causal keyspace into {}", text::count(count, "shard")))
         }
         Request::Causal { request: CausalRequest::Change(_), .. } => {
             Some("change the view or the replicas of a causal shard".into())

@@ -5,8 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::cluster::health::observations::Observations;
-use crate::cluster::health::words::{count, size, span};
+use crate::cluster::health::words::{size, span};
 use crate::cluster::health::{Finding, MemberReport, NearLimit, OutdatedFolder, Problem};
+use crate::primitives::text::count;
 
 /// A disk is nearly full if less than this percentage is free.
 const FREE_PERCENT_MIN: u64 = 10;

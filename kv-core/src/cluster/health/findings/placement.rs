@@ -10,13 +10,14 @@ use alloc::{format, vec};
 
 use crate::cluster::health::observations::Observations;
 use crate::cluster::health::quorums::{Quorum, Service};
-use crate::cluster::health::words::{by_number, count, listed};
+use crate::cluster::health::words::{by_number, listed};
 use crate::cluster::health::{Finding, MemberReport, Problem};
 use crate::model::ring::layout::voters_among;
 use crate::model::ring::sharding::{SHARD_NODES_MIN, exchange_across_zones};
 use crate::model::ring::shares::Zones;
 use crate::model::settings::Setting;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::text::count;
 
 pub(super) fn findings(seen: &Observations<'_>, existing: &[Quorum]) -> Vec<Finding> {
     // An outage comes first. Resharding would even leave out the members that are down.
