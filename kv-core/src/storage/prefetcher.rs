@@ -273,8 +273,10 @@ impl Prefetcher {
     }
 
     /// The memory that it takes to keep all that work has fetched: these reads, and everybody's since its first one.
+    /// That is never less than what the work has asked for itself.
     fn needed_bytes(&self, reads: &[Prefetch], waits: Waits) -> u64 {
-        self.total - waits.since + self.reads.scan_bytes() + bytes_of(reads)
+        let of_everybody = self.total - waits.since + self.reads.scan_bytes();
+        of_everybody.max(waits.bytes) + bytes_of(reads)
     }
 
     /// The missed ranges, each extended by what the work may need next.

@@ -41,8 +41,8 @@ struct Host {
     answers: BTreeMap<RequestId, Answer>,
     /// The reads that only [`Net::end_prefetches`] ends.
     prefetches: Vec<(PrefetchId, Prefetch)>,
-    /// The reads of a slow disk that the node has waited for itself.
-    blocking_reads: u64,
+    /// Whether the node may wait for a read of its slow disk.
+    may_block: bool,
 }
 
 /// Nodes, numbered from 0 and named n1, n2 and so on.
@@ -148,7 +148,7 @@ impl Net {
             syncing: None,
             answers,
             prefetches,
-            blocking_reads: 0,
+            may_block: false,
         });
         self.start(index);
         index
@@ -216,9 +216,9 @@ impl Net {
         self.handle(index, Input::Synced { upto, result });
     }
 
-    /// How many reads of a slow disk a node has waited for itself. Its jobs and prefetches do not count.
-    pub(crate) fn blocking_reads(&self, index: usize) -> u64 {
-        self.hosts[index].blocking_reads
+    /// Lets a node read its slow disk itself, as it does to learn why a prefetch has failed. Otherwise, that fails the test.
+    pub(crate) fn allow_blocking_reads(&mut self, index: usize) {
+        self.hosts[index].may_block = true;
     }
 
     /// Ends the reads that a node has asked for so far. Returns their number.
@@ -450,9 +450,8 @@ impl Net {
             inject(self.bugs.get(&index).copied());
             let reads_before = host.disk.reads();
             node.handle(self.now, input, &mut host.disk);
-            if host.disk.has_slow_reads() {
-                host.blocking_reads += host.disk.reads() - reads_before;
-            }
+            let has_blocked = host.disk.has_slow_reads() && reads_before < host.disk.reads();
+            assert!(!has_blocked || host.may_block, "node {index} has read a slow disk itself");
             self.inputs += 1;
             // The gaps grow, because a check takes longer with each open request.
             if self.inputs.isqrt().pow(2) == self.inputs {

@@ -1,4 +1,6 @@
 //! Disks that are slow to read: a node asks for the blocks of a key, and serves other keys meanwhile.
+//!
+//! In all protocol tests, [`Net`] fails as soon as a node reads a slow disk itself.
 
 use std::ops::Range;
 
@@ -141,6 +143,7 @@ fn a_prefetch_that_fails_changes_no_answer() {
         let cold = net.request(0, get("k3"));
         net.run(0);
         net.disk(0).fail_next_read();
+        net.allow_blocking_reads(0);
         end_reads(&mut net);
         assert_shows(net.answer(0, cold), "old value 3.");
     }
@@ -438,7 +441,6 @@ fn a_copy_of_more_than_the_cache_holds_is_never_read_by_the_node_itself() {
         net.run(100);
     }
     assert_has_new_values(&mut net, 0..500);
-    assert_eq!([net.blocking_reads(0), net.blocking_reads(2)], [0, 0]);
 }
 
 /// Moves all keys of node 0 to a new table, of which no block is cached.
@@ -463,7 +465,6 @@ fn a_put_whose_key_moves_while_it_reads_is_never_read_by_the_node_itself() {
     end_reads(&mut net);
 
     assert!(net.answer(0, write).is_some_and(Result::is_ok));
-    assert_eq!(net.blocking_reads(0), 0);
     assert_shows(Some(&net.ask(1, get("hot"))), "new");
 }
 
@@ -485,5 +486,4 @@ fn a_get_whose_key_moves_while_it_awaits_a_write_is_never_read_by_the_node_itsel
     end_reads(&mut net);
 
     assert_shows(net.answer(0, read), "oldold");
-    assert_eq!(net.blocking_reads(0), 0);
 }

@@ -72,7 +72,15 @@ impl Replica {
     /// Stores the deletes that wait behind writes for which the disk has no space, because they make that space.
     fn store_deletes_early(&mut self, env: &mut Env<'_>) {
         let held = self.broadcast.held(self.claims.state());
-        let deletes: Vec<_> = held.filter(|it| it.version.value.is_none()).cloned().collect();
+        // The next tick tries again with those whose keys must be fetched first.
+        let deletes: Vec<_> = held
+            .filter(|update| update.version.value.is_none())
+            .filter(|delete| {
+                let key = stored::version_key(&delete.key);
+                env.store.poll_keys([key], &mut Waits::default(), &*env.disk).is_ready()
+            })
+            .cloned()
+            .collect();
         let _ = self.merge(env, &deletes, self.claims.state().clone());
     }
 

@@ -342,7 +342,9 @@ impl Hints {
         let partition = delivery.partition;
         let (mut changes, mut removed, mut has_own_writes) = (Changes::default(), 0, false);
         for (key, version) in &delivery.objects {
-            if let Ok(Some((object, _))) = load(env, partition, key)
+            // An object that a job has moved meanwhile stays until the next delivery.
+            if poll_keys(env, [key], &mut Waits::default()).is_ready()
+                && let Ok(Some((object, _))) = load(env, partition, key)
                 && object.is_equivalent_to(version)
             {
                 has_own_writes |= replica.has_written(partition, &object);
