@@ -3,6 +3,7 @@
 mod back_pressure;
 mod cleanup;
 mod copies;
+mod idle_disk;
 pub(crate) mod machine;
 mod progress;
 mod slow_links;

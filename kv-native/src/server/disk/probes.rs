@@ -71,7 +71,7 @@ mod tests {
         let segment = disk.folder.file(FileId::log(1)).unwrap();
         segment.sync().unwrap();
 
-        let file = File::open(folder.path().join(FileId::log(1).to_string())).unwrap();
+        let file = File::open(folder.path().join("0000000000000001.log")).unwrap();
         let mut probes = Probes::default();
         let start = Instant::now();
         let writes = (0..40).filter(|&number| {
