@@ -18,7 +18,7 @@ use ureq::tls::TlsConfig;
 
 use crate::http::{Address, HEALTH_WAIT, MEMBERSHIP, Method, Node, Request, Response, trusting};
 use crate::process::PerProcess;
-use crate::strong::Sessions;
+use crate::strong::{HeldLocks, Sessions};
 use crate::{Causal, Error, ErrorKind, Eventual, Result, Strong};
 
 /// The pause after all nodes have failed. It doubles up to [`PAUSE_MAX`].
@@ -36,6 +36,7 @@ struct Shared {
     fails_fast: bool,
     state: Mutex<State>,
     sessions: Sessions,
+    locks: HeldLocks,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -100,6 +101,7 @@ impl Builder {
             fails_fast: self.fails_fast,
             state: Mutex::default(),
             sessions: Sessions::default(),
+            locks: HeldLocks::default(),
         }
     }
 }
@@ -271,6 +273,10 @@ impl Client {
 
     pub(crate) fn sessions(&self) -> &Sessions {
         &self.0.sessions
+    }
+
+    pub(crate) fn locks(&self) -> &HeldLocks {
+        &self.0.locks
     }
 
     /// Whether a failure may pass, so that the call is worth repeating.

@@ -113,6 +113,11 @@ impl Error {
         doubt.map_or_else(|| self.clone(), |doubt| doubt.also(&self.message))
     }
 
+    /// The same failure in other words.
+    pub(crate) fn with_message(self, message: String) -> Self {
+        Self { message, ..self }
+    }
+
     /// Adds to the message, unless it says that already.
     pub(crate) fn also(self, message: &str) -> Self {
         match self.message.contains(message) {

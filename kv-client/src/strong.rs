@@ -12,7 +12,9 @@ use serde::Deserialize;
 use ureq::http::header::{IF_MATCH, IF_NONE_MATCH};
 
 pub use self::lease::Lease;
+pub(crate) use self::lock::HeldLocks;
 pub use self::lock::Lock;
+use self::lock::{LOCK_VALUE, key_is_lock};
 pub(crate) use self::sessions::Sessions;
 pub use self::transaction::{Compare, Outcome, Step, StepResult, Transaction};
 use crate::http::{Method, Request, Response, encoded};
@@ -70,6 +72,12 @@ impl Strong {
 
     /// Stores a value, and returns its revision.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<u64> {
+        let lease = match &self.end {
+            Some(End::WithLease(id)) => Some(id.as_str()),
+            _ => None,
+        };
+        self.client.locks().check_put(key.as_ref(), lease)?;
+
         let request = self.put_request(key.as_ref(), value.as_ref(), self.end.clone());
         Ok(self.write(&request)?.parse::<Written>()?.revision)
     }
@@ -91,6 +99,11 @@ impl Strong {
         let (key, began) = (key.as_ref(), Instant::now());
         loop {
             let read = self.get(key)?;
+            let is_lock = read.lease.is_some() && read.values == [LOCK_VALUE];
+            if is_lock || self.client.locks().holds(key) {
+                return Err(key_is_lock(key));
+            }
+
             let value = function(read.value()?).into_value();
             let request = match (&value, read.revision) {
                 (None, None) => return Ok(None),
@@ -104,9 +117,14 @@ impl Strong {
                 .header(IF_MATCH, read.revision.map(|revision| format!("\"{revision}\"")))
                 .header(IF_NONE_MATCH, read.revision.is_none().then_some("*"));
             match self.write(&request) {
-                Err(it)
-                    if it.code() == "condition_failed"
-                        && began.elapsed() < self.client.timeout() => {}
+                Err(error) if error.code() == "condition_failed" => {
+                    if self.client.timeout() <= began.elapsed() {
+                        return Err(error.with_message(format!(
+                            "the key {} changed during every attempt, so this update changed nothing. The function must not write to the key. If others do, try again or use a longer timeout",
+                            key.escape_ascii()
+                        )));
+                    }
+                }
                 result => return result.map(|_| value),
             }
         }
@@ -114,6 +132,7 @@ impl Strong {
 
     /// Carries out a transaction. All its keys must belong to one shard, as those with the same `{tag}` do.
     pub fn transact(&self, transaction: &Transaction) -> Result<Outcome> {
+        transaction.check_puts(self.client.locks())?;
         self.write(&self.request(Method::POST, "transaction").json(transaction))?.parse()
     }
 
@@ -150,6 +169,8 @@ impl Strong {
 
     /// Takes the lock with this key, or returns `None` if others have held it for all of `wait`. If this process stops,
     /// the lock is free again after `lifetime`. A key with a value but no lease is invalid, with the code `not_a_lock`.
+    ///
+    /// The key is not for data. [`Self::update`], and the puts of this client, refuse it with the code `key_is_lock`.
     pub fn lock(
         &self,
         key: impl AsRef<[u8]>,

@@ -105,6 +105,13 @@ class Driver:
                 errors += 1
         return errors
 
+    def disturb_update(self, key):
+        def write_meanwhile(_old):
+            self.strong.put(key, "inner")
+            return "outer"
+
+        return self.strong.update(key, write_meanwhile)
+
     def move(self, source, value, target):
         then = [Step.delete(source), Step.put(target, value), Step.get(target)]
         when = [Compare.value(source, value), Compare.absent(target)]

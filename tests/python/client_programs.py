@@ -6,6 +6,7 @@ Usage: client_programs.py ADDRESS CASE, with one node that is empty.
 import asyncio
 import copy
 import faulthandler
+import gc
 import itertools
 import multiprocessing
 import os
@@ -16,12 +17,18 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
+from unittest import mock
 
 import kv_client
-from kv_client import Client, Compare, Conflict, Invalid, Step
+from kv_client import Client, Compare, Conflict, Invalid, Step, Unavailable
 
+NODE_HEADERS = {
+    "x-content-type-options": "nosniff",
+    "cross-origin-resource-policy": "same-origin",
+    "x-frame-options": "DENY",
+}
 ADDRESS = sys.argv[1]
 client = Client(ADDRESS)
 strong = client.strong()
@@ -100,7 +107,8 @@ def a_child_does_not_wait_for_a_thread_of_its_parent():
         of_parent = wait_for_request()
 
         def answer(connection):
-            connection.sendall(b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\nv")
+            headers = "".join(f"{name}: {value}\r\n" for name, value in NODE_HEADERS.items())
+            connection.sendall(f"HTTP/1.1 200 OK\r\n{headers}content-length: 1\r\n\r\nv".encode())
 
         threading.Thread(target=lambda: answer(wait_for_request()), daemon=True).start()
         try:
@@ -324,6 +332,54 @@ def threads_and_asyncio_can_share_a_client():
 
     asyncio.run(count())
     assert strong.get("count").value == b"20"
+
+
+def a_lock_stays_held_while_it_is_referenced():
+    for enter in [lambda locking: locking.__enter__(), lambda locking: ExitStack().enter_context(locking)]:
+        lock = enter(strong.lock("lock", lifetime=600, wait=0))
+        gc.collect()
+        with raises(Conflict, "another client"), Client(ADDRESS).strong().lock("lock", lifetime=600, wait=0):
+            pass
+        pickle.loads(pickle.dumps(lock)).put("report", "")
+
+        del lock
+        assert not strong.get("lock")
+
+
+def a_nested_lock_blames_no_other_client():
+    with strong.lock("lock", lifetime=600, wait=0):
+        with raises(Conflict, "lock_held: this client"), client.strong().lock("lock", lifetime=600, wait=0):
+            pass
+
+
+def a_transaction_refuses_iterators():
+    for name, part in [("when", Compare.absent("key")), ("then", Step.put("key", "")), ("otherwise", Step.get("key"))]:
+        with raises(TypeError, f"`{name}` must be a list"):
+            strong.transact(**{name: iter([part])})
+    assert strong.transact(when=(Compare.absent("key"),), then=(Step.put("key", ""),))
+
+
+def calls_end_although_a_test_has_frozen_the_time():
+    def write_meanwhile(_old):
+        strong.put("key", "inner")
+        return "outer"
+
+    strong.put("key", "old")
+    with mock.patch("time.monotonic", return_value=1.0), mock.patch("time.time", return_value=1.0):
+        with silent_node() as (address, _), raises(Unavailable, "no_response"):
+            Client(address, timeout=0.2).strong().get("key")
+
+        # Nothing listens there any more.
+        unreachable = Client(address, timeout=0.2).strong()
+        for call in [unreachable.get, unreachable.delete, unreachable.watch]:
+            with raises(Unavailable, "no_connection"):
+                call("key")
+
+        with strong.lock("lock", lifetime=600, wait=0):
+            with raises(Conflict, "lock_held"), strong.lock("lock", lifetime=600, wait=0.2):
+                pass
+        with raises(Conflict, "condition_failed"):
+            Client(ADDRESS, timeout=0.2).strong().update("key", write_meanwhile)
 
 
 def results_fit_arguments_in_any_form():

@@ -5,6 +5,7 @@ mod failures;
 mod in_rust;
 mod keyspaces;
 mod leases;
+mod other_services;
 mod programs;
 mod results;
 mod sessions;
@@ -47,11 +48,13 @@ scenarios! {
     leases::a_lock_excludes_others_and_fences_off_its_old_holder,
     results::a_record_hides_neither_absence_nor_siblings,
     results::an_update_can_delete_its_key,
+    results::an_update_says_that_its_key_kept_changing,
     results::a_watch_continues_after_the_event_of_another_client,
     results::the_fields_of_a_record_fit_puts_and_conditions,
     results::a_scan_ends_after_its_error,
     results::keys_of_impossible_lengths_are_invalid,
     leases::a_lock_never_outlives_its_holder,
+    leases::the_key_of_a_lock_is_not_taken_for_data,
     leases::a_lost_lock_is_reported_at_its_release,
     leases::a_lease_ends_with_its_keys,
     leases::an_update_keeps_a_lease_or_a_lifetime,
@@ -59,6 +62,7 @@ scenarios! {
     failures::a_strong_update_takes_effect_once_although_responses_are_lost,
     failures::calls_end_although_nodes_are_frozen_or_down,
     failures::tls_and_tokens_are_checked,
+    other_services::another_service_is_not_taken_for_a_node,
     sessions::a_transaction_returns_large_values_although_its_response_is_lost,
     sessions::short_lived_clients_do_not_use_up_the_sessions,
     sessions::a_session_is_not_used_close_to_its_end,

@@ -11,7 +11,7 @@ use ureq::{AsSendBody, Body};
 
 use super::connections::{Connections, NoResponse, read_to_end};
 use super::silence::HealthCheck;
-use super::{Address, MEMBERSHIP, Request, Response};
+use super::{Address, HeaderMap, MEMBERSHIP, Request, Response, StatusCode};
 use crate::{Error, ErrorKind, Result};
 
 /// How many idle connections to each node stay open for the next requests.
@@ -23,6 +23,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
 /// is being sent, and the refusal would be lost.
 const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
+/// Nodes of every release send these with each success. The defaults of common web frameworks lack at least one.
+const NODE_HEADERS: [(&str, &str); 3] = [
+    ("x-content-type-options", "nosniff"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("x-frame-options", "DENY"),
+];
 
 /// A node, and the connections to it.
 pub struct Node {
@@ -56,7 +62,7 @@ impl Node {
         &self.address
     }
 
-    /// Sends a request once. Fails only if no complete response arrives.
+    /// Sends a request once. Fails only if no complete response arrives, or a success that is not from a node.
     pub(crate) fn send(&self, request: &Request) -> Result<Response> {
         let response = match &request.body {
             Some(body) => self.run(request, &body[..], Some(request.wait)),
@@ -106,7 +112,19 @@ impl Node {
             ))
         })?;
         let silence = wait.is_none().then_some(SILENCE_MAX);
-        self.connections.send(built, wait, silence).map_err(|error| self.failure(request, &error))
+        let response = self
+            .connections
+            .send(built, wait, silence)
+            .map_err(|error| self.failure(request, &error))?;
+
+        let status = response.status();
+        if status <= StatusCode::MULTIPLE_CHOICES && !is_from_node(response.headers()) {
+            return Err(request.lost(&format!(
+                "the response ({status}) of {} is not from a node; check the address, and that no gateway changes the headers",
+                self.address
+            )));
+        }
+        Ok(response)
     }
 
     fn read_body(&self, request: &Request, response: http::Response<Body>) -> Result<Response> {
@@ -134,6 +152,14 @@ impl Node {
         }
         Error::new(ErrorKind::Unavailable, "no_connection", message)
     }
+}
+
+/// A gateway may add further values to a header.
+fn is_from_node(headers: &HeaderMap) -> bool {
+    NODE_HEADERS.into_iter().all(|(name, expected)| {
+        let mut values = headers.get_all(name).iter();
+        values.any(|value| value.to_str().is_ok_and(|text| text.contains(expected)))
+    })
 }
 
 /// Why a TLS handshake has failed, and what to do.

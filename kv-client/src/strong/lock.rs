@@ -4,15 +4,49 @@
 //! be paused right after looking. So each write carries a fencing token, and is refused if the token is outdated
 //! (Burrows, "The Chubby Lock Service", 2006, section 2.4).
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 use std::{mem, thread};
 
-use super::{Compare, Lease, Outcome, Step, Strong, Transaction};
+use super::{Compare, Lease, Step, Strong, Transaction};
+use crate::client::lock;
 use crate::{Error, ErrorKind, Result};
 
 /// How often a client that waits looks whether the lock is free.
 const POLL: Duration = Duration::from_millis(100);
+
+/// The value of a new lock, which no program can take for its data. The Python client has the same.
+pub(super) const LOCK_VALUE: &[u8] = b"<kv lock>";
+
+/// The keys of the locks that one client holds or is claiming, by the ids of their leases.
+#[derive(Default)]
+pub(crate) struct HeldLocks(Mutex<BTreeMap<String, Vec<u8>>>);
+
+impl HeldLocks {
+    pub(super) fn holds(&self, key: &[u8]) -> bool {
+        lock(&self.0).values().any(|held| held == key)
+    }
+
+    /// Refuses a put that would take a lock off its lease, so that the key would outlive its holder.
+    pub(super) fn check_put(&self, key: &[u8], lease: Option<&str>) -> Result<()> {
+        let keeps_lease =
+            lease.is_some_and(|id| lock(&self.0).get(id).is_some_and(|held| held == key));
+        if self.holds(key) && !keeps_lease {
+            return Err(key_is_lock(key));
+        }
+        Ok(())
+    }
+
+    fn add(&self, lease: &Lease, key: &[u8]) {
+        lock(&self.0).insert(lease.id().to_owned(), key.to_vec());
+    }
+
+    fn remove(&self, lease: &Lease) {
+        lock(&self.0).remove(lease.id());
+    }
+}
 
 /// A lock that this process has taken. Its lease is renewed in the background.
 ///
@@ -24,8 +58,6 @@ pub struct Lock {
     key: Vec<u8>,
     token: u64,
     lease: Lease,
-    /// False before the claim has succeeded, and after the release has looked at the key.
-    is_claimed: bool,
     /// Dropping this stops the renewals.
     keep_alive: Option<Sender<()>>,
 }
@@ -58,16 +90,16 @@ impl Lock {
     /// One attempt to create the key. `None` if another client was faster.
     fn claim(strong: &Strong, key: &[u8], lifetime: Duration) -> Result<Option<Self>> {
         let lease = strong.lease(key, lifetime)?;
-        let put = Step::put_with_lease(key, lease.id(), &lease);
+        let put = Step::put_with_lease(key, LOCK_VALUE, &lease);
         let claim = Transaction::default().when(Compare::absent(key)).then(put);
 
         // From here on, any failure revokes the lease, and so a claim with an unknown outcome.
         let keep_alive = Some(lease.keep_alive(lifetime));
-        let mut lock = Self { key: key.into(), token: 0, lease, is_claimed: false, keep_alive };
+        let mut lock = Self { key: key.into(), token: 0, lease, keep_alive };
+        strong.client.locks().add(&lock.lease, key);
         match strong.transact(&claim) {
             Ok(outcome) if outcome.succeeded => {
                 lock.token = outcome.revision;
-                lock.is_claimed = true;
                 Ok(Some(lock))
             }
             Ok(_) => Ok(None),
@@ -111,7 +143,8 @@ impl Lock {
             Step::put(key, value)
         };
 
-        let outcome = self.transact_if_held(put)?;
+        let transaction = Transaction::default().when(self.is_held()).then(put);
+        let outcome = self.lease.strong.transact(&transaction)?;
         if !outcome.succeeded {
             return Err(self.lost("is lost; nothing was changed. Take it again"));
         }
@@ -120,14 +153,9 @@ impl Lock {
 
     /// Frees the lock. If it was lost meanwhile, the error is a conflict with the code `lock_lost`. After any other
     /// error, that is not known, and the lock ends with its lifetime at the latest.
-    pub fn release(mut self) -> Result<()> {
+    pub fn release(self) -> Result<()> {
         self.lease.check_process()?;
-        self.is_claimed = false;
-        self.check_held()
-    }
 
-    /// Fails unless the lock was held until now. Revoking its lease then frees it.
-    fn check_held(&self) -> Result<()> {
         let found = self.lease.strong.get(&self.key)?;
         if found.created != Some(self.token) {
             return Err(self.lost(
@@ -135,15 +163,10 @@ impl Lock {
             ));
         }
 
-        // A plain put has taken the key off its lease, so it would stay for ever.
         if found.lease.as_deref() != Some(self.lease.id()) {
-            self.transact_if_held(Step::delete(&self.key))?;
+            return Err(self.lost("was replaced by a put, whose value stays. Give the lock and the data different keys"));
         }
         Ok(())
-    }
-
-    fn transact_if_held(&self, step: Step) -> Result<Outcome> {
-        self.lease.strong.transact(&Transaction::default().when(self.is_held()).then(step))
     }
 
     fn lost(&self, rest: &str) -> Error {
@@ -160,9 +183,8 @@ impl Drop for Lock {
             return;
         }
 
-        if self.is_claimed {
-            drop(self.check_held());
-        }
+        self.lease.strong.client.locks().remove(&self.lease);
+
         // If this fails, the lease ends by itself.
         self.keep_alive = None;
         drop(self.lease.revoke());
@@ -179,6 +201,14 @@ fn is_free(strong: &Strong, key: &[u8]) -> Result<bool> {
         return Err(Error::new(ErrorKind::Invalid, "not_a_lock", message));
     }
     Ok(!found.exists())
+}
+
+pub(super) fn key_is_lock(key: &[u8]) -> Error {
+    let message = format!(
+        "the key {} is a lock, and ends with it; nothing was changed. Give the lock and the data different keys",
+        key.escape_ascii()
+    );
+    Error::new(ErrorKind::Invalid, "key_is_lock", message)
 }
 
 /// The lock was free, but its lease has ended before the claim, or the claim got no answer.

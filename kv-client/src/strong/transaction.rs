@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::Record;
+use super::HeldLocks;
 use crate::http::encoded;
 use crate::record::millis;
+use crate::{Record, Result};
 
 /// If all conditions hold, the steps of `then` are carried out, and else those of `otherwise`, all at one revision.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -70,6 +72,18 @@ impl Transaction {
     pub fn otherwise(mut self, step: Step) -> Self {
         self.otherwise.push(step);
         self
+    }
+
+    /// Fails if a step would take one of these locks off its lease.
+    pub(super) fn check_puts(&self, locks: &HeldLocks) -> Result<()> {
+        for step in self.then.iter().chain(&self.otherwise) {
+            let put = &step.0["put"];
+            if let Some(key) = put["key"].as_str() {
+                let key: Vec<u8> = percent_decode_str(key).collect();
+                locks.check_put(&key, put["lease"].as_str())?;
+            }
+        }
+        Ok(())
     }
 }
 

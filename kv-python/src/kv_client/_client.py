@@ -8,6 +8,7 @@ from pathlib import Path
 from ._arguments import Span, as_word, seconds
 from ._errors import Invalid
 from ._keyspaces import Causal, Eventual
+from ._lock import HeldLocks
 from ._nodes import Nodes
 from ._sessions import Sessions
 from ._strong import Strong
@@ -39,6 +40,7 @@ class Client:
         trusted = _read(ca_file, "ca_file") if ca_file else None
         self._nodes = Nodes(listed, token, trusted, seconds(timeout, "timeout"))
         self._sessions = Sessions(self._nodes)
+        self._locks = HeldLocks()
 
     @classmethod
     def from_env(cls, addresses: str | Iterable[str] | None = None, *, timeout: Span = 30) -> "Client":
@@ -63,7 +65,7 @@ class Client:
 
     def strong(self) -> Strong:
         """The linearizable keyspace."""
-        return Strong(self._nodes, self._sessions)
+        return Strong(self._nodes, self._sessions, self._locks)
 
     def close(self) -> None:
         """Closes the connections of this process. Any thread or signal handler may do so, at any time.

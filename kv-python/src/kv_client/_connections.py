@@ -9,7 +9,6 @@ import selectors
 import socket
 import ssl
 import threading
-import time
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from http.client import HTTPResponse
@@ -18,6 +17,7 @@ from weakref import WeakValueDictionary
 
 import certifi
 
+from ._clock import now
 from ._errors import Invalid
 from ._process import PerProcess
 from ._wire import Address, Patience, Request, Response, connect, read_to_end, send
@@ -118,7 +118,7 @@ class Connections:
         if head.will_close or len(idle) >= IDLE_MAX:
             sock.close()
         else:
-            idle.append(_Idle(sock, time.monotonic()))
+            idle.append(_Idle(sock, now()))
         # This test comes last, so that it also sees a `close` that has just missed the connection.
         if self._is_closed:
             _close_all(idle)
@@ -151,7 +151,7 @@ def _take_usable(idle: list[_Idle]) -> socket.socket | None:
         with _Selector() as selector:
             selector.register(last.sock, selectors.EVENT_READ)
             is_closed = bool(selector.select(0))
-        if not is_closed and time.monotonic() - last.since < IDLE_WAIT:
+        if not is_closed and now() - last.since < IDLE_WAIT:
             return last.sock
         last.sock.close()
     return None

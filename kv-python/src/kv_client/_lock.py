@@ -4,15 +4,16 @@ import json
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from dataclasses import replace
+from contextlib import AbstractContextManager, contextmanager, suppress
+from dataclasses import dataclass, replace
 from types import TracebackType
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from ._arguments import Data, Span, as_bytes, encoded, key_path, millis, seconds
+from ._clock import now
 from ._errors import Conflict, Error, Invalid, NotFound, Unavailable, Unknown, repeat_if_unknown
 from ._nodes import Nodes
-from ._process import this_process
+from ._process import PerProcess, this_process
 from ._record import of_response
 from ._transaction import Compare, Step
 from ._wire import WAIT_MAX, Request
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 
 # How often a client that waits looks whether a lock is free.
 POLL = 0.1
+# The value of a new lock, which no program can take for its data. The Rust client has the same.
+LOCK_VALUE = b"<kv lock>"
 
 
 class Lease:
@@ -63,6 +66,42 @@ def grant(nodes: Nodes, key: Data, lifetime: Span) -> Lease:
     return Lease(nodes, granted.json()["id"])
 
 
+class HeldLocks:
+    """The locks that one client holds or is claiming in this process."""
+
+    def __init__(self) -> None:
+        # The key of each lock, by the id of its lease. Each operation on the dict is atomic.
+        self._keys = PerProcess[dict[str, bytes]](dict)
+
+    @contextmanager
+    def noting(self, key: bytes, lease: Lease) -> Iterator[None]:
+        keys = self._keys.get()
+        try:
+            keys[lease.id] = key
+            yield
+        finally:
+            keys.pop(lease.id, None)
+
+    def holds(self, key: bytes) -> bool:
+        return key in list(self._keys.get().values())
+
+    def check_put(self, key: bytes, lease: object) -> None:
+        """Refuses a put that would take a lock off its lease, so that the key would outlive its holder."""
+        if self.holds(key) and self._keys.get().get(str(lease)) != key:
+            raise key_is_lock(key)
+
+
+def key_is_lock(key: bytes) -> Invalid:
+    problem = f"the key {key!r} is a lock, and ends with it; nothing was changed"
+    return Invalid(f"{problem}. Give the lock and the data different keys", "key_is_lock")
+
+
+@dataclass(frozen=True)
+class _Claim:
+    token: int
+    lease: Lease
+
+
 class Lock:
     """A lock that this process has taken, and may lose at any time, for example while it is paused.
 
@@ -70,11 +109,17 @@ class Lock:
     refuse a smaller one than they have seen. Keys that are put with `lease` end with the lock.
     """
 
-    def __init__(self, strong: "Strong", key: bytes, token: int, lease: Lease) -> None:
+    def __init__(self, strong: "Strong", key: bytes, claim: _Claim, holding: AbstractContextManager[_Claim]) -> None:
         self.key = key
-        self.token = token
-        self.lease = lease
+        self.token = claim.token
+        self.lease = claim.lease
         self._strong = strong
+        # Python releases the lock as soon as nothing refers to this.
+        self._holding = holding
+
+    def __getstate__(self) -> dict[str, Any]:
+        # A copy can write, but does not keep the lock held.
+        return {**self.__dict__, "_holding": None}
 
     def is_held(self) -> Compare:
         """The condition that the lock is still held, for a transaction in the shard of its key."""
@@ -95,16 +140,17 @@ class Lock:
 class Locking:
     """What `Strong.lock` returns. It holds the lock during one `with` statement."""
 
-    def __init__(self, strong: "Strong", nodes: Nodes, key: Data, lifetime: Span, wait: Span) -> None:
+    def __init__(self, strong: "Strong", nodes: Nodes, locks: HeldLocks, key: Data, lifetime: Span, wait: Span) -> None:
+        self._strong = strong
         self._key = as_bytes(key)
-        self._unused = [_hold(strong, nodes, self._key, millis(lifetime) / 1000, seconds(wait, "wait"))]
+        self._unused = [_hold(strong, nodes, locks, self._key, millis(lifetime) / 1000, seconds(wait, "wait"))]
 
     def __enter__(self) -> Lock:
         try:
             self._holding = self._unused.pop()
         except IndexError:
             raise Invalid("each `with` statement needs its own call of `lock`", "usage") from None
-        return self._holding.__enter__()
+        return Lock(self._strong, self._key, self._holding.__enter__(), self._holding)
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self._holding.__exit__(kind, error, at)
@@ -121,27 +167,40 @@ class Locking:
 
 
 @contextmanager
-def _hold(strong: "Strong", nodes: Nodes, key: bytes, lifetime: float, wait: float) -> Iterator[Lock]:
-    deadline = time.monotonic() + wait
+def _hold(
+    strong: "Strong", nodes: Nodes, locks: HeldLocks, key: bytes, lifetime: float, wait: float
+) -> Iterator[_Claim]:
+    deadline = now() + wait
     while True:
-        failure: Error = Conflict(f"another client holds the lock {key!r}; try again later", "lock_held")
+        failure: Error = _lock_held(locks, key)
         if _is_free(strong, key):
             # Leaving this block revokes the lease, and so also a claim with an unknown outcome.
-            with _kept_alive(nodes, grant(nodes, key, lifetime), lifetime) as lease:
-                claim = None
+            with _kept_alive(nodes, grant(nodes, key, lifetime), lifetime) as lease, locks.noting(key, lease):
+                outcome = None
                 try:
-                    claim = strong.transact(when=[Compare.absent(key)], then=[Step.put(key, lease.id, lease=lease)])
+                    outcome = strong.transact(when=[Compare.absent(key)], then=[Step.put(key, LOCK_VALUE, lease=lease)])
                 except (NotFound, Unknown):
                     advice = "Try again, with a longer lifetime if it is short"
                     failure = Unavailable(f"the lock {key!r} was not taken in time. {advice}", "lock_late")
 
-                if claim:
-                    yield from _until_released(nodes, Lock(strong, key, claim.revision, lease))
+                if outcome:
+                    claim = _Claim(outcome.revision, lease)
+                    yield claim
+                    # An exception of the block skips this, because it matters more than a lost lock.
+                    if lease._process == this_process():
+                        _check_held(nodes, key, claim)
                     return
 
-        if deadline <= time.monotonic():
+        if deadline <= now():
             raise failure
         time.sleep(POLL)
+
+
+def _lock_held(locks: HeldLocks, key: bytes) -> Conflict:
+    if locks.holds(key):
+        problem = f"this client already holds the lock {key!r}"
+        return Conflict(f"{problem}; do not nest it. If another thread has it, try again later", "lock_held")
+    return Conflict(f"another client holds the lock {key!r}; try again later", "lock_held")
 
 
 def _is_free(strong: "Strong", key: bytes) -> bool:
@@ -152,38 +211,21 @@ def _is_free(strong: "Strong", key: bytes) -> bool:
     return not found
 
 
-def _until_released(nodes: Nodes, lock: Lock) -> Iterator[Lock]:
-    process = this_process()
-    try:
-        yield lock
-    except BaseException:
-        # The exception of the block matters more than a lost lock.
-        if process == this_process():
-            with suppress(Error):
-                _check_held(nodes, lock)
-        raise
-
-    if process == this_process():
-        _check_held(nodes, lock)
-
-
-def _check_held(nodes: Nodes, lock: Lock) -> None:
+def _check_held(nodes: Nodes, key: bytes, claim: _Claim) -> None:
     """Raises unless the lock was held until now. Revoking its lease then frees it."""
-    path = key_path("strong", lock.key)
     try:
-        found = of_response(lock.key, nodes.call(Request("GET", path, outlives_client=True)))
+        found = of_response(key, nodes.call(Request("GET", key_path("strong", key), outlives_client=True)))
     except Unavailable as error:
-        problem = f"it is not known whether the lock {lock.key!r} was held to the end; it ends with its lifetime"
+        problem = f"it is not known whether the lock {key!r} was held to the end; it ends with its lifetime"
         raise Unavailable(f"{problem}: {error}", error.code, error.fields) from None
 
-    if found.created != lock.token:
-        problem = f"the lock {lock.key!r} was lost before its release, so another client may have held it meanwhile"
+    if found.created != claim.token:
+        problem = f"the lock {key!r} was lost before its release, so another client may have held it meanwhile"
         raise Conflict(f"{problem}. Check the work that it should have protected", "lock_lost")
 
-    # A plain put has taken the key off its lease, so it would stay for ever.
-    if found.lease != lock.lease.id:
-        with suppress(Conflict):
-            _remove(nodes, Request("DELETE", path, None, {"if-match": f'"{found.revision}"'}, outlives_client=True))
+    if found.lease != claim.lease.id:
+        problem = f"the lock {key!r} was replaced by a put, whose value stays"
+        raise Conflict(f"{problem}. Give the lock and the data different keys", "lock_lost")
 
 
 @contextmanager

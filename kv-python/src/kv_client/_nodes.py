@@ -16,9 +16,10 @@ from functools import partial
 from http import HTTPStatus
 from http.client import HTTPResponse
 
+from ._clock import now
 from ._connections import Connections, Stream
 from ._errors import Compacted, Denied, Error, Invalid, T, Unavailable, lost, reported
-from ._wire import HEALTH_WAIT, Address, NoResponse, NotSent, Patience, Request, Response
+from ._wire import HEALTH_WAIT, Address, NoResponse, NotANode, NotSent, Patience, Request, Response
 
 HEALTH_CHECK = Request("GET", "/health?serializable=true", wait=HEALTH_WAIT, outlives_client=True)
 # After this silence, a stream counts as broken even if its node is healthy. Nodes send something every 10 seconds.
@@ -118,12 +119,12 @@ class Nodes:
 
 def retrying(limit: float, call: Callable[[], T]) -> T:
     """Repeats a call while the cluster is unavailable, but begins none after this time."""
-    deadline, pause = time.monotonic() + limit, 0.02
+    deadline, pause = now() + limit, 0.02
     while True:
         try:
             return call()
         except Unavailable:
-            if deadline <= time.monotonic() + pause:
+            if deadline <= now() + pause:
                 raise
         time.sleep(pause)
         pause = min(2 * pause, 0.5)
@@ -140,6 +141,9 @@ def _attempt(url: Address, request: Request, send: Callable[[], T]) -> T:
         raise _not_sent(url, error) from None
     except NoResponse as error:
         raise lost(f"{url} did not respond to the request ({error})", request.is_write) from None
+    except NotANode as error:
+        advice = "check the address, and that no gateway changes the headers"
+        raise lost(f"the response ({error}) of {url} is not from a node; {advice}", request.is_write) from None
     except Unavailable as error:
         # A call in a signal handler has failed. That says nothing about this request, which may have been sent.
         raise lost(f"a signal handler has interrupted the request ({error})", request.is_write) from error

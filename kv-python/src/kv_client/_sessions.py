@@ -1,8 +1,8 @@
 """Writes to `strong` that take effect at most once, however often they are sent."""
 
-import time
 from dataclasses import dataclass, replace
 
+from ._clock import now
 from ._errors import Error, Unavailable, Unknown
 from ._nodes import Nodes, retrying
 from ._process import PerProcess
@@ -21,7 +21,7 @@ class Session:
 
     token: str
     idle_seconds: float
-    # When the last write began, by `time.monotonic`.
+    # When the last write began, by `now`.
     last_used: float
     # The number of the last write.
     last: int = 0
@@ -29,7 +29,7 @@ class Session:
     def number(self, request: Request) -> Request:
         """Makes a request the next write of this session, and acknowledges the earlier ones."""
         self.last += 1
-        self.last_used = time.monotonic()
+        self.last_used = now()
         numbers = {"kv-session": self.token, "kv-seq": str(self.last), "kv-ack": str(self.last - 1)}
         return replace(request, headers={**request.headers, **numbers})
 
@@ -41,7 +41,7 @@ def take_idle(idle: list[Session]) -> Session | None:
             session = idle.pop()
         except IndexError:
             return None
-        if time.monotonic() - session.last_used < session.idle_seconds / 2:
+        if now() - session.last_used < session.idle_seconds / 2:
             return session
 
 
@@ -78,7 +78,7 @@ class Sessions:
     def _open(self) -> Session:
         # A session that nobody uses does no harm.
         opened = self._nodes.call(Request("POST", "/v1/strong/sessions", is_repeatable=True)).json()
-        return Session(opened["session"], opened["idle_ms"] / 1000, time.monotonic())
+        return Session(opened["session"], opened["idle_ms"] / 1000, now())
 
     def _until_known(self, request: Request) -> Response:
         doubts: list[Unknown] = []

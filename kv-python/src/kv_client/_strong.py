@@ -1,13 +1,14 @@
 """The `strong` keyspace."""
 
 import json
-import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterator
+from urllib.parse import unquote_to_bytes
 
 from ._arguments import Data, Span, as_bytes, ending, key_path, lease_id
+from ._clock import now
 from ._errors import Conflict
 from ._keyspaces import DELETE, V, new_value, scan, write_request
-from ._lock import Lease, Locking, grant
+from ._lock import LOCK_VALUE, HeldLocks, Lease, Locking, grant, key_is_lock
 from ._nodes import Nodes
 from ._record import Record, of_json, of_response
 from ._sessions import Sessions
@@ -19,9 +20,10 @@ from ._wire import Request
 class Strong:
     """The linearizable keyspace. Its writes are repeated without ever taking effect twice."""
 
-    def __init__(self, nodes: Nodes, sessions: Sessions) -> None:
+    def __init__(self, nodes: Nodes, sessions: Sessions, locks: HeldLocks) -> None:
         self._nodes = nodes
         self._write = sessions.write
+        self._locks = locks
 
     def get(self, key: Data) -> Record:
         """Reads a key. If it is absent, the record is false."""
@@ -29,7 +31,9 @@ class Strong:
 
     def put(self, key: Data, value: Data, *, lifetime: Span | None = None, lease: Lease | str | None = None) -> int:
         """Stores a value, and returns its revision. The value ends after `lifetime`, with `lease`, or else never."""
-        request = write_request("strong", key, as_bytes(value), ending(lifetime, lease), {})
+        end = ending(lifetime, lease)
+        self._locks.check_put(as_bytes(key), end.get("lease"))
+        request = write_request("strong", key, as_bytes(value), end, {})
         return int(self._write(request).json()["revision"])
 
     def delete(self, key: Data) -> None:
@@ -51,9 +55,12 @@ class Strong:
         `Conflict`. Without `lifetime` or `lease`, the key keeps its lease or the rest of its lifetime.
         """
         chosen_end = ending(lifetime, lease)
-        deadline = time.monotonic() + self._nodes.timeout
+        deadline = now() + self._nodes.timeout
         while True:
             read = self.get(key)
+            if self._locks.holds(read.key) or (read.lease and read.value == LOCK_VALUE):
+                raise key_is_lock(read.key)
+
             result = function(read.value)
             value = new_value(result)
 
@@ -64,11 +71,15 @@ class Strong:
                     self._write(write_request("strong", key, value, end, condition))
                 return None if result is DELETE else result
             except Conflict as error:
-                if error.code != "condition_failed" or deadline <= time.monotonic():
+                if error.code != "condition_failed":
                     raise
+                if deadline <= now():
+                    problem = f"the key {read.key!r} changed during every attempt, so this update changed nothing"
+                    advice = "The function must not write to the key. If others do, try again or use a longer timeout"
+                    raise Conflict(f"{problem}. {advice}", error.code, error.fields) from None
 
     def transact(
-        self, *, when: Iterable[Compare] = (), then: Iterable[Step] = (), otherwise: Iterable[Step] = ()
+        self, *, when: Collection[Compare] = (), then: Collection[Step] = (), otherwise: Collection[Step] = ()
     ) -> Outcome:
         """Carries out `then` if all conditions hold, and else `otherwise`, all at one revision.
 
@@ -79,6 +90,10 @@ class Strong:
             "then": listed(then, Step, "then"),
             "else": listed(otherwise, Step, "otherwise"),
         }
+        for step in body["then"] + body["else"]:
+            if put := step.get("put"):
+                self._locks.check_put(unquote_to_bytes(put["key"]), put.get("lease"))
+
         done = self._write(Request("POST", "/v1/strong/transaction", json.dumps(body).encode())).json()
         results = [
             StepResult(result.get("count", 0), [of_json(record) for record in result.get("records", [])])
@@ -110,8 +125,10 @@ class Strong:
 
         If this process stops, the lock is free again after `lifetime`. A forked child neither renews nor releases it.
 
+        The key is not for data. `update`, and the puts of this client, refuse it as `Invalid` with `key_is_lock`.
+
         Entering raises a `Conflict` with the code `lock_held` if others hold the lock for all of `wait`, and `Invalid`
         with `not_a_lock` if the key has a value without a lease. Leaving raises a `Conflict` with `lock_lost` if the
         lock was lost meanwhile, and `Unavailable` if no node can tell.
         """
-        return Locking(self, self._nodes, key, lifetime, wait)
+        return Locking(self, self._nodes, self._locks, key, lifetime, wait)

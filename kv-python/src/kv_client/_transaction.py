@@ -1,7 +1,7 @@
 """The parts of a transaction in `strong`: conditions, steps, and what they have done."""
 
 from base64 import b64encode
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Any
 
@@ -100,9 +100,10 @@ class Outcome:
         return self.succeeded
 
 
-def listed(parts: Iterable[Compare] | Iterable[Step], kind: type[Compare | Step], name: str) -> list[dict[str, Any]]:
+def listed(parts: Collection[Compare | Step], kind: type[Compare | Step], name: str) -> list[dict[str, Any]]:
     """The JSON of the argument `name` of a transaction."""
-    if not isinstance(parts, Iterable):
+    # An iterator would be empty in a second call, which would then lack its conditions or steps.
+    if not isinstance(parts, Collection):
         raise TypeError(f"`{name}` must be a list of {kind.__name__}, not {type(parts).__name__}")
 
     checked = []

@@ -13,6 +13,7 @@ from http.client import HTTPResponse
 from typing import Any, NoReturn
 
 from ._arguments import Data, as_word, encoded
+from ._clock import now
 from ._connections import Stream
 from ._errors import Compacted, Error, Unavailable, lost, reported
 from ._nodes import Nodes, retrying
@@ -144,7 +145,7 @@ class Watch(Iterator[Event]):
                 return self._read(reader)
             except (Unavailable, Compacted) as cause:
                 reader.stream.check_open()
-                broken = time.monotonic()
+                broken = now()
                 compacted_streams = compacted_streams + 1 if isinstance(cause, Compacted) else 0
                 if STABLE <= broken - reader.opened:
                     outage = 0.0
@@ -155,7 +156,7 @@ class Watch(Iterator[Event]):
                 is_gone = compacted_streams >= self._nodes.count
                 time.sleep(PAUSE)
                 self._reconnect(cause if is_gone else None, self._nodes.timeout - outage)
-                outage += time.monotonic() - broken
+                outage += now() - broken
 
         event = self._pending
         self._remember(event)
@@ -234,7 +235,7 @@ class Watch(Iterator[Event]):
         reader = self._reader.get()
         reader.stream.check_open()
         unread = self._nodes.stream(self._path + start, reader.stream)
-        reader.opened = time.monotonic()
+        reader.opened = now()
         return unread
 
 

@@ -9,13 +9,14 @@ import json
 import math
 import socket
 import ssl
-import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from typing import Any
 
+from ._clock import now
 from ._errors import Error
 
 CONNECT_WAIT = 5.0
@@ -24,6 +25,12 @@ HEALTH_WAIT = 3.0
 # Sockets and mutexes refuse a time limit that is far longer than this day.
 WAIT_MAX = 86_400.0
 CHUNK_BYTES = 64 << 10
+# Nodes of every release send these with each success. The defaults of common web frameworks lack at least one.
+NODE_HEADERS = {
+    "x-content-type-options": "nosniff",
+    "cross-origin-resource-policy": "same-origin",
+    "x-frame-options": "DENY",
+}
 
 
 class NotSent(Exception):
@@ -32,6 +39,10 @@ class NotSent(Exception):
 
 class NoResponse(Exception):
     """The request may have arrived, but no complete response has."""
+
+
+class NotANode(Exception):
+    """Something other than a node has reported success. The argument is the status."""
 
 
 @dataclass(frozen=True)
@@ -99,12 +110,24 @@ def connect(address: Address, tls: ssl.SSLContext | None, patience: Patience) ->
 
 
 def send(sock: socket.socket, address: Address, request: Request, patience: Patience) -> HTTPResponse:
-    """Returns once the head of the response has arrived, or raises `NoResponse`. Only the caller closes the socket."""
+    """Returns once the head of the response has arrived, or raises `NoResponse` or `NotANode`.
+
+    Only the caller closes the socket.
+    """
     http = HTTPConnection(address.host, address.port)
     http.sock = _Wire(sock, patience)
     with _reading():
         http.request(request.method, request.path, request.body, request.headers)
-        return http.getresponse()
+        response = http.getresponse()
+
+    if response.status <= HTTPStatus.MULTIPLE_CHOICES and not _is_from_node(response):
+        raise NotANode(response.status)
+    return response
+
+
+def _is_from_node(response: HTTPResponse) -> bool:
+    """A gateway may add further values to a header."""
+    return all(value in response.getheader(name, "") for name, value in NODE_HEADERS.items())
 
 
 def read_to_end(response: HTTPResponse) -> Response:
@@ -128,7 +151,7 @@ class _Wire:
     def __init__(self, sock: socket.socket, patience: Patience) -> None:
         self._sock = sock
         self._patience = patience
-        self._deadline = time.monotonic() + patience.total
+        self._deadline = now() + patience.total
 
     def sendall(self, data: bytes) -> None:
         # A write that has timed out cannot be continued, so a health check would be of no use.
@@ -144,9 +167,9 @@ class _Wire:
 
     def receive(self, buffer: Any) -> int:
         is_answering = self._patience.is_answering
-        silence_ends = time.monotonic() + self._patience.silence
+        silence_ends = now() + self._patience.silence
         while True:
-            wait = self._limit(min(silence_ends - time.monotonic(), SILENCE if is_answering else math.inf))
+            wait = self._limit(min(silence_ends - now(), SILENCE if is_answering else math.inf))
             try:
                 with _failing_as(NoResponse, wait):
                     return self._sock.recv_into(buffer)
@@ -165,7 +188,7 @@ class _Wire:
 
     def _limit(self, longest: float) -> float:
         """Sets and returns the time limit of the next step."""
-        wait = min(longest, self._deadline - time.monotonic())
+        wait = min(longest, self._deadline - now())
         if wait <= 0:
             raise NoResponse("timed out")
         self._sock.settimeout(wait)
@@ -194,11 +217,11 @@ def _reading() -> Iterator[None]:
 @contextmanager
 def _failing_as(failure: type[Exception], wait: float) -> Iterator[None]:
     """Turns the errors of a socket whose time limit is `wait` into `failure`."""
-    began = time.monotonic()
+    began = now()
     try:
         yield
     except OSError as error:
         # Without a number and before its time, it comes from a signal handler, such as the `TimeoutError` of an alarm.
-        if error.errno is None and time.monotonic() - began < 0.9 * wait:
+        if error.errno is None and now() - began < 0.9 * wait:
             raise
         raise failure(str(error)) from error

@@ -8,6 +8,7 @@ use kv_tests::{Cluster, Events, NodeProcess, addresses_of, eventually};
 use serde_json::{Value, json};
 
 use super::lost_responses::Relay;
+use super::scripted_node::{OK, STREAM};
 use super::{JsonRun, NOBODY, json_command, kv};
 
 /// Runs a command through two relays that both lose the responses to requests with `marker`. Checks that only one
@@ -189,8 +190,7 @@ fn a_watch_goes_on_as_long_as_each_connection_brings_progress() {
     std::thread::spawn(move || {
         for (event, mut client) in events.zip(node.incoming().flatten()) {
             BufReader::new(&client).lines().map(Result::unwrap).find(String::is_empty);
-            let head = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close";
-            write!(client, "{head}\r\n\r\n{event}\n\n").unwrap();
+            write!(client, "{OK}{STREAM}{event}\n\n").unwrap();
         }
     });
     let ended = kv_tests::kv(&["watch", "--addr", &address]);

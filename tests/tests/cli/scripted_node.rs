@@ -7,15 +7,17 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
-const STREAM: &str =
-    "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\nconnection: close\r\n\r\n";
-const VALUE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 1\r\nconnection: close\r\n\r\nv";
+/// How a successful response begins, with the headers by which clients know a node.
+pub(crate) const OK: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\nx-content-type-options: nosniff\r\n\
+    cross-origin-resource-policy: same-origin\r\nx-frame-options: DENY\r\n";
+pub(crate) const STREAM: &str = "content-type: text/event-stream\r\n\r\n";
+const VALUE: &str = "content-length: 1\r\n\r\nv";
 
 /// The address of a node that answers each read with the value `v`, but later than a frozen node would be left.
 pub(crate) fn slow_node() -> String {
     start(|_, mut client| {
         thread::sleep(Duration::from_secs(11));
-        drop(client.write_all(VALUE.as_bytes()));
+        drop(write!(client, "{OK}{VALUE}"));
     })
 }
 
@@ -24,7 +26,7 @@ pub(crate) fn restarting_node() -> String {
     start(|number, mut client| {
         let first = if number == 0 { "event: current\ndata: {}" } else { ": here" };
         let change = if number < 3 { "" } else { "id: 2\ndata: {\"key\": \"k\"}\n\n" };
-        drop(write!(client, "{STREAM}id: 1\n{first}\n\n{change}"));
+        drop(write!(client, "{OK}{STREAM}id: 1\n{first}\n\n{change}"));
         thread::sleep(Duration::from_secs(3));
     })
 }
@@ -41,7 +43,7 @@ fn start(respond: fn(usize, TcpStream)) -> String {
                 let lines = BufReader::new(&client).lines().map_while(Result::ok);
                 let head: String = lines.take_while(|line| !line.is_empty()).collect();
                 if head.starts_with("GET /health") {
-                    drop(client.write_all(VALUE.as_bytes()));
+                    drop(write!(client, "{OK}{VALUE}"));
                 } else {
                     respond(count.fetch_add(1, SeqCst), client);
                 }

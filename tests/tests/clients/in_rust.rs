@@ -119,6 +119,10 @@ impl InRust {
             ("discard", [b"strong", key]) => {
                 json!(strong.update(key, |_| Update::<String>::Delete)?)
             }
+            ("disturb_update", [key]) => json!(strong.update(key, |_| {
+                strong.put(key, "inner").unwrap();
+                Update::Put("outer")
+            })?),
             ("resume", [keyspace, prefix, id]) => {
                 self.watch = Some(match *keyspace {
                     b"eventual" => eventual.watch_after(prefix, &text(id))?,

@@ -47,13 +47,33 @@ pub(super) fn a_lock_never_outlives_its_holder(language: Language) {
     bob.fails(&take, "Conflict lock_held");
     ann.ok(&["unlock"]);
 
-    // A plain put takes the key off its lease.
+    // A plain put would take the key off its lease.
     bob.ok(&take);
-    bob.ok(&["put", "strong", "leader", "bob"]);
-    ann.fails(&take, "Invalid not_a_lock");
+    bob.fails(&["put", "strong", "leader", "bob"], "Invalid key_is_lock");
     bob.ok(&["unlock"]);
     ann.ok(&take);
     ann.ok(&["unlock"]);
+}
+
+pub(super) fn the_key_of_a_lock_is_not_taken_for_data(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let ann = language.client(&node.address);
+    let bob = language.client(&node.address);
+    let take = ["lock", "{a}/n", "600", "0"];
+
+    ann.ok(&take);
+    ann.fails(&["increment", "{a}/n"], "Invalid key_is_lock");
+    bob.fails(&["increment", "{a}/n"], "Invalid key_is_lock");
+    assert_eq!(bob.ok(&["get", "strong", "{a}/n"]), json!(["<kv lock>"]));
+    ann.fails(&["move", "{a}/other", "1", "{a}/n"], "Invalid key_is_lock");
+    ann.ok(&["fenced", "{a}/n", "7"]);
+    ann.fails(&["increment", "{a}/n"], "Invalid key_is_lock");
+
+    // The put of another client replaces the lock, and its value must survive the release.
+    bob.ok(&["put", "strong", "{a}/n", "100"]);
+    ann.fails(&["unlock"], "Conflict lock_lost");
+    ann.fails(&take, "Invalid not_a_lock");
+    assert_eq!(ann.ok(&["increment", "{a}/n"]), json!(101));
 }
 
 pub(super) fn a_lost_lock_is_reported_at_its_release(language: Language) {

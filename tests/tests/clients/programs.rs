@@ -34,6 +34,10 @@ cases! {
     a_watch_can_be_closed_while_it_waits,
     a_client_can_be_closed_at_any_step,
     threads_and_asyncio_can_share_a_client,
+    a_lock_stays_held_while_it_is_referenced,
+    a_nested_lock_blames_no_other_client,
+    a_transaction_refuses_iterators,
+    calls_end_although_a_test_has_frozen_the_time,
     results_fit_arguments_in_any_form,
     mistakes_get_clear_errors,
 }

@@ -1,9 +1,9 @@
 //! Scenarios for what calls return: it must not mislead, and the next call must accept it.
 
-use kv_tests::NodeProcess;
+use kv_tests::{NodeProcess, eventually};
 use serde_json::json;
 
-use super::driver::Language;
+use super::driver::{IMPATIENT, Language};
 
 pub(super) fn a_record_hides_neither_absence_nor_siblings(language: Language) {
     let node = NodeProcess::single(&[]);
@@ -99,4 +99,15 @@ pub(super) fn keys_of_impossible_lengths_are_invalid(language: Language) {
             client.fails(&["delete", keyspace, &key], "Invalid");
         }
     }
+}
+
+pub(super) fn an_update_says_that_its_key_kept_changing(language: Language) {
+    let node = NodeProcess::single(&[]);
+    let client = language.client_with(&node.address, IMPATIENT);
+    eventually("the node serves writes", || client.call(&["put", "strong", "key", "old"]));
+
+    let error = client.call(&["disturb_update", "key"]).unwrap_err();
+    assert!(error.starts_with("Conflict condition_failed"), "{error}");
+    assert!(error.contains("changed during every attempt"), "{error}");
+    assert_eq!(client.ok(&["get", "strong", "key"]), json!(["inner"]));
 }

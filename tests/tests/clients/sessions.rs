@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::driver::Language;
 use crate::cli::lost_responses::Relay;
+use crate::cli::scripted_node::OK;
 
 pub(super) fn a_transaction_returns_large_values_although_its_response_is_lost(language: Language) {
     let node = NodeProcess::single(&[]);
@@ -78,6 +79,5 @@ fn confirm(mut stream: &TcpStream, idle_ms: u64, requests: &mpsc::Sender<String>
     requests.send(first_line).unwrap();
 
     let body = json!({ "session": "1", "idle_ms": idle_ms, "revision": 2 }).to_string();
-    let headers = format!("connection: close\r\ncontent-length: {}", body.len());
-    write!(stream, "HTTP/1.1 200 OK\r\n{headers}\r\n\r\n{body}").unwrap();
+    write!(stream, "{OK}content-length: {}\r\n\r\n{body}", body.len()).unwrap();
 }
