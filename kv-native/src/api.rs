@@ -15,7 +15,7 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request, WebSocketUpgrade};
 use axum::http::header::SEC_WEBSOCKET_KEY;
-use axum::http::{HeaderMap, Method, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use futures_util::FutureExt;
@@ -31,7 +31,7 @@ use http::app::App;
 use http::error::Failure;
 use http::grpc::is_grpc;
 use http::origin_guard::Guarded;
-use http::{cross_origin, headers, origin_guard};
+use http::{cross_origin, headers, names, origin_guard};
 
 /// Answers the requests to a node.
 pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
@@ -101,6 +101,7 @@ async fn check_all(
         }
     };
     origin_guard::protect(response.headers_mut());
+    response.headers_mut().insert(names::API, HeaderValue::from_static("1"));
     if let Some(origin) = origin {
         cross_origin::share(response.headers_mut(), origin);
     }

@@ -24,6 +24,7 @@ from unittest import mock
 import kv_client
 from kv_client import Client, Compare, Conflict, Invalid, Step, Unavailable
 
+# The headers by which a client knows a node of release 0.4.0.
 NODE_HEADERS = {
     "x-content-type-options": "nosniff",
     "cross-origin-resource-policy": "same-origin",

@@ -23,8 +23,10 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A body of more bytes is announced first. Otherwise a node that refuses it would close the connection while it
 /// is being sent, and the refusal would be lost.
 const UNANNOUNCED_BYTES_MAX: usize = 64 << 10;
-/// Nodes of every release send these with each success. The defaults of common web frameworks lack at least one.
-const NODE_HEADERS: [(&str, &str); 3] = [
+/// Nodes send this header with each response.
+const NODE_HEADER: &str = "kv-api";
+/// Nodes of release 0.4.0 send only these. The defaults of common web frameworks lack at least one.
+const EARLIER_HEADERS: [(&str, &str); 3] = [
     ("x-content-type-options", "nosniff"),
     ("cross-origin-resource-policy", "same-origin"),
     ("x-frame-options", "DENY"),
@@ -154,9 +156,13 @@ impl Node {
     }
 }
 
-/// A gateway may add further values to a header.
 fn is_from_node(headers: &HeaderMap) -> bool {
-    NODE_HEADERS.into_iter().all(|(name, expected)| {
+    if headers.contains_key(NODE_HEADER) {
+        return true;
+    }
+
+    // A gateway may add further values to a header.
+    EARLIER_HEADERS.into_iter().all(|(name, expected)| {
         let mut values = headers.get_all(name).iter();
         values.any(|value| value.to_str().is_ok_and(|text| text.contains(expected)))
     })

@@ -25,8 +25,10 @@ HEALTH_WAIT = 3.0
 # Sockets and mutexes refuse a time limit that is far longer than this day.
 WAIT_MAX = 86_400.0
 CHUNK_BYTES = 64 << 10
-# Nodes of every release send these with each success. The defaults of common web frameworks lack at least one.
-NODE_HEADERS = {
+# Nodes send this header with each response.
+NODE_HEADER = "kv-api"
+# Nodes of release 0.4.0 send only these. The defaults of common web frameworks lack at least one.
+EARLIER_HEADERS = {
     "x-content-type-options": "nosniff",
     "cross-origin-resource-policy": "same-origin",
     "x-frame-options": "DENY",
@@ -126,8 +128,11 @@ def send(sock: socket.socket, address: Address, request: Request, patience: Pati
 
 
 def _is_from_node(response: HTTPResponse) -> bool:
-    """A gateway may add further values to a header."""
-    return all(value in response.getheader(name, "") for name, value in NODE_HEADERS.items())
+    if response.getheader(NODE_HEADER) is not None:
+        return True
+
+    # A gateway may add further values to a header.
+    return all(value in response.getheader(name, "") for name, value in EARLIER_HEADERS.items())
 
 
 def read_to_end(response: HTTPResponse) -> Response:

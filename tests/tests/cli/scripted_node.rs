@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
 
-/// How a successful response begins, with the headers by which clients know a node.
-pub(crate) const OK: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\nx-content-type-options: nosniff\r\n\
-    cross-origin-resource-policy: same-origin\r\nx-frame-options: DENY\r\n";
+/// How a successful response begins, with the header by which clients know a node.
+pub(crate) const OK: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\nkv-api: 1\r\n";
 pub(crate) const STREAM: &str = "content-type: text/event-stream\r\n\r\n";
 const VALUE: &str = "content-length: 1\r\n\r\nv";
 

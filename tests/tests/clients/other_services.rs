@@ -21,6 +21,8 @@ const RESPONSES: [&str; 5] = [
 
 pub(super) fn another_service_is_not_taken_for_a_node(language: Language) {
     let node = NodeProcess::single(&[]);
+    assert_eq!(node.get("/health").header("kv-api"), "1");
+
     for (number, response) in RESPONSES.into_iter().enumerate() {
         let service = start_service(response);
         let misled = language.client_with(&service, Options { timeout_seconds: 0, ..PATIENT });

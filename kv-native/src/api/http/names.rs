@@ -2,6 +2,8 @@
 
 use axum::http::HeaderName;
 
+/// Is on every response, so that a client can tell a node from another service at the same address.
+pub(crate) const API: HeaderName = HeaderName::from_static("kv-api");
 /// The context that a read or write returns, for the next request.
 pub(crate) const CONTEXT: HeaderName = HeaderName::from_static("kv-context");
 /// Details of how the request was carried out, in JSON.
