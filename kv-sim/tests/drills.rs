@@ -247,6 +247,7 @@ fn drill_for(bug: Bug) -> &'static str {
         Bug::SilentFeedsIgnored => "watch that is cut off",
         Bug::BacklogExcusesSlowNode => "watch with a backlog",
         Bug::WatchedReplicaTrusted => "watch with a bad disk",
+        Bug::VersionIgnored => "upgrade",
         Bug::CutLinksIgnored | Bug::RecoveryAdvisedEarly | Bug::EffectsListedApart => {
             "safe to stop"
         }

@@ -203,6 +203,8 @@ pub enum Bug {
     DifferentCopyCalledEqual,
     /// A read never asks its spare readers.
     LateReadNotHedged,
+    /// A node sends a new kind of message before the upgrade is finalized.
+    VersionIgnored,
     /// The pages of a backup show the current state, and not the pinned one.
     PinIgnored,
     /// After a recovery, a shard goes on counting from the last revision that its survivor knows.
@@ -467,7 +469,7 @@ impl Bug {
     ];
 
     /// The bugs that break a promise without causing a wrong read. Drills find them.
-    pub const PROMISES: [Self; 69] = [
+    pub const PROMISES: [Self; 70] = [
         Self::LateAnswerIgnored,
         Self::HungDiskIgnored,
         Self::StopWithoutHandOver,
@@ -510,6 +512,7 @@ impl Bug {
         Self::WindowIgnoresLink,
         Self::RenewalBehindValues,
         Self::LateReadNotHedged,
+        Self::VersionIgnored,
         Self::PinIgnored,
         Self::RevisionsReused,
         Self::OutdatedReplicaServes,

@@ -17,6 +17,7 @@ use crate::model::request::strong::{
     Action, LeaseAction, Lifetime, REVISION_BYTES_MAX, REVISION_KEYS_MAX, Step, Transaction,
     WriteOperation,
 };
+use crate::primitives::injected_bugs::{Bug, is_injected};
 
 /// How many keys a command deletes by itself, and how many changes of a revision a watch gets at once.
 const KEYS_AT_ONCE: Limit = Limit { usual: REVISION_KEYS_MAX as u32, lowest: 2 };
@@ -117,7 +118,9 @@ impl Command {
         portion: Portion,
         work_limit: WorkLimit,
     ) -> Bytes {
-        if version < ClusterVersion::CHECKED_SESSIONS || !self.change.needs_session() {
+        let is_known =
+            ClusterVersion::CHECKED_SESSIONS <= version || is_injected(Bug::VersionIgnored);
+        if !is_known || !self.change.needs_session() {
             return self.encode_with(Some(portion), work_limit);
         }
         let stepwise = Stepwise { portion, keys_max: work_limit.keys_max(), command: self };

@@ -35,7 +35,7 @@ impl Strong<'_> {
     /// The session of a token that [`Self::open_session`] returned to the same caller.
     pub(crate) fn session(self, token: &str) -> Result<Session, Error> {
         let token =
-            self.0.without_mark(token).ok_or(RequestError::from(Conflict::ForeignSession))?;
+            self.0.without_mark(token).ok_or(RequestError::Conflict(Conflict::ForeignSession))?;
         parse(token, self.0.handle.permissions().user()).ok_or(Error::InvalidSession)
     }
 }
