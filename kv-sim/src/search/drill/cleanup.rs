@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use kv_core::model::Keyspace;
 use kv_core::model::id::{Revision, ShardId};
+use kv_core::model::release::ClusterVersion;
 use kv_core::model::request::Request;
 use kv_core::model::request::strong::StrongRequest;
 use kv_core::model::settings::Setting;
@@ -116,6 +117,10 @@ pub(super) fn one_full_replica(cluster: &mut Cluster) -> Verdict {
 
 /// Keys are deleted after the member that wrote some of them has been replaced.
 pub(super) fn after_replacement(cluster: &mut Cluster) -> Verdict {
+    // The earlier cluster version has no census, so the member must hand over what it has written.
+    if cluster.rng.below(2) == 0 {
+        *cluster = Cluster::found(cluster.setup.clone(), ClusterVersion::OLDEST)?;
+    }
     cluster.set(Setting::AntiEntropyIntervalMs, 2_000)?;
     cluster.fill(Keyspace::Eventual, 100, 20)?;
     let old = cluster.any_node();
