@@ -110,6 +110,7 @@ records! {
     153 => strong::SessionCommand,
     154 => strong::CheckedSession,
     155 => strong::ReplyPart<'_>,
+    156 => strong::SessionStepwise,
 }
 
 /// A key of the store with its value, which is itself a record or empty.
@@ -195,7 +196,10 @@ fn refuses_reused_seq(message: &StrongMessage) -> bool {
 fn appends_session_command(message: &RaftMessage) -> bool {
     let RaftBody::Append { entries, .. } = &message.body else { return false };
     entries.iter().any(|entry| match &entry.payload {
-        Payload::Command(command) => command.first() == Some(&strong::SessionCommand::TAG),
+        Payload::Command(command) => matches!(
+            command.first(),
+            Some(&strong::SessionCommand::TAG | &strong::SessionStepwise::TAG)
+        ),
         Payload::Empty | Payload::Membership(_) => false,
     })
 }

@@ -34,7 +34,11 @@ pub(crate) struct Stepwise {
 /// A command that opens or uses a session, under the rules of cluster version 5. Replicas learn of that version at
 /// different times, so the entry must say which rules apply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SessionCommand(pub(crate) Stepwise);
+pub(crate) struct SessionCommand(pub(crate) Command);
+
+/// The same for a [`Stepwise`] command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SessionStepwise(pub(crate) Stepwise);
 
 /// A number of records and their size, whichever is reached first. The last record may exceed the size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -218,9 +222,22 @@ pub(crate) struct CheckedSession {
 /// What a session remembers of one write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SessionAnswer {
-    /// The hash of the request. `None` if the write followed the rules of cluster version 4.
-    pub(crate) digest: Option<u64>,
+    pub(crate) digest: RequestDigest,
     pub(crate) reply: SessionReply,
+}
+
+/// A hash of a request, with 31 bits. It must only tell a repetition from a client's mistake, and each write stores one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RequestDigest([u8; 4]);
+
+impl RequestDigest {
+    /// Stands for any request, because the write followed the rules of cluster version 4.
+    pub(crate) const UNKNOWN: Self = Self([0; 4]);
+
+    /// Shortens a hash. The result is never [`Self::UNKNOWN`].
+    pub(crate) const fn of(hash: u64) -> Self {
+        Self(((hash >> 32) as u32 | 1).to_le_bytes())
+    }
 }
 
 /// Where a remembered reply is. Sessions are kept in memory, so they contain only small replies.

@@ -8,7 +8,7 @@ use super::Env;
 use super::sessions::SessionRules;
 use super::state::WorkLimit;
 pub(super) use crate::format::strong::{Change, Command, Portion, Retention, WriteId};
-use crate::format::strong::{SessionCommand, Stepwise};
+use crate::format::strong::{SessionCommand, SessionStepwise, Stepwise};
 use crate::format::{self, Record};
 use crate::model::error::ReadFault;
 use crate::model::limit::Limit;
@@ -89,6 +89,10 @@ pub(super) struct Decoded {
 }
 
 impl Decoded {
+    fn plain(command: Command, session_rules: SessionRules) -> Self {
+        Self { command, portion: None, work_limit: WorkLimit::USUAL, session_rules }
+    }
+
     fn of(stepwise: Stepwise, session_rules: SessionRules) -> Self {
         Self {
             command: stepwise.command,
@@ -123,8 +127,12 @@ impl Command {
         if !is_known || !self.change.needs_session() {
             return self.encode_with(Some(portion), work_limit);
         }
+        if !self.needs_limits(work_limit) {
+            return format::encode_exactly(&SessionCommand(self));
+        }
+
         let stepwise = Stepwise { portion, keys_max: work_limit.keys_max(), command: self };
-        format::encode_exactly(&SessionCommand(stepwise))
+        format::encode_exactly(&SessionStepwise(stepwise))
     }
 
     pub(super) fn encode(&self) -> Bytes {
@@ -133,6 +141,17 @@ impl Command {
 
     /// Encodes it with its limits, if the cluster knows portions and the limits can make a difference.
     pub(super) fn encode_with(self, portion: Option<Portion>, work_limit: WorkLimit) -> Bytes {
+        match portion {
+            Some(portion) if self.needs_limits(work_limit) => {
+                let keys_max = work_limit.keys_max();
+                format::encode_exactly(&Stepwise { portion, keys_max, command: self })
+            }
+            _ => self.encode(),
+        }
+    }
+
+    /// Whether the command would have another effect without its portion and its limit.
+    fn needs_limits(&self, work_limit: WorkLimit) -> bool {
         let needs_portion = match &self.change {
             Change::Transact { transaction, .. } => {
                 transaction.leases().next().is_some()
@@ -144,11 +163,7 @@ impl Command {
             Change::Lease { action, .. } => *action == LeaseAction::Revoke,
             change => matches!(change, Change::Tick { .. }),
         };
-        let keys_max = work_limit.keys_max();
-        match portion.filter(|_| needs_portion || work_limit != WorkLimit::USUAL) {
-            Some(portion) => format::encode_exactly(&Stepwise { portion, keys_max, command: self }),
-            None => self.encode(),
-        }
+        needs_portion || work_limit != WorkLimit::USUAL
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, ReadFault> {
@@ -156,19 +171,17 @@ impl Command {
     }
 
     pub(super) fn decode_with_limits(bytes: &[u8]) -> Result<Decoded, ReadFault> {
-        let decoded = match bytes.first() {
-            Some(&SessionCommand::TAG) => format::decode(bytes)
-                .map(|SessionCommand(stepwise)| Decoded::of(stepwise, SessionRules::Current)),
-            Some(&Stepwise::TAG) => {
-                format::decode(bytes).map(|stepwise| Decoded::of(stepwise, SessionRules::Version4))
-            }
-            _ => format::decode(bytes).map(|command| Decoded {
-                command,
-                portion: None,
-                work_limit: WorkLimit::USUAL,
-                session_rules: SessionRules::Version4,
-            }),
-        };
+        let decoded =
+            match bytes.first() {
+                Some(&SessionCommand::TAG) => format::decode(bytes)
+                    .map(|SessionCommand(command)| Decoded::plain(command, SessionRules::Current)),
+                Some(&SessionStepwise::TAG) => format::decode(bytes)
+                    .map(|SessionStepwise(stepwise)| Decoded::of(stepwise, SessionRules::Current)),
+                Some(&Stepwise::TAG) => format::decode(bytes)
+                    .map(|stepwise| Decoded::of(stepwise, SessionRules::Version4)),
+                _ => format::decode(bytes)
+                    .map(|command| Decoded::plain(command, SessionRules::Version4)),
+            };
         decoded.map_err(|_| ReadFault::Undecodable("a command of a shard"))
     }
 

@@ -16,7 +16,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::command::WriteId;
-use crate::format::strong::{CheckedSession, Session, SessionAnswer, SessionReply};
+use crate::format::strong::{CheckedSession, RequestDigest, Session, SessionAnswer, SessionReply};
 use crate::format::{self, Record};
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Index;
@@ -73,14 +73,15 @@ impl Sessions {
     }
 
     /// Decides what to do with a numbered write whose request has this digest.
-    pub(super) fn check_write(&self, id: WriteId, digest: u64) -> SessionCheck {
+    pub(super) fn check_write(&self, id: WriteId, digest: RequestDigest) -> SessionCheck {
         let Some(session) = self.all.get(&id.session) else {
             return SessionCheck::Refused(Conflict::SessionExpired.into());
         };
         if let Some(answer) = session.answers.get(&id.seq)
             && remembers_replies()
         {
-            if answer.digest.is_some_and(|first| first != digest) && compares_digests() {
+            let is_same = answer.digest == digest || answer.digest == RequestDigest::UNKNOWN;
+            if !is_same && compares_digests() {
                 return SessionCheck::Refused(Invalid::ReusedSeq { seq: id.seq }.into());
             }
             return SessionCheck::Repeated(answer.reply.clone());
@@ -203,7 +204,8 @@ impl CheckedSession {
         let Session { last_active, floor, replies } = format::decode(bytes)?;
         let mut answers = BTreeMap::new();
         for (seq, reply) in replies {
-            answers.insert(seq, SessionAnswer { digest: None, reply: SessionReply::Small(reply) });
+            let reply = SessionReply::Small(reply);
+            answers.insert(seq, SessionAnswer { digest: RequestDigest::UNKNOWN, reply });
         }
         Ok(Self { last_active, floor, answers })
     }
@@ -213,7 +215,9 @@ impl CheckedSession {
     pub(super) fn as_version_4(&self) -> Option<Session> {
         let mut replies = BTreeMap::new();
         for (seq, answer) in &self.answers {
-            let SessionAnswer { digest: None, reply: SessionReply::Small(reply) } = answer else {
+            let SessionAnswer { digest: RequestDigest::UNKNOWN, reply: SessionReply::Small(reply) } =
+                answer
+            else {
                 return None;
             };
             replies.insert(*seq, reply.clone());
@@ -257,7 +261,7 @@ mod tests {
     use crate::model::request::strong::StrongReply;
 
     const NAME: Index = Index(7);
-    const DIGEST: u64 = 5;
+    const DIGEST: RequestDigest = RequestDigest::of(5);
 
     fn id(seq: u64, acknowledged: u64) -> WriteId {
         WriteId { session: NAME, seq, acknowledged }
@@ -271,7 +275,7 @@ mod tests {
     }
 
     fn answer(revision: u64) -> SessionAnswer {
-        SessionAnswer { digest: Some(DIGEST), reply: reply(revision) }
+        SessionAnswer { digest: DIGEST, reply: reply(revision) }
     }
 
     fn carry_out(sessions: &mut Sessions, write: WriteId, revision: u64) {

@@ -8,7 +8,9 @@ use alloc::vec::Vec;
 use super::pending_effects::Draft;
 use super::{Failure, State, View};
 use crate::format;
-use crate::format::strong::{CheckedSession, ReplyPart, SessionAnswer, SessionReply};
+use crate::format::strong::{
+    CheckedSession, ReplyPart, RequestDigest, SessionAnswer, SessionReply,
+};
 use crate::model::error::{Conflict, ReadFault, RequestError};
 use crate::model::id::Index;
 use crate::model::request::strong::StrongReply;
@@ -32,18 +34,20 @@ struct NumberedWrite {
     id: WriteId,
     /// The hash of what the client has asked for. It leaves out what may differ between the attempts of one write:
     /// the user's rights, the memory for the reply, and what the client has acknowledged.
-    digest: u64,
+    digest: RequestDigest,
 }
 
 impl NumberedWrite {
     fn of(change: &Change) -> Option<Self> {
         match change {
-            Change::Write { operations, id: Some(id) } => {
-                Some(Self { id: *id, digest: hash::of_value(&("batch", operations)) })
-            }
-            Change::Transact { transaction, id: Some(id), .. } => {
-                Some(Self { id: *id, digest: hash::of_value(&("transaction", transaction)) })
-            }
+            Change::Write { operations, id: Some(id) } => Some(Self {
+                id: *id,
+                digest: RequestDigest::of(hash::of_value(&("batch", operations))),
+            }),
+            Change::Transact { transaction, id: Some(id), .. } => Some(Self {
+                id: *id,
+                digest: RequestDigest::of(hash::of_value(&("transaction", transaction))),
+            }),
             _ => None,
         }
     }
@@ -84,10 +88,11 @@ impl State {
             }
             SessionCheck::New(mut session) => {
                 let reply = write(draft, view)?;
-                let answer = SessionAnswer {
-                    digest: (draft.session_rules == SessionRules::Current).then_some(digest),
-                    reply: draft.keep_reply(id, &reply)?,
+                let digest = match draft.session_rules {
+                    SessionRules::Current => digest,
+                    SessionRules::Version4 => RequestDigest::UNKNOWN,
                 };
+                let answer = SessionAnswer { digest, reply: draft.keep_reply(id, &reply)? };
                 session.remember(draft.info.clock, id.seq, answer);
                 draft.session = Some((id.session, session));
                 Ok(reply)
