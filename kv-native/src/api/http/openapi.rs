@@ -34,9 +34,13 @@ pub(crate) use endpoints;
 /// The name of the security scheme for tokens.
 pub(crate) const BEARER: &str = "bearer";
 
+/// The header that no annotation needs to list.
+const ON_EVERY_RESPONSE: &str = "KV-Api";
+
 /// The headers that responses refer to by name.
-pub(super) const HEADERS: [(&str, Type, &str); 11] = [
+pub(super) const HEADERS: [(&str, Type, &str); 12] = [
     ("ETag", Type::String, "The revision of the value, in quotes."),
+    (ON_EVERY_RESPONSE, Type::Integer, "Always 1. It shows that the response is from a node."),
     (
         "KV-Concurrent-Delete",
         Type::Boolean,
@@ -172,6 +176,7 @@ fn complete_operation(operation: &mut Operation, is_public: bool, error_schema: 
             let content = Content::new(Some(Ref::from_schema_name(error_schema)));
             response.content.insert("application/json".into(), RefOr::T(content));
         }
+        response.headers.insert(ON_EVERY_RESPONSE.into(), RefOr::T(HeaderBuilder::new().build()));
         for (name, kind, meaning) in HEADERS {
             if let Some(header) = response.headers.get_mut(name) {
                 let typed = HeaderBuilder::new().schema(Some(Object::with_type(kind)));
