@@ -87,9 +87,9 @@ enum Command {
     Put {
         #[command(flatten)]
         key: KeyArgs,
-        /// Value to store; read from standard input if omitted or `-`
+        /// Value to store; `-` reads it from standard input
         #[arg(allow_negative_numbers = true)]
-        value: Option<OsString>,
+        value: OsString,
         #[command(flatten)]
         options: PutArgs,
     },
@@ -392,7 +392,7 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale, revision } => client::get(&key, stale, revision),
         Command::Put { key, value, options } => {
-            client::put(&key, value.as_deref(), &options).map_err(|it| key.name_conflict(it))
+            client::put(&key, &value, &options).map_err(|it| key.name_conflict(it))
         }
         Command::Delete { key, options: DeleteArgs { prefix: true, all, .. } } => {
             client::delete_prefix(&key, all)
@@ -473,7 +473,7 @@ mod tests {
         let Command::Put { key, value, .. } = command("kv put -1 -5.5 --addr h:1") else {
             panic!("not parsed as kv put");
         };
-        assert_eq!((key.key, value), ("-1".into(), Some("-5.5".into())));
+        assert_eq!((key.key, value), ("-1".into(), "-5.5".into()));
         assert_eq!(key.at.addr[0].to_string(), "h:1");
         assert!(matches!(command("kv scan -1"), Command::Scan(args) if args.keys.prefix == "-1"));
         // Any other argument with a hyphen is an option, so a misspelt option is not taken for a value.

@@ -16,6 +16,7 @@ import socket
 import sys
 import threading
 import time
+import warnings
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from datetime import timedelta
@@ -459,11 +460,20 @@ def mistakes_get_clear_errors():
         (ValueError, "wait", lambda: strong.lock("lock", lifetime=1, wait=-1)),
         (TypeError, "with strong.lock", lambda: bool(strong.lock("lock", lifetime=1, wait=0))),
         (AttributeError, "with strong.lock", lambda: strong.lock("lock", lifetime=1, wait=0).put("key", "2")),
+        (TypeError, "decorator", lambda: strong.lock("lock", lifetime=1, wait=0)(print)),
+        (TypeError, "list of them", lambda: strong.transact(then=[Step.delete("a") and Step.delete("key")])),
+        (ValueError, "time stamp", lambda: strong.put("key", "2", lifetime=time.time() + 60)),
+        (TypeError, "to_thread", lambda: kv_client.repeat_if_unknown(asyncio.sleep)),
     ]
     for kind, text, mistake in mistakes:
         with raises(kind, text):
             mistake()
     assert eventual.get("key").value == strong.get("key").value == b"1"
+
+    with warnings.catch_warnings(record=True) as caught:
+        warnings.simplefilter("always")
+        strong.lock("bare", lifetime=1, wait=0)
+    assert any("b'bare' was never taken" in str(warning.message) for warning in caught)
 
     for timeout in [0, 1e300, float("inf")]:
         assert Client(ADDRESS, timeout=timeout).strong().get("key").value == b"1"

@@ -220,7 +220,9 @@ fn the_client_commands_work() {
     assert_eq!(done(&["put", "a key/1", "one"]), "");
     assert_eq!(done(&["put", "a key/1", "two"]), "");
     assert_eq!(done(&["get", "a key/1"]), "two");
-    node.command(&["put", "piped"]).run_with("from a pipe\n").ok();
+    // An empty variable in a shell's loop must not store the rest of the loop's input.
+    assert!(failed(2, &["put", "piped"]).contains("<VALUE>"));
+    node.command(&["put", "piped", "-"]).run_with("from a pipe\n").ok();
     assert_eq!(done(&["get", "piped"]), "from a pipe\n");
     done(&["delete", "piped"]);
     assert!(failed(4, &["get", "piped"]).contains("no value under the key \"piped\""));

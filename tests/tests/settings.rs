@@ -42,7 +42,7 @@ fn post(node: &NodeProcess, path: &str, body: &Value) -> (bool, String) {
 }
 
 fn kv_put(node: &NodeProcess, keyspace: &str, bytes: usize) -> (bool, String) {
-    let ran = node.command(&["put", "--keyspace", keyspace, "k"]).run_with(&"x".repeat(bytes));
+    let ran = node.command(&["put", "--keyspace", keyspace, "k", "-"]).run_with(&"x".repeat(bytes));
     (ran.code == Some(0), ran.err)
 }
 

@@ -14,6 +14,8 @@ Span = float | timedelta
 
 # Nodes count time in microseconds, with 64 bits. This is about 30,000 years.
 LIFETIME_MAX = 1e12
+# A lifetime of this many seconds is most likely a time stamp, from between 2017 and 2128.
+TIME_STAMPS = range(1_500_000_000, 5_000_000_000)
 
 
 class HasId(Protocol):
@@ -70,6 +72,9 @@ def millis(lifetime: Span) -> int:
     length = seconds(lifetime, "a lifetime")
     if not 0 < length <= LIFETIME_MAX:
         raise ValueError(f"a lifetime must be above 0 and at most {LIFETIME_MAX:g} seconds, not {lifetime}")
+    if int(length) in TIME_STAMPS and not isinstance(lifetime, timedelta):
+        advice = "give the seconds from now, or a timedelta if you mean that long"
+        raise ValueError(f"the lifetime {lifetime} looks like a time stamp; {advice}")
     return max(1, round(length * 1000))
 
 

@@ -1,5 +1,6 @@
 """Why a call has failed, and whether it may have changed something."""
 
+import inspect
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -84,6 +85,9 @@ def lost(reason: str, is_write: bool) -> Error:
 
 def repeat_if_unknown(call: Callable[[], T]) -> T:
     """Makes a call up to five times, while its outcome is unknown. Use it only for a write that does no harm twice."""
+    if inspect.iscoroutinefunction(call):
+        raise TypeError("the call must not be async; write `await asyncio.to_thread(repeat_if_unknown, call)`")
+
     doubts: list[Unknown] = []
     while len(doubts) < 5:
         try:

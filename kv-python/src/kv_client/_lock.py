@@ -3,6 +3,7 @@
 import json
 import threading
 import time
+import warnings
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import dataclass, replace
@@ -154,6 +155,15 @@ class Locking:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
         self._holding.__exit__(kind, error, at)
+
+    def __del__(self) -> None:
+        # A bare call would otherwise leave the code after it unprotected, without a sign.
+        if self.__dict__.get("_unused"):
+            problem = f"the lock {self._key!r} was never taken"
+            warnings.warn(f"{problem}; write `with strong.lock(...) as lock:`", RuntimeWarning, stacklevel=2)
+
+    def __call__(self, *_: object) -> NoReturn:
+        raise TypeError("a lock is not a decorator; write `with strong.lock(...) as lock:` in the function")
 
     def __bool__(self) -> NoReturn:
         # Otherwise `if strong.lock(...):` would always pass.

@@ -51,6 +51,10 @@ class Step:
 
     json: dict[str, Any]
 
+    def __bool__(self) -> bool:
+        # Otherwise `first and second` would leave out the first step.
+        raise TypeError("steps cannot be combined with `and` or `or`; give a list of them to `transact`")
+
     @classmethod
     def get(cls, key: Data) -> "Step":
         """Reads a key."""

@@ -55,7 +55,7 @@ pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<
 }
 
 /// Runs `kv put`.
-pub(crate) fn put(args: &KeyArgs, value: Option<&OsStr>, options: &PutArgs) -> Result<(), Exit> {
+pub(crate) fn put(args: &KeyArgs, value: &OsStr, options: &PutArgs) -> Result<(), Exit> {
     check_options(
         args.keyspace,
         &[
@@ -68,20 +68,21 @@ pub(crate) fn put(args: &KeyArgs, value: Option<&OsStr>, options: &PutArgs) -> R
         .header(IF_NONE_MATCH, options.if_absent.then_some("*"))
         .option("lease", options.lease)
         .option("ttl_ms", options.ttl.map(|ttl| ttl.as_millis()));
-    let value = match value {
-        Some(value) if value != "-" => value.as_encoded_bytes().to_vec(),
-        _ => {
-            if io::stdin().is_terminal() {
-                tell("reading the value from the terminal; end it with Ctrl-D");
-            }
-            let mut input = Vec::new();
-            io::stdin().read_to_end(&mut input).map_err(|error| {
-                Exit::misuse(format!("the value cannot be read from standard input: {error}"))
-            })?;
-            input
-        }
-    };
+    let value = if value == "-" { read_value()? } else { value.as_encoded_bytes().to_vec() };
     call(args, &request.body(value), print_written)
+}
+
+/// Reads all of standard input.
+fn read_value() -> Result<Vec<u8>, Exit> {
+    if io::stdin().is_terminal() {
+        tell("reading the value from the terminal; end it with Ctrl-D");
+    }
+
+    let mut value = Vec::new();
+    io::stdin().read_to_end(&mut value).map_err(|error| {
+        Exit::misuse(format!("the value cannot be read from standard input: {error}"))
+    })?;
+    Ok(value)
 }
 
 /// Runs `kv delete`.
