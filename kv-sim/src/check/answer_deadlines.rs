@@ -4,6 +4,7 @@ use alloc::format;
 
 use kv_core::model::error::{Conflict, Invalid, RequestError, Unavailable};
 use kv_core::model::id::NodeId;
+use kv_core::model::request::strong::{LeaseAction, Step, StrongRequest};
 use kv_core::model::time::Micros;
 
 use crate::check::Evidence;
@@ -68,6 +69,7 @@ pub(super) fn check_failures(run: &Evidence<'_>) -> Option<Violation> {
             RequestError::Conflict(_) => {
                 it.strong().is_some() && ![PLAIN, COMPLETE].contains(&kind)
             }
+            RequestError::Busy => is_revocation_behind_delete(run, it),
             // A complete scan may be the first to find damage, and must then fail.
             RequestError::Unavailable(Unavailable::ReplicaMissing { member }) => is_damaged(member),
             // So may any scan that needs all replicas, until the lost keys are restored.
@@ -79,6 +81,22 @@ pub(super) fn check_failures(run: &Evidence<'_>) -> Option<Violation> {
             _ => Guarantee::AnswersInTime,
         };
         run.violation(guarantee, format!("n{} fails with \"{error}\" ({kind})", it.node + 1))
+    })
+}
+
+/// Whether a request revokes a lease while a delete of many keys runs from its beginning to its end. A shard refuses
+/// that as busy as long as it finds only keys of the lease that the delete has yet to remove.
+fn is_revocation_behind_delete(run: &Evidence<'_>, revocation: &Exchange) -> bool {
+    let Some(StrongRequest::Lease { action: LeaseAction::Revoke, .. }) = revocation.strong() else {
+        return false;
+    };
+
+    run.history.exchanges().iter().any(|other| {
+        let Some(StrongRequest::Transact { transaction, .. }) = other.strong() else {
+            return false;
+        };
+        let deletes = transaction.0.iter().any(|step| matches!(step, Step::Delete { .. }));
+        deletes && other.called <= revocation.called && revocation.ended <= other.ended
     })
 }
 
