@@ -93,6 +93,7 @@ impl Eventual {
         let Self { replica, scans, repairs, .. } = self;
         match message {
             Scanning::Scan { correlation, epoch, range } => {
+                let epoch = scans.effective_epoch(epoch, env.layout);
                 replica.on_scan(env, Sender { from, correlation, epoch }, &range, waits);
             }
             Scanning::Scanned { correlation, part: Ok(part) }

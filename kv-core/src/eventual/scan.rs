@@ -26,7 +26,7 @@ use super::replica::answers::{PART_BYTES, bytes_of};
 use super::{Env, deliver, deliver_by};
 use crate::io::outbox::Outbox;
 use crate::model::error::{Invalid, QuorumOption, RequestError, Unavailable};
-use crate::model::id::{LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
+use crate::model::id::{Epoch, LogPosition, NodeId, PartitionId, PrefetchId, RequestId};
 use crate::model::message::CorrelationId;
 use crate::model::message::eventual::scan::{Position, ScanPart, ScanRange, Scanning};
 use crate::model::message::eventual::{EventualMessage, Refusal};
@@ -60,6 +60,8 @@ pub(super) struct Scans {
     open: InFlight<Scan>,
     /// A hash of the parts of the layout that say who holds what.
     placement: u64,
+    /// The first epoch in which this node has seen that placement.
+    placed_since: Epoch,
 }
 
 /// A page that this node is collecting for a client.
@@ -510,10 +512,17 @@ impl Scans {
             let others = members.keys().filter(|node| **node != replica.id());
             return others.for_each(|node| self.ask_again(env, *node));
         }
+        self.placed_since = env.layout.epoch;
         for mut scan in self.open.take_all() {
             scan.unowned = None;
             self.begin_round(env, replica, scan);
         }
+    }
+
+    /// The epoch that counts for another node's scan. An earlier one is as good as the current one if no data has moved
+    /// since. Otherwise, frequent changes of users could keep a member with a slow disk from ever answering.
+    pub(super) fn effective_epoch(&self, asked_in: Epoch, layout: &Layout) -> Epoch {
+        if self.placed_since <= asked_in { asked_in.max(layout.epoch) } else { asked_in }
     }
 
     /// Repeats to a node the requests that it has not answered.

@@ -1,10 +1,15 @@
 //! Scans list every live key of the whole keyspace once, whichever node is asked.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use bytes::Bytes;
+use kv_core::model::auth::AuthChange;
 use kv_core::model::error::{RequestError, Unavailable};
 use kv_core::model::message::Message;
 use kv_core::model::message::eventual::EventualMessage;
 use kv_core::model::message::eventual::scan::Scanning;
+use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::eventual::{Basis, EventualReply, EventualRequest, ScanRequest};
 use kv_core::model::request::{Coverage, Reply, Request};
 
@@ -150,4 +155,35 @@ fn a_complete_scan_blames_only_a_member_that_has_never_answered() {
         let scan = ScanRequest { coverage: Coverage::Complete, ..all_of(100) };
         assert_eq!(net.ask(0, Request::Eventual(EventualRequest::Scan(scan))), Err(error.into()));
     }
+}
+
+/// On a slow disk, a member may need longer for its part than the time between two such changes.
+#[test]
+fn a_change_of_users_does_not_void_the_parts_that_a_scan_waits_for() {
+    let mut net = Net::cluster(3);
+    write_keys(&mut net, 0, 5, "v");
+    let epoch = net.layout(0).unwrap().epoch;
+
+    net.hold(|envelope| envelope.message.name() == "scan");
+    let request = ScanRequest { limit: 1, ..ScanRequest::default() };
+    let scan = net.request(0, Request::Eventual(EventualRequest::Scan(request)));
+    let role = AuthChange::Role { name: "new".into(), grants: Some(Vec::new()) };
+    net.change(0, AdminRequest::ChangeAuth(role).into());
+    net.run_until(500, |net| net.running().all(|node| epoch < net.layout(node).unwrap().epoch));
+
+    let refusals = Rc::new(Cell::new(0));
+    let counter = Rc::clone(&refusals);
+    net.hold(move |envelope| {
+        if let Message::Eventual(EventualMessage::Scanning(Scanning::Scanned { part, .. })) =
+            &envelope.message
+        {
+            counter.set(counter.get() + u32::from(part.is_err()));
+        }
+        false
+    });
+    net.release_together(1);
+    net.run(10);
+
+    assert!(net.await_answer(0, scan).is_ok());
+    assert_eq!(refusals.get(), 0);
 }
