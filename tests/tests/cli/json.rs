@@ -48,7 +48,7 @@ fn each_outcome_of_a_request_has_its_own_exit_code() {
 
     let large = cluster.folder.path().join("large");
     fs::write(&large, vec![0; 20 << 20]).unwrap();
-    let mut put = json_command(&node.address, "put k");
+    let mut put = json_command(&node.address, "put k -");
     put.stdin(fs::File::open(large).unwrap());
     JsonRun::of(&mut put).failed(2, "value_too_large", "unchanged");
 
