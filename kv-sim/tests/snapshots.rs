@@ -38,3 +38,12 @@ fn a_replica_that_restarts_on_a_received_snapshot_can_pass_it_on() {
     let [new, old] = [newcomer, behind].map(|node| shard(&world, node).unwrap());
     assert_eq!(old.applied, new.last.index, "two of three replicas run");
 }
+
+/// In this run, committed entries wait for a slow disk while a snapshot arrives that covers them.
+#[test]
+#[ignore = "slow"]
+fn no_waiting_entry_is_applied_amid_the_chunks_of_a_snapshot() {
+    let plan = kv_sim::trial::Plan { varied: true, moves: true, ..Default::default() };
+    let report = kv_sim::trial::of_seed(202_349, &plan).unwrap();
+    assert_eq!(report.violation, None);
+}

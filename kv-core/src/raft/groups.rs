@@ -317,6 +317,11 @@ impl Groups {
         self.retry_at.get_or_insert(now + RETRY);
     }
 
+    /// Drops the entries that still wait to be applied, because a received snapshot covers them.
+    pub fn drop_unapplied(&mut self, group: GroupId) {
+        self.committed.remove(&group);
+    }
+
     /// Requests a snapshot for a group whose state machine cannot read its state. See
     /// [`Group::request_snapshot`]. The snapshot covers the entries that still wait to be applied.
     pub fn request_snapshot(&mut self, group: GroupId) {

@@ -157,6 +157,8 @@ impl Strong {
         env.store.note_dead(state_location::bytes_in_tables(shard, env.store));
         self.operations.save_watch_positions(&self.shards, shard);
         self.shards.clear(shard, stream);
+        // An entry that has waited for the disk would otherwise be applied to the empty state, amid the chunks.
+        env.groups.drop_unapplied(shard.group());
         true
     }
 

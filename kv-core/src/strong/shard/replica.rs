@@ -23,6 +23,7 @@ use crate::model::message::raft::Entry;
 use crate::model::request::strong::StrongReply;
 use crate::model::time::{LogTime, Micros, Mono, Now};
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::primitives::invariant;
 use crate::storage::{PASSED_MAX, Store};
 use crate::strong::Env;
 use crate::strong::prefetch::EntryPrefetch;
@@ -144,6 +145,7 @@ impl ShardReplica {
         entry: &Entry,
         feed_bytes: u64,
     ) -> Result<Woken, NotApplied> {
+        invariant!(!self.transfer.is_installing(), "no entry is applied amid a snapshot's chunks");
         let (before, resumed_at) = (self.state.revision(), self.state.resumed_at());
         let prefetch = self.prefetch.pausing_after(env.settings.limit(PASSED_MAX));
         let applied = self.state.apply(entry, Some(prefetch), env.store, &*env.disk);
