@@ -119,6 +119,8 @@ pub(crate) struct Prefetcher {
     attempt: Attempt,
     /// The latest block, if it was unreadable or too large for the cache. Nobody waits for it again.
     uncacheable: Option<Prefetch>,
+    /// Whether work has ended, and none has missed anything since.
+    may_trim: bool,
 }
 
 impl Prefetcher {
@@ -132,6 +134,7 @@ impl Prefetcher {
             total: 0,
             attempt: Attempt::None,
             uncacheable: None,
+            may_trim: false,
         }
     }
 
@@ -145,8 +148,18 @@ impl Prefetcher {
         self.reads.oldest()
     }
 
-    pub(super) fn start(&mut self) -> Option<(PrefetchId, Prefetch)> {
-        self.reads.start()
+    /// Starts the next read. If none is open and no work needs more, gives the cache its memory back instead.
+    ///
+    /// Only now has all work that waited for the same read been tried again. An earlier trim would take away what the
+    /// last of them has fetched.
+    pub(super) fn start(&mut self, cache: &mut Cache) -> Option<(PrefetchId, Prefetch)> {
+        let next = self.reads.start();
+        if self.may_trim && self.reads.oldest().is_none() {
+            self.may_trim = false;
+            self.fetched.trim(self.usual_bytes());
+            cache.lend(self.fetched.bytes());
+        }
+        next
     }
 
     /// Takes in the result of a read.
@@ -221,20 +234,19 @@ impl Prefetcher {
         &mut self,
         (fetched, missed): (Fetched, Vec<FileRange>),
         waits: &mut Waits,
-        cache: &mut Cache,
         disk: &dyn Disk,
     ) -> bool {
         self.fetched = fetched;
         if let Attempt::Awaits(read) = core::mem::take(&mut self.attempt) {
             // The blocks of named keys come first, and may be all that it has missed.
             waits.wait_for(read);
+            self.may_trim = false;
             return false;
         }
+
+        self.may_trim = missed.is_empty() && self.reads.oldest().is_none();
         if !missed.is_empty() {
             self.read_ahead(&missed, waits, disk);
-        } else if self.reads.oldest().is_none() {
-            self.fetched.trim(self.usual_bytes());
-            cache.lend(self.fetched.bytes());
         }
         missed.is_empty()
     }

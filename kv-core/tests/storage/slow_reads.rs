@@ -109,3 +109,14 @@ fn a_page_ends_even_if_new_tables_never_stop_coming() {
 fn work_that_can_neither_shrink_nor_fit_the_memory_still_ends() {
     assert_eq!(scan(&mut filled(64 << 10), b"", |_| KEYS, |_, _| {}).keys, KEYS);
 }
+
+#[test]
+fn work_keeps_what_it_has_fetched_if_other_work_ends_first() {
+    let alone = scan(&mut filled(256 << 10), b"", |_| 300, |_, _| {});
+
+    let end_other_work = |history: &mut History, _| _ = scan(history, b"", |_| 0, |_, _| {});
+    let shared = scan(&mut filled(256 << 10), b"", |_| 300, end_other_work);
+
+    assert_eq!(shared.waits, alone.waits);
+    assert_eq!(shared.blocking_reads, 0);
+}

@@ -199,7 +199,7 @@ impl Store {
             // The bytes may have been misread. Only the disk can say whether they are damaged.
             let is_in_doubt = result.is_err() && non_blocking.has_used_fetched();
             let missed = non_blocking.into_missed();
-            match self.prefetcher.end_attempt((fetched, missed), waits, &mut self.cache, disk) {
+            match self.prefetcher.end_attempt((fetched, missed), waits, disk) {
                 true if is_in_doubt => self.prefetcher.forget(|_| true, &mut self.cache),
                 true => {
                     *waits = Waits::default();
@@ -249,7 +249,7 @@ impl Store {
 
     /// Returns the next read for the shell. Report its result with [`Self::prefetched`].
     pub fn next_prefetch(&mut self) -> Option<(PrefetchId, Prefetch)> {
-        self.prefetcher.start()
+        self.prefetcher.start(&mut self.cache)
     }
 
     /// Takes in the result of a read.
