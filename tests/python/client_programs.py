@@ -464,6 +464,7 @@ def mistakes_get_clear_errors():
         (TypeError, "list of them", lambda: strong.transact(then=[Step.delete("a") and Step.delete("key")])),
         (ValueError, "time stamp", lambda: strong.put("key", "2", lifetime=time.time() + 60)),
         (TypeError, "to_thread", lambda: kv_client.repeat_if_unknown(asyncio.sleep)),
+        (TypeError, "already been made", lambda: kv_client.repeat_if_unknown(None)),
     ]
     for kind, text, mistake in mistakes:
         with raises(kind, text):

@@ -213,6 +213,23 @@ fn status_members_ring_and_metrics_are_consistent() {
 }
 
 #[test]
+fn a_command_that_finds_nothing_says_so() {
+    let node = &NodeProcess::single(&[]);
+    let message = |arguments: &[&str]| node.kv(arguments).exits(0).err;
+    node.kv(&["put", "token/ann", "secret", "--keyspace", "strong"]).ok();
+
+    let forgotten_keyspace = message(&["delete", "token/ann"]);
+    assert!(forgotten_keyspace.contains("the eventual keyspace had no value"));
+
+    for command in [&["delete"][..], &["delete", "--prefix"], &["scan"]] {
+        let arguments = [command, &["token/*", "--keyspace", "strong"]].concat();
+        assert!(message(&arguments).contains("* is not a wildcard"), "{command:?}");
+    }
+
+    node.kv(&["delete", "token/ann", "--keyspace", "strong"]).quiet();
+}
+
+#[test]
 fn the_client_commands_work() {
     let node = &NodeProcess::single(&[]);
     let done = |arguments: &[&str]| node.kv(arguments).ok();

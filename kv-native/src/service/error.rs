@@ -152,7 +152,7 @@ impl fmt::Display for Error {
             Self::ConditionNotMet { found: Some(Revision(found)), .. } => return write!(f, "the condition is not met: the key has revision {found}; nothing was changed"),
             Self::InvalidSession => "the KV-Session is invalid; nothing was changed. Send it exactly as POST /v1/strong/sessions returned it to this user, or open a new session if the password has changed",
             Self::InvalidContext(problem) => return problem.fmt(f),
-            Self::InvalidPosition => "this is not the id of an event from this cluster. Send an id exactly as it was received, or none to get only new changes",
+            Self::InvalidPosition => "this is not the id of an event from this keyspace of this cluster. Send an id exactly as it was received, or none to get only new changes",
             Self::TooManyWatches => "this node has reached its maximum number of watches, each of which counts once per shard; nothing was changed. Close some watches, use another node, or raise --memory",
             Self::WatchBusy => "the watch has ended, because this node is too busy to read the next change (--memory); no change was lost. Continue after the last id shortly, or on another node",
             Self::ChangesMissed => "changes may have been missed, because too many members have restarted, left or discarded those changes, or the id is from another cluster or from before a restore. Start a watch without an id, then read the keys",

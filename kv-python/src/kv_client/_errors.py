@@ -85,6 +85,11 @@ def lost(reason: str, is_write: bool) -> Error:
 
 def repeat_if_unknown(call: Callable[[], T]) -> T:
     """Makes a call up to five times, while its outcome is unknown. Use it only for a write that does no harm twice."""
+    if not callable(call):
+        raise TypeError(
+            "this needs a function, but got the result of a call, which has already been made once; "
+            "write `repeat_if_unknown(lambda: ...)`"
+        )
     if inspect.iscoroutinefunction(call):
         raise TypeError("the call must not be async; write `await asyncio.to_thread(repeat_if_unknown, call)`")
 

@@ -6,9 +6,9 @@
 use std::ffi::OsStr;
 use std::io::{self, IsTerminal, Read};
 
-use kv_client::Record;
 use kv_client::http::Method;
 use kv_client::http::{Request, Response, encoded};
+use kv_client::{Client, ErrorKind, Record};
 use kv_core::model::version::Context;
 use serde::Serialize;
 use serde_json::Value;
@@ -20,6 +20,9 @@ use super::record::AsJson;
 use crate::api::http::names::{CONTEXT, RECEIPT};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, Kind, is_json, output, report, say, tell, warn};
+
+/// For how many milliseconds `kv delete` may read its key first.
+const LOOK_MS: u64 = 250;
 
 /// Runs `kv get`.
 pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<(), Exit> {
@@ -86,8 +89,40 @@ fn read_value() -> Result<Vec<u8>, Exit> {
 }
 
 /// Runs `kv delete`.
+///
+/// A delete also succeeds if there is no value, so that it can be repeated. That hides a mistyped key or a forgotten
+/// keyspace, so the command reads first, and warns.
 pub(crate) fn delete(args: &KeyArgs, if_match: Option<u64>) -> Result<(), Exit> {
-    call(args, &write_request(args, Method::DELETE, if_match)?, print_written)
+    let request = write_request(args, Method::DELETE, if_match)?;
+    args.at.run(|client| {
+        let was_absent = !is_json() && is_absent(client, args);
+        exchange(client, args, &request, print_written)?;
+
+        if was_absent {
+            let keyspace = args.keyspace.name();
+            let advice = wildcard_advice(&args.key);
+            warn(&format!(
+                "the {keyspace} keyspace had no value under the key {:?}{advice}",
+                args.key
+            ));
+        }
+        Ok(())
+    })
+}
+
+/// Whether a quick read finds no value. A read that fails tells nothing.
+fn is_absent(client: &Client, args: &KeyArgs) -> bool {
+    let read = Request::get(path_of(args)).timeout_ms(Some(LOOK_MS));
+    client.call(&read).is_err_and(|error| error.kind() == ErrorKind::NotFound)
+}
+
+/// What to add to a message about a key or a prefix that matched nothing. Empty unless it looks like a pattern.
+pub(super) fn wildcard_advice(key: &OsStr) -> &'static str {
+    if key.as_encoded_bytes().ends_with(b"*") {
+        "; * is not a wildcard. Leave it out: kv scan and kv delete --prefix take the beginning of keys"
+    } else {
+        ""
+    }
 }
 
 /// The output of `--json`.
@@ -127,33 +162,46 @@ fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
         _ => Some(context),
     });
     let quorum = if method == Method::GET { "r" } else { "w" };
-    let key = encoded(args.key.as_encoded_bytes());
-    Ok(Request::new(method, format!("/v1/{}/keys/{key}", args.keyspace.name()))
+    Ok(Request::new(method, path_of(args))
         .option(quorum, args.quorum)
         .option("receipt", args.receipt.then_some(1))
         .timeout_ms(args.timeout.or(args.timeout_ms).map(|limit| limit.as_millis() as u64))
         .header(CONTEXT, context))
 }
 
-/// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.
+fn path_of(args: &KeyArgs) -> String {
+    let key = encoded(args.key.as_encoded_bytes());
+    format!("/v1/{}/keys/{key}", args.keyspace.name())
+}
+
+/// Runs a command that is one [`exchange`].
 fn call(
     args: &KeyArgs,
     request: &Request,
     print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
 ) -> Result<(), Exit> {
-    args.at.run(|client| {
-        // A read that finds no value has a context and a receipt, too.
-        let response = client.exchange(request)?;
-        if let (Some(path), Some(context)) = (&args.context, response.header(CONTEXT)) {
-            context_file::store(path, context)?;
-        }
-        let receipt: Option<Value> = response.header(RECEIPT).and_then(|it| it.parse().ok());
-        if let (Some(receipt), false) = (&receipt, is_json()) {
-            say(&receipt.to_string());
-        }
-        print(
-            response.check(request).map_err(|error| Exit::from(error).with("receipt", &receipt))?,
-            receipt,
-        )
-    })
+    args.at.run(|client| exchange(client, args, request, print))
+}
+
+/// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.
+fn exchange(
+    client: &Client,
+    args: &KeyArgs,
+    request: &Request,
+    print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
+) -> Result<(), Exit> {
+    // A read that finds no value has a context and a receipt, too.
+    let response = client.exchange(request)?;
+    if let (Some(path), Some(context)) = (&args.context, response.header(CONTEXT)) {
+        context_file::store(path, context)?;
+    }
+
+    let receipt: Option<Value> = response.header(RECEIPT).and_then(|text| text.parse().ok());
+    if let (Some(receipt), false) = (&receipt, is_json()) {
+        say(&receipt.to_string());
+    }
+
+    let response =
+        response.check(request).map_err(|error| Exit::from(error).with("receipt", &receipt))?;
+    print(response, receipt)
 }

@@ -12,6 +12,7 @@ use kv_client::{Client, ErrorKind, Outcome, Record, Scan, Step, Transaction};
 use serde_json::json;
 
 use super::args::{ImportArgs, KeyArgs, PrefixArgs};
+use super::get_put_delete::wildcard_advice;
 use super::loader::{keys, load};
 use super::record::{AsJson, parse};
 use super::scan::{begin, each_page, first_page};
@@ -145,7 +146,8 @@ pub(crate) fn delete_prefix(args: &KeyArgs, may_be_empty: bool) -> Result<(), Ex
             Some(_) => "atomically",
             None => "one by one, so a key that was written meanwhile may remain",
         };
-        let message = format!("deleted {} from {}, {how}", keys(count), keyspace.name());
+        let advice = if count == 0 { wildcard_advice(&args.key) } else { "" };
+        let message = format!("deleted {} from {}, {how}{advice}", keys(count), keyspace.name());
         confirm(&json!({ "deleted": count, "atomic": at_once.is_some() }), &message)
     })
 }

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::args::{PrefixArgs, ScanArgs, check_options};
 use super::context_file;
+use super::get_put_delete::wildcard_advice;
 use super::record::{AsJson, bytes_as, lines, printed};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, is_json, json_line, output, report, warn};
@@ -106,6 +107,11 @@ fn print_records(args: &ScanArgs, scan: Scan) -> Result<(), Exit> {
     };
     let print = |page: Vec<Record>| output(page.iter().map(text).collect::<String>().as_bytes());
     let count = each_page(scan, args.limit, print)?;
+
+    let advice = wildcard_advice(&args.keys.prefix);
+    if count == 0 && !advice.is_empty() {
+        warn(&format!("no key begins with {:?}{advice}", args.keys.prefix));
+    }
     if args.count { report(&json!({ "count": count }), &format!("{count}\n")) } else { Ok(()) }
 }
 
