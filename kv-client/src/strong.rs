@@ -132,6 +132,7 @@ impl Strong {
 
     /// Carries out a transaction. All its keys must belong to one shard, as those with the same `{tag}` do.
     pub fn transact(&self, transaction: &Transaction) -> Result<Outcome> {
+        transaction.check_prefixes()?;
         transaction.check_puts(self.client.locks())?;
         self.write(&self.request(Method::POST, "transaction").json(transaction))?.parse()
     }
@@ -156,8 +157,8 @@ impl Strong {
         Watch::after(&self.client, "strong", prefix.as_ref(), id)
     }
 
-    /// Creates a lease for the keys in the shard of `key`.
-    pub fn lease(&self, key: impl AsRef<[u8]>, lifetime: Duration) -> Result<Lease> {
+    /// Creates a lease in the shard of `key`. No key has it until it is put [with it](Self::with_lease).
+    pub fn lease_in_shard_of(&self, key: impl AsRef<[u8]>, lifetime: Duration) -> Result<Lease> {
         Lease::grant(self, key.as_ref(), lifetime)
     }
 

@@ -119,7 +119,7 @@ class Driver:
         return [bool(outcome), pairs(outcome.results[-1].records)]
 
     def lease(self, key, seconds):
-        self.granted = self.strong.lease(key, int(seconds))
+        self.granted = self.strong.lease_in_shard_of(key, int(seconds))
         self.strong.transact(then=[Step.put(key, "leased", lease=self.granted)])
 
     def renew(self):

@@ -125,7 +125,7 @@ def a_child_leaves_what_it_inherits_to_its_parent():
         strong.put(key, "")
     scan = strong.scan("data/")
     next(scan)
-    lease = strong.lease("leased", 600)
+    lease = strong.lease_in_shard_of("leased", 600)
     strong.transact(then=[Step.put("leased", "", lease=lease.id)])
 
     for leave in [lambda: None, sys.exit]:
@@ -385,7 +385,7 @@ def calls_end_although_a_test_has_frozen_the_time():
 
 
 def results_fit_arguments_in_any_form():
-    lease = strong.lease("key", timedelta(minutes=10))
+    lease = strong.lease_in_shard_of("key", timedelta(minutes=10))
     strong.put("id", lease.id)
     for form in [lease, lease.id, int(lease.id), strong.get("id").value]:
         strong.put("key", bytearray(b"1"), lease=form)
@@ -464,6 +464,8 @@ def mistakes_get_clear_errors():
         (TypeError, "list of them", lambda: strong.transact(then=[Step.delete("a") and Step.delete("key")])),
         (ValueError, "time stamp", lambda: strong.put("key", "2", lifetime=time.time() + 60)),
         (TypeError, "to_thread", lambda: kv_client.repeat_if_unknown(asyncio.sleep)),
+        (ValueError, "every key", lambda: Step.delete_prefix("")),
+        (TypeError, "siblings", lambda: eventual.update("key", lambda old: str(int(old or 0) + 1))),
         (TypeError, "already been made", lambda: kv_client.repeat_if_unknown(None)),
     ]
     for kind, text, mistake in mistakes:

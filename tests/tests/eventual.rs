@@ -220,6 +220,7 @@ fn a_command_that_finds_nothing_says_so() {
 
     let forgotten_keyspace = message(&["delete", "token/ann"]);
     assert!(forgotten_keyspace.contains("the eventual keyspace had no value"));
+    assert!(message(&["delete", "token/"]).contains("--prefix"));
 
     for command in [&["delete"][..], &["delete", "--prefix"], &["scan"]] {
         let arguments = [command, &["token/*", "--keyspace", "strong"]].concat();

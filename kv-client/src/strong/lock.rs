@@ -89,7 +89,7 @@ impl Lock {
 
     /// One attempt to create the key. `None` if another client was faster.
     fn claim(strong: &Strong, key: &[u8], lifetime: Duration) -> Result<Option<Self>> {
-        let lease = strong.lease(key, lifetime)?;
+        let lease = strong.lease_in_shard_of(key, lifetime)?;
         let put = Step::put_with_lease(key, LOCK_VALUE, &lease);
         let claim = Transaction::default().when(Compare::absent(key)).then(put);
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::HeldLocks;
 use crate::http::encoded;
 use crate::record::millis;
-use crate::{Record, Result};
+use crate::{Error, ErrorKind, Record, Result};
 
 /// If all conditions hold, the steps of `then` are carried out, and else those of `otherwise`, all at one revision.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -72,6 +72,16 @@ impl Transaction {
     pub fn otherwise(mut self, step: Step) -> Self {
         self.otherwise.push(step);
         self
+    }
+
+    /// Fails if a step would delete every key. An empty prefix is most likely a variable that was not set.
+    pub(super) fn check_prefixes(&self) -> Result<()> {
+        let mut steps = self.then.iter().chain(&self.otherwise);
+        if steps.any(|step| step.0["delete"]["prefix"] == "") {
+            let message = "the empty prefix stands for every key; nothing was sent. If you mean that, run `kv delete --prefix '' --all`";
+            return Err(Error::new(ErrorKind::Invalid, "usage", message));
+        }
+        Ok(())
     }
 
     /// Fails if a step would take one of these locks off its lease.
@@ -157,8 +167,21 @@ impl Step {
         Self(json!({ "delete": { "key": encoded(key) } }))
     }
 
-    /// Deletes all keys with a prefix.
+    /// Deletes all keys with a prefix. A transaction refuses the empty one.
     pub fn delete_prefix(prefix: impl AsRef<[u8]>) -> Self {
         Self(json!({ "delete": { "prefix": encoded(prefix) } }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_prefix_deletes_nothing() {
+        let deleting = |prefix| Transaction::default().then(Step::delete_prefix(prefix));
+
+        assert_eq!(deleting("").check_prefixes().unwrap_err().kind(), ErrorKind::Invalid);
+        assert!(deleting("users/").check_prefixes().is_ok());
     }
 }

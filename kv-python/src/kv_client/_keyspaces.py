@@ -76,7 +76,14 @@ class Eventual:
         stay, as siblings for the next reader. Without `lifetime`, the new value ends when the old ones would have.
         """
         read = self.get(key)
-        value = function(read.values)
+        try:
+            value = function(read.values)
+        except (TypeError, AttributeError) as error:
+            if "list" not in str(error):
+                raise
+            raise TypeError(
+                f"{error}; nothing was changed. Unlike in `strong`, the function gets a list: all siblings of the key"
+            ) from error
         self.replace(read, value, lifetime=lifetime)
         return None if value is DELETE else value
 

@@ -112,8 +112,8 @@ class Strong:
         """
         return Watch(self._nodes, "strong", prefix, current, after)
 
-    def lease(self, key: Data, lifetime: Span) -> Lease:
-        """Creates a lease for the keys in the shard of `key`. Keys get it from the option `lease` of a put."""
+    def lease_in_shard_of(self, key: Data, lifetime: Span) -> Lease:
+        """Creates a lease in the shard of `key`. No key has it until it is put with the option `lease`."""
         return grant(self._nodes, key, lifetime)
 
     def lease_by_id(self, id: str | bytes | int) -> Lease:

@@ -77,7 +77,12 @@ class Step:
 
     @classmethod
     def delete_prefix(cls, prefix: Data) -> "Step":
-        """Deletes all keys with a prefix."""
+        """Deletes all keys with a prefix, which must not be empty."""
+        if not encoded(prefix):
+            raise ValueError(
+                "the empty prefix stands for every key; nothing was sent. "
+                "If you mean that, run `kv delete --prefix '' --all`"
+            )
         return cls({"delete": {"prefix": encoded(prefix)}})
 
 

@@ -174,7 +174,7 @@ impl InRust {
                 json!([outcome.succeeded, pairs(&outcome.results.last().unwrap().records)])
             }
             ("lease", [key, lifetime]) => {
-                let lease = self.lease.insert(strong.lease(key, seconds(lifetime))?);
+                let lease = self.lease.insert(strong.lease_in_shard_of(key, seconds(lifetime))?);
                 let put = Transaction::default().then(Step::put_with_lease(key, "leased", lease));
                 strong.transact(&put).map(drop)?.into()
             }

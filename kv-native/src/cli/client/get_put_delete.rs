@@ -100,7 +100,12 @@ pub(crate) fn delete(args: &KeyArgs, if_match: Option<u64>) -> Result<(), Exit> 
 
         if was_absent {
             let keyspace = args.keyspace.name();
-            let advice = wildcard_advice(&args.key);
+            let is_folder = args.key.as_encoded_bytes().ends_with(b"/");
+            let advice = if is_folder {
+                "; --prefix deletes the keys that begin with it"
+            } else {
+                wildcard_advice(&args.key)
+            };
             warn(&format!(
                 "the {keyspace} keyspace had no value under the key {:?}{advice}",
                 args.key
