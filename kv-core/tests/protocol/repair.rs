@@ -188,6 +188,27 @@ fn other_nodes_stand_in_for_owners_that_are_down() {
 }
 
 #[test]
+fn a_stand_in_drops_a_key_that_is_written_all_the_time() {
+    let mut net = Net::cluster(5);
+    let (owned, others): (Vec<_>, Vec<_>) =
+        (0..5).partition(|index| net.node(*index).inspect().owns(b"k"));
+    net.crash(owned[1]);
+    net.crash(owned[2]);
+    net.write(owned[0], with(put("k", "first"), |options| options.sloppy = Some(true)));
+    net.start(owned[1]);
+    net.start_linked(owned[2]);
+
+    for round in 0..500 {
+        // At first, the coordinator has not heard of the other owners again.
+        let request = with(put("k", &round.to_string()), |options| options.sloppy = Some(true));
+        net.write(owned[0], request);
+        net.run(50);
+    }
+
+    assert!(others.iter().all(|index| net.object(*index, b"k").is_none()));
+}
+
+#[test]
 fn a_stand_in_keeps_its_copy_until_every_owner_has_it() {
     let mut net = Net::cluster(5);
     let (owned, others): (Vec<_>, Vec<_>) =

@@ -33,7 +33,10 @@ pub(super) fn on_versions(
     waits: &mut Waits,
 ) -> Result<(), Bytes> {
     let Some((mine, end)) = counterparts(env, replica, &versions, waits)? else { return Ok(()) };
-    let Versions { correlation, partition, seen: their_seen, objects, .. } = versions;
+    let Versions { correlation, partition, seen: their_seen, objects, covers } = versions;
+    // A node that hands its copies over removes only those that have not changed since. If it got newer versions, it
+    // would keep a busy key for ever.
+    let is_handing_over = covers.is_none() && !env.layout.writers(partition).contains(&from);
     let is_compared = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
     let theirs: BTreeMap<Bytes, Object> =
         objects.into_iter().filter(|(key, _)| is_compared(key)).collect();
@@ -48,7 +51,7 @@ pub(super) fn on_versions(
             missing.push(key.clone());
         }
         let my_copy = my_copy.widened(&seen);
-        if bytes < SENT_MAX && their_copy.would_change(&my_copy, &their_seen) {
+        if !is_handing_over && bytes < SENT_MAX && their_copy.would_change(&my_copy, &their_seen) {
             bytes += my_copy.value_bytes();
             sent.push((key.clone(), my_copy));
         }
