@@ -385,6 +385,11 @@ def calls_end_although_a_test_has_frozen_the_time():
 
 
 def results_fit_arguments_in_any_form():
+    strong.put("jobs/1", "")
+    jobs = strong.scan("jobs/")
+    assert jobs and not strong.scan("no jobs/")
+    assert [job.key for job in jobs] == [b"jobs/1"], "asking whether there are any must use up none"
+
     lease = strong.lease_in_shard_of("key", timedelta(minutes=10))
     strong.put("id", lease.id)
     for form in [lease, lease.id, int(lease.id), strong.get("id").value]:
@@ -464,6 +469,8 @@ def mistakes_get_clear_errors():
         (TypeError, "list of them", lambda: strong.transact(then=[Step.delete("a") and Step.delete("key")])),
         (ValueError, "time stamp", lambda: strong.put("key", "2", lifetime=time.time() + 60)),
         (TypeError, "to_thread", lambda: kv_client.repeat_if_unknown(asyncio.sleep)),
+        (TypeError, "already been made", lambda: strong.transact(then=[strong.put("made", "1")])),
+        (TypeError, "compare its `value`", lambda: strong.get("key") == b"1"),
         (ValueError, "every key", lambda: Step.delete_prefix("")),
         (TypeError, "siblings", lambda: eventual.update("key", lambda old: str(int(old or 0) + 1))),
         (TypeError, "already been made", lambda: kv_client.repeat_if_unknown(None)),

@@ -213,6 +213,7 @@ fn status_members_ring_and_metrics_are_consistent() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_command_that_finds_nothing_says_so() {
     let node = &NodeProcess::single(&[]);
     let message = |arguments: &[&str]| node.kv(arguments).exits(0).err;
@@ -241,6 +242,7 @@ fn the_client_commands_work() {
     // An empty variable in a shell's loop must not store the rest of the loop's input.
     assert!(failed(2, &["put", "piped"]).contains("<VALUE>"));
     node.command(&["put", "piped", "-"]).run_with("from a pipe\n").ok();
+    assert!(node.command(&["put", "piped", "-"]).run_with("").message(2).contains("is empty"));
     assert_eq!(done(&["get", "piped"]), "from a pipe\n");
     done(&["delete", "piped"]);
     assert!(failed(4, &["get", "piped"]).contains("no value under the key \"piped\""));

@@ -4,6 +4,7 @@ import dataclasses
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
+from itertools import islice
 from typing import TypeVar
 from urllib.parse import urlencode
 
@@ -35,6 +36,22 @@ def new_value(result: Data | Delete) -> bytes | None:
     return None if result is DELETE else as_bytes(result)
 
 
+class _Scan(Iterator[Record]):
+    """The records of a scan. Like a list, and unlike other iterators, it is false if none are left."""
+
+    def __init__(self, records: Iterator[Record]) -> None:
+        self._records = records
+        self._read_ahead: list[Record] = []
+
+    def __next__(self) -> Record:
+        return self._read_ahead.pop() if self._read_ahead else next(self._records)
+
+    def __bool__(self) -> bool:
+        if not self._read_ahead:
+            self._read_ahead.extend(islice(self._records, 1))
+        return bool(self._read_ahead)
+
+
 def scan(call: Callable[[Request], Response], keyspace: str, prefix: Data) -> Iterator[Record]:
     """Reads a page when the last one is used up, each from any node, so the pages together are not a snapshot."""
     first = f"/v1/{keyspace}/keys?prefix={encoded(prefix)}"
@@ -48,7 +65,7 @@ def scan(call: Callable[[Request], Response], keyspace: str, prefix: Data) -> It
                 return
             path = f"{first}&after={page['next']}"
 
-    return records()
+    return _Scan(records())
 
 
 class Eventual:

@@ -36,6 +36,11 @@ class Record:
     def __bool__(self) -> bool:
         return bool(self.values)
 
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, (bytes, str)):
+            raise TypeError("a record has a key and values, so it never equals a value; compare its `value`")
+        return isinstance(other, Record) and vars(self) == vars(other)
+
     @property
     def value(self) -> bytes | None:
         """The value, or None if the key is absent. Siblings that differ raise a `Conflict` with the code `siblings`."""

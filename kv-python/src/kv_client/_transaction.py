@@ -118,7 +118,11 @@ def listed(parts: Collection[Compare | Step], kind: type[Compare | Step], name: 
     checked = []
     for part in parts:
         if not isinstance(part, kind):
-            raise TypeError(f"`{name}` must be a list of {kind.__name__}, but it contains {type(part).__name__}")
+            problem = f"`{name}` must be a list of {kind.__name__}, but it contains {type(part).__name__}"
+            raise TypeError(
+                f"{problem}; the transaction was not sent. If that is the result of a call such as `strong.put(...)`, "
+                f"that call has already been made, without a condition. Use the methods of `{kind.__name__}` instead"
+            )
         checked.append(part.json)
     return checked
 

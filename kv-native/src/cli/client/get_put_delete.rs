@@ -85,6 +85,13 @@ fn read_value() -> Result<Vec<u8>, Exit> {
     io::stdin().read_to_end(&mut value).map_err(|error| {
         Exit::misuse(format!("the value cannot be read from standard input: {error}"))
     })?;
+
+    // A program that fails at the other end of a pipe prints nothing, which must not replace a value.
+    if value.is_empty() {
+        return Err(Exit::misuse(
+            "standard input is empty; nothing was changed. To store an empty value, give '' in place of -",
+        ));
+    }
     Ok(value)
 }
 
