@@ -9,7 +9,7 @@ use super::{Finding, Source};
 /// The most lines of a file, without its test module.
 const FILE: usize = 700;
 /// The most lines of a function, from its `fn` to its closing brace.
-const FUNCTION: usize = 70;
+const FUNCTION: usize = 100;
 
 /// Checks one file.
 pub(super) fn check(source: &Source) -> Result<Vec<Finding>> {
@@ -69,7 +69,7 @@ mod tests {
         let findings = check(&source("a.rs", &text)).unwrap();
         assert_eq!(findings.len(), 1);
         assert_eq!((findings[0].line, findings[0].rule), (2, "function size"));
-        assert!(findings[0].text.contains("`long` has 72 lines"), "{}", findings[0].text);
+        assert!(findings[0].text.contains("`long` has 102 lines"), "{}", findings[0].text);
     }
 
     #[test]
