@@ -11,6 +11,7 @@ pub(crate) mod mixed;
 pub(crate) mod operations;
 mod operator;
 pub(crate) mod requests;
+pub(crate) mod scan_pages;
 mod sessions;
 pub(crate) mod timers;
 pub(crate) mod users;
@@ -34,14 +35,14 @@ use kv_core::requests::admission;
 use crate::clients::client::{ClientId, PacedClient, Question, Situation};
 use crate::clients::disk_losses::DiskLosses;
 use crate::clients::history::Exchange;
-use crate::clients::operations::{Operations, strong};
+use crate::clients::operations::{Operations, quorums, strong};
 use crate::clients::operator::Operator;
 use crate::clients::requests::{Call, Outcome, Purpose, Requests};
 use crate::clients::sessions::Sessions;
 use crate::clients::timers::{Due, Reminders};
 use crate::testbed::Testbed;
-use crate::testbed::action::ClientOperation;
-use crate::testbed::config::{RandomSource, SimConfig, Workload};
+use crate::testbed::action::{Choices, ClientOperation};
+use crate::testbed::config::{Mix, RandomSource, SimConfig, Workload};
 use crate::testbed::machine::Machine;
 
 /// The delay before the first settings are tried again after a failure.
@@ -59,6 +60,7 @@ pub(crate) struct Clients {
     workload: Workload,
     /// The share of generated operations that use the `causal` keyspace. The workload divides the others.
     causal_share: Ratio,
+    mix: Mix,
     sessions: Sessions,
     operator: Operator,
 }
@@ -74,6 +76,7 @@ impl Clients {
             paced: BTreeMap::new(),
             workload: config.workload,
             causal_share: Ratio::ZERO,
+            mix: Mix::default(),
             sessions: Sessions::default(),
             operator: Operator::new(config),
         }
@@ -122,6 +125,10 @@ impl Clients {
         self.causal_share = share;
     }
 
+    pub(crate) fn set_mix(&mut self, mix: Mix) {
+        self.mix = mix;
+    }
+
     /// Changes the workload of the generated clients.
     pub(crate) fn generate(&mut self, testbed: &mut Testbed, workload: Workload) {
         self.reminders
@@ -155,8 +162,8 @@ impl Clients {
 
     /// The next request of a client, and its node.
     pub(crate) fn next(&mut self, testbed: &mut Testbed, id: ClientId) -> Option<(u16, Question)> {
-        let Self { workload, causal_share, ref exchanges, .. } = *self;
-        let situation = Situation { testbed, workload, causal_share, exchanges };
+        let Self { workload, causal_share, mix, ref exchanges, .. } = *self;
+        let situation = Situation { testbed, workload, causal_share, mix, exchanges };
         let next = self.paced.get_mut(&id)?.begin(&situation);
         self.remind(testbed, id);
         next
@@ -201,14 +208,21 @@ impl Clients {
         (client, node): (Option<u16>, u16),
         waiter: Option<ClientId>,
         operation: ClientOperation,
+        choices: &Choices,
         session: Option<SessionSeq>,
     ) -> Option<Call> {
         if operation.keyspace() == Keyspace::Causal {
             self.disk_losses.begin_noting();
         }
-        let quorum = self.situation(testbed).quorum();
-        let (number, request) =
-            self.operations.begin(testbed.now(), (client, node), operation, quorum, session);
+        let options = quorums(self.situation(testbed).quorum());
+        let (number, request) = self.operations.begin(
+            testbed.now(),
+            (client, node),
+            operation,
+            options,
+            choices,
+            session,
+        );
         let purpose = Purpose::Operation { number, waiter };
         self.unless_down(testbed, Call { node, purpose, request })
     }
@@ -279,7 +293,7 @@ impl Clients {
     }
 
     /// A call to a node that is down fails at once.
-    fn unless_down(&mut self, testbed: &mut Testbed, call: Call) -> Option<Call> {
+    pub(crate) fn unless_down(&mut self, testbed: &mut Testbed, call: Call) -> Option<Call> {
         if testbed.is_up(call.node) {
             return Some(call);
         }
@@ -328,7 +342,7 @@ impl Clients {
     }
 
     pub(crate) fn situation<'a>(&'a self, testbed: &'a Testbed) -> Situation<'a> {
-        let Self { workload, causal_share, ref exchanges, .. } = *self;
-        Situation { testbed, workload, causal_share, exchanges }
+        let Self { workload, causal_share, mix, ref exchanges, .. } = *self;
+        Situation { testbed, workload, causal_share, mix, exchanges }
     }
 }

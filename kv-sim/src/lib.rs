@@ -41,10 +41,13 @@ pub use self::{search::plan::Faults, search::trial, testbed::config::ActionRefus
 // These may change in any release, and are documented only with `--cfg internals`.
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use self::{
+    clients::scan_pages::{ScanPage, ScanRecord},
     clients::{history::History, operations::OperationRecord, requests::Outcome},
     record::{share_link, transcript},
     search::{drill, fault_table, nemesis, scenario, shrink},
-    testbed::action::{ACTIONS_MAX, Action, ClientOperation, Run, TimedAction, Verb},
+    testbed::action::{
+        ACTIONS_MAX, Action, Choices, ClientOperation, Run, Scan, TimedAction, Verb,
+    },
     testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload},
     testbed::{Testbed, TraceEntry, arrangement::Arrangement, clock, network::InFlight},
     world::World,

@@ -54,7 +54,7 @@ use crate::clients::client::{ClientId, Question};
 use crate::clients::history::Exchange;
 use crate::clients::requests::{Call, Outcome};
 use crate::clients::timers::Due;
-use crate::testbed::action::{Action, ClientOperation, Run, TimedAction};
+use crate::testbed::action::{Action, Choices, ClientOperation, Run, TimedAction};
 use crate::testbed::config::{ActionRefused, SimConfig, refuse};
 use crate::testbed::{Listener, Testbed, clock};
 
@@ -258,7 +258,7 @@ impl World {
             Due::Next(id) => match clients.next(testbed, id)? {
                 (node, Question::Operation(operation)) => {
                     let client = if let ClientId::Generated(it) = id { Some(it) } else { None };
-                    self.operate(client, Some(id), node, operation)
+                    self.operate(client, Some(id), node, operation, &Choices::default())
                 }
                 (node, Question::OfUser(attempt, request)) => {
                     Some(Call::of_user(testbed, node, Some(id), attempt, request))
@@ -290,6 +290,7 @@ impl World {
         waiter: Option<ClientId>,
         node: u16,
         operation: ClientOperation,
+        choices: &Choices,
     ) -> Option<Call> {
         let (session, opening) = match client.filter(|_| operation.is_strong()) {
             Some(client) => self.listeners.clients.next_in_session(&self.testbed, client, node),
@@ -299,7 +300,7 @@ impl World {
             self.ask(call);
         }
         let clients = &mut self.listeners.clients;
-        clients.operate(&mut self.testbed, (client, node), waiter, operation, session)
+        clients.operate(&mut self.testbed, (client, node), waiter, operation, choices, session)
     }
 }
 

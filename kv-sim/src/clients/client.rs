@@ -18,7 +18,7 @@ use crate::clients::requests::Outcome;
 use crate::clients::users::Attempt;
 use crate::testbed::Testbed;
 use crate::testbed::action::ClientOperation;
-use crate::testbed::config::Workload;
+use crate::testbed::config::{Mix, Workload};
 
 /// A client only asks. Its requests and answers enter the history, where [`crate::check`] finds them.
 pub(crate) trait Client: CloneClient + Debug + Send + Sync {
@@ -54,6 +54,7 @@ pub(crate) struct Situation<'a> {
     pub(super) testbed: &'a Testbed,
     pub(super) workload: Workload,
     pub(super) causal_share: Ratio,
+    pub(super) mix: Mix,
     /// The next request gets the position after these.
     pub(super) exchanges: &'a [Arc<Exchange>],
 }

@@ -17,7 +17,7 @@ use kv_core::model::time::Mono;
 use kv_core::model::version::Context;
 
 use crate::clients::requests::Outcome;
-use crate::testbed::action::{ClientOperation, Verb};
+use crate::testbed::action::{Choices, ClientOperation, Verb};
 use crate::testbed::recent_log::RecentLog;
 
 /// The number of recent operations that are always kept.
@@ -88,13 +88,21 @@ impl Operations {
         called: Mono,
         (client, node): (Option<u16>, u16),
         operation: ClientOperation,
-        quorum: Option<u32>,
+        mut options: QuorumOptions,
+        choices: &Choices,
         session: Option<SessionSeq>,
     ) -> (u64, Request) {
-        let context = self.context(client, &operation);
+        if *operation.verb() == Verb::Get {
+            options.read_quorum = choices.quorum.or(options.read_quorum);
+        } else {
+            options.write_quorum = choices.quorum.or(options.write_quorum);
+        }
+
+        let chosen_context = choices.context.as_deref().and_then(Context::from_text);
+        let context = chosen_context.or_else(|| self.context(client, &operation));
         let (number, by_context, outcome) = (self.records.end(), context.is_some(), None);
         let seen = client.and_then(|client| self.causal_context(client));
-        let request = request(&operation, quorums(quorum), context, session, seen);
+        let request = request(&operation, options, context, session, seen);
         let record =
             OperationRecord { number, client, node, operation, by_context, called, outcome };
         self.records.push(record);

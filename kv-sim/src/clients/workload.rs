@@ -55,9 +55,14 @@ impl Client for Generated {
 
     fn next_request(&mut self, world: &Situation<'_>, rng: &mut Rng) -> Question {
         self.operations += 1;
-        let Situation { workload, causal_share, .. } = *world;
-        let key = format!("k{}", rng.between(1, workload.keys.into())).into();
-        let (writes, deletes) = (rng.chance(workload.writes), rng.chance(DELETES));
+        let Situation { workload, causal_share, mix, .. } = *world;
+        let is_hot = mix.hot_keys > 0 && rng.chance(mix.hot_share);
+        let keys = if is_hot { mix.hot_keys.min(workload.keys) } else { workload.keys };
+        let key = format!("k{}", rng.between(1, keys.into())).into();
+
+        let writes = rng.chance(workload.writes);
+        let deletes = rng.chance(DELETES) && mix.removes;
+        let expires = self.operations.is_multiple_of(4) && mix.removes;
         let keyspace = match rng.chance(workload.strong) {
             _ if causal_share.numerator > 0 && rng.chance(causal_share) => Keyspace::Causal,
             true => Keyspace::Strong,
@@ -67,7 +72,7 @@ impl Client for Generated {
         Question::Operation(match (writes, deletes) {
             (false, _) => ClientOperation::get(keyspace, key),
             (true, true) => ClientOperation::delete(keyspace, key),
-            _ if keyspace == Keyspace::Strong && self.operations.is_multiple_of(4) => {
+            _ if keyspace == Keyspace::Strong && expires => {
                 let ttl = TTLS[(self.operations / 4) as usize % TTLS.len()];
                 ClientOperation::strong(key, Verb::PutFor(value(), ttl))
             }
@@ -93,6 +98,7 @@ mod tests {
 
     use super::*;
     use crate::SimConfig;
+    use crate::testbed::config::Mix;
 
     const WORKLOAD: Workload = Workload {
         clients: 3,
@@ -104,7 +110,28 @@ mod tests {
     };
 
     fn situation(testbed: &Testbed) -> Situation<'_> {
-        Situation { testbed, workload: WORKLOAD, causal_share: Ratio::ZERO, exchanges: &[] }
+        let mix = Mix::default();
+        Situation { testbed, workload: WORKLOAD, causal_share: Ratio::ZERO, mix, exchanges: &[] }
+    }
+
+    #[test]
+    fn hot_keys_get_their_share_and_no_key_is_removed() {
+        let testbed = Testbed::new(SimConfig::default(), 1).unwrap();
+        let mix = Mix { hot_keys: 1, hot_share: Ratio::per_mille(400), removes: false };
+        let situation = Situation { mix, ..situation(&testbed) };
+        let mut client = client(1, 0);
+
+        let mut hot = 0;
+        for _ in 0..1_000 {
+            let Some((_, Question::Operation(operation))) = client.begin(&situation) else {
+                panic!("a generated client sends operations");
+            };
+            assert_ne!(*operation.verb(), Verb::Delete);
+            hot += u32::from(operation.key() == "k1");
+        }
+
+        // It also gets a third of the other operations.
+        assert!((550..650).contains(&hot), "{hot}");
     }
 
     #[test]

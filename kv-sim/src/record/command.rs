@@ -27,7 +27,7 @@ pub use operation::{is_operation, quoted};
 use crate::testbed::action::Action;
 use crate::testbed::arrangement::Arrangement;
 use crate::testbed::config::{
-    ActionRefused, LinkConfig, NetworkConfig, SimConfig, Workload, refuse,
+    ActionRefused, LinkConfig, Mix, NetworkConfig, SimConfig, Workload, refuse,
 };
 use crate::world::World;
 
@@ -99,7 +99,16 @@ impl fmt::Display for Action {
                 format!("add_replica {} {} shard={shard}", name(*node), name(*by))
             }
             Self::Workload(workload) => format!("workload {}", workload_pairs(workload).join(" ")),
-            Self::Client { client, node, operation } => {
+            Self::Mix(Mix { hot_keys, hot_share, removes }) => {
+                format!(
+                    "mix hot={hot_keys} share={} removes={}",
+                    share(*hot_share),
+                    u8::from(*removes)
+                )
+            }
+            Self::Scan { node, scan } => format!("scan {} {}", name(*node), quoted(&scan.prefix)),
+            Self::Client { client, node, operation }
+            | Self::ClientWith { client, node, operation, .. } => {
                 let client = client.map_or_else(String::new, |client| format!(" as={client}"));
                 format!("{} {} {}{client}", operation.name(), name(*node), operation.arguments())
             }
@@ -147,11 +156,12 @@ fn shorten(node: u16, file: FileId, offset: u64, zeros: bool) -> String {
 
 impl Action {
     /// The command for this action; `None` if it would not give the same action again, because a key or value
-    /// is long or is not text.
+    /// is long or is not text, or because only the playground's command line has such an action.
     #[must_use]
     pub fn command(&self) -> Option<String> {
         let is_exact = match self {
             Self::Client { operation, .. } => operation.fits_in_command(),
+            Self::ClientWith { .. } | Self::Scan { .. } => false,
             _ => true,
         };
         is_exact.then(|| self.to_string())
@@ -259,6 +269,11 @@ fn other_command(
     pairs: &Pairs<'_>,
 ) -> Result<Action, ActionRefused> {
     Ok(match (name, arguments, pairs) {
+        ("mix", [], [("hot", keys), ("share", share), ("removes", removes)]) => Action::Mix(Mix {
+            hot_keys: number(keys)?,
+            hot_share: share_of(share)?,
+            removes: number::<u8>(removes)? > 0,
+        }),
         ("fill", [node], [("free", free)]) => {
             Action::Fill { node: node_of(node)?, free: number(free)? }
         }
@@ -616,6 +631,7 @@ mod tests {
             Action::RefuseDial { node: 0, other: 1 },
             Action::FailWrite { node: 0 },
             Action::LowerLimits(64),
+            Action::Mix(Mix { hot_keys: 3, hot_share: Ratio::per_mille(500), removes: false }),
             Action::TimeOut { node: 0, group: GroupId(1) },
             Action::Bugs(bugs::parse(&["3", "70"], &[("filter_bits", "2")]).unwrap()),
             Action::Spoil { node: 1, file: FileId::log(2), offset: 9, how: BadSector::Misplaced },

@@ -4,8 +4,11 @@
 //! carried out, the world checks whether it is possible ([`crate::World::act`]).
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
+use kv_core::model::Keyspace;
 use kv_core::model::id::{FileId, FileKind, GroupId};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
@@ -15,7 +18,7 @@ use kv_core::storage::disk::memory::BadSector;
 use serde::{Deserialize, Serialize};
 
 use crate::testbed::arrangement::Arrangement;
-use crate::testbed::config::{LinkConfig, NetworkConfig, SimConfig, Workload};
+use crate::testbed::config::{LinkConfig, Mix, NetworkConfig, SimConfig, Workload};
 pub use crate::testbed::operation::{ClientOperation, Verb};
 
 /// The most actions in a run.
@@ -147,6 +150,34 @@ pub enum Action {
     LowerLimits(u32),
     /// A node loses its link to another one, and its next dial is refused, as if that process had ended. It need not have.
     RefuseDial { node: u16, other: u16 },
+    /// Changes which keys the generated clients prefer, and whether they remove any.
+    Mix(Mix),
+    /// Like [`Self::Client`], with the choices that the command line offers.
+    ClientWith { client: Option<u16>, node: u16, operation: ClientOperation, choices: Choices },
+    /// A separate client asks for a page of a scan. [`crate::World::scanned`] gives the answer.
+    Scan { node: u16, scan: Scan },
+}
+
+/// What a client can choose for one operation in `eventual`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Choices {
+    /// R for a read, and W for a write.
+    pub quorum: Option<u32>,
+    /// For a write: what it replaces, in the text form of a context.
+    pub context: Option<String>,
+}
+
+/// A scan of the keys with a prefix, and how far it has come.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scan {
+    /// The keyspace that is read.
+    pub keyspace: Keyspace,
+    /// The beginning of all keys that are wanted.
+    pub prefix: Bytes,
+    /// The partition of `causal`, or the shard of `strong`, in which it continues.
+    pub part: u16,
+    /// The key at which it continues; empty at first.
+    pub key: Bytes,
 }
 
 impl Action {
@@ -202,6 +233,8 @@ impl Action {
             | Self::Kill { node }
             | Self::FailWrite { node }
             | Self::Spoil { node, .. }
+            | Self::Scan { node, .. }
+            | Self::ClientWith { node, .. }
             | Self::Client { node, .. } => Some(*node),
             Self::Cut { .. }
             | Self::Silence { .. }
@@ -214,6 +247,7 @@ impl Action {
             | Self::Delay { .. }
             | Self::Reschedule { .. }
             | Self::CausalShare(_)
+            | Self::Mix(_)
             | Self::Vary
             | Self::Add
             | Self::Arrange(_)

@@ -252,6 +252,23 @@ pub struct Workload {
     pub strong: Ratio,
 }
 
+/// Which keys generated clients prefer, and whether they remove any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mix {
+    /// How many keys are hot, from k1 on.
+    pub hot_keys: u32,
+    /// The share of operations that choose among the hot keys. The others choose among all.
+    pub hot_share: Ratio,
+    /// Whether some writes delete their key, or give it a time to live.
+    pub removes: bool,
+}
+
+impl Default for Mix {
+    fn default() -> Self {
+        Self { hot_keys: 0, hot_share: Ratio::ZERO, removes: true }
+    }
+}
+
 impl Default for Workload {
     fn default() -> Self {
         let (writes, strong) = (Ratio::per_mille(500), Ratio::ZERO);

@@ -3,9 +3,11 @@
 use kv_core::model::causality::CausalContext;
 use kv_core::model::error::RequestError;
 
-use crate::clients::history::History;
+use crate::clients::history::{History, NEVER};
 use crate::clients::operations::OperationRecord;
 use crate::clients::requests::Purpose;
+use crate::clients::scan_pages::{self, ScanPage};
+use crate::testbed::action::Scan;
 use crate::testbed::config::Workload;
 use crate::world::World;
 
@@ -30,6 +32,19 @@ impl World {
     /// The operations from this number on, as far as they are still kept.
     pub fn operations_since(&self, number: u64) -> impl Iterator<Item = &OperationRecord> {
         self.clients().operations().since(number)
+    }
+
+    /// The answer to the latest [`Action::Scan`](crate::Action::Scan), which was for `scan`. `None` until it has come.
+    #[must_use]
+    pub fn scanned(&self, scan: &Scan) -> Option<Result<ScanPage, RequestError>> {
+        let mut exchanges = self.clients().exchanges().iter();
+        let exchange = exchanges.rfind(|exchange| exchange.kind == scan_pages::KIND)?;
+        if exchange.ended == NEVER {
+            return None;
+        }
+
+        let shards = self.config().shards;
+        Some(exchange.outcome.clone().map(|reply| scan_pages::page(scan, reply, shards)))
     }
 
     /// Whether a node's removal from the cluster was confirmed, so that it may be switched off.

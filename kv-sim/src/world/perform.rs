@@ -7,8 +7,10 @@ use kv_core::model::request::causal::CausalRequest;
 use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::time::Micros;
 
+use crate::clients::history::Exchange;
 use crate::clients::requests::{Call, Purpose};
-use crate::testbed::action::{Action, ClientOperation};
+use crate::clients::scan_pages;
+use crate::testbed::action::{Action, Choices, ClientOperation, Scan};
 use crate::testbed::config::{ActionRefused, refuse};
 use crate::world::{World, refusals};
 
@@ -88,8 +90,13 @@ impl World {
             Action::Stop { node } => testbed.deliver(node, Input::Stopping, listeners),
             Action::Remove { node, by, force } => self.remove(node, by, force),
             Action::Client { client, node, operation } => {
-                self.send_operation(client, node, operation)
+                self.send_operation(client, node, operation, &Choices::default())
             }
+            Action::ClientWith { client, node, operation, choices } => {
+                self.send_operation(client, node, operation, &choices)
+            }
+            Action::Scan { node, scan } => self.ask_for_page(node, scan),
+            Action::Mix(mix) => listeners.clients.set_mix(mix),
         }
     }
 
@@ -130,8 +137,22 @@ impl World {
         self.listeners.clients.note_wipe(&self.testbed, node);
     }
 
-    fn send_operation(&mut self, client: Option<u16>, node: u16, operation: ClientOperation) {
-        if let Some(call) = self.operate(client, None, node, operation) {
+    fn send_operation(
+        &mut self,
+        client: Option<u16>,
+        node: u16,
+        operation: ClientOperation,
+        choices: &Choices,
+    ) {
+        if let Some(call) = self.operate(client, None, node, operation, choices) {
+            self.ask(call);
+        }
+    }
+
+    fn ask_for_page(&mut self, node: u16, scan: Scan) {
+        let exchange = Exchange::new(scan_pages::KIND, node, scan_pages::request(scan), self.now());
+        let call = self.listeners.clients.exchange(None, exchange);
+        if let Some(call) = self.listeners.clients.unless_down(&mut self.testbed, call) {
             self.ask(call);
         }
     }

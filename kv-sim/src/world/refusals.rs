@@ -40,6 +40,7 @@ pub(super) fn check(testbed: &Testbed, action: &Action) -> Result<(), ActionRefu
             testbed.links().find(now, *message).and_then(|_| check_delay(*by))
         }
         Action::Workload(workload) => workload.check(),
+        Action::Mix(mix) => check_ratio("share", mix.hot_share),
         Action::CausalShare(share) => check_ratio("causal", *share),
         _ => action.node().map_or(Ok(()), |node| check_node(testbed, node, action)),
     }

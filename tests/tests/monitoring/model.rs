@@ -1,4 +1,4 @@
-//! "Try it in the Lab": a simulated cluster with the layout of a real one refuses the same keys.
+//! "Try it in the playground": a simulated cluster with the layout of a real one refuses the same keys.
 
 use std::thread;
 
