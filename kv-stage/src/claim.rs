@@ -25,7 +25,7 @@ pub enum Claim {
     Setting { label: String, value: String },
     /// A change of members or copies failed.
     ChangeFailed(RequestError),
-    /// After such a change, `moved` of all `keys` had other servers.
+    /// After such a change, `moved` of all `keys` had a server that did not own them before.
     Moved { moved: u64, keys: u64 },
     /// A client froze, or woke up.
     ClientFrozen(String, bool),

@@ -1,6 +1,6 @@
 //! What the page shows of a simulated cluster, as plain data.
 //!
-//! A [`lesson`] is a script, and so is the Lab. A [`Tape`] plays a script frame by frame, records what the
+//! A [`lesson`] is a script, and so is each tab of the playground. A [`Tape`] plays a script frame by frame, records what the
 //! reader does, and goes to any frame again. Each frame is a [`scene`], to which a [`diagram`] adds one mechanism.
 //! A [`challenge`] lets the reader make the moves, and checks them.
 //! The page only draws this data, so native tests see exactly what a reader sees.
@@ -8,9 +8,9 @@
 //! ```
 //! use kv_stage::{Tape, lesson};
 //!
-//! let mut tape = Tape::new(&lesson::lab(3, 1), 0)?;
+//! let mut tape = Tape::new(&lesson::one_key(3, 1), 0)?;
 //! tape.act("power n2")?;
-//! assert_eq!(tape.scene(Default::default()).sentence[0].text, "n2 crashed.");
+//! assert_eq!(tape.scene().sentence[0].text, "n2 crashed.");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 

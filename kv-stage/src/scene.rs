@@ -1,6 +1,7 @@
 //! What the reader sees in one frame, as plain data. The TypeScript types of the page are generated from it.
 
 mod picture;
+mod sample;
 
 use kv_sim::ActionRefused;
 use kv_sim::config::refuse;
@@ -8,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
 pub use self::picture::{
-    Device, Flight, Icon, Line, Picture, Server, Slots, State, Traffic, Verdict,
+    Device, Dot, DotKind, Flight, Icon, Line, Picture, Server, Slots, State, Stats, Verdict,
 };
+pub use self::sample::Sample;
 use crate::claim::Claim;
 
 /// One frame.
@@ -141,6 +143,8 @@ pub struct Comparison {
 pub struct Offer {
     /// Its label.
     pub label: String,
+    /// What it does, and what to look for; empty if its label says all.
+    pub help: &'static str,
     /// The command.
     pub command: String,
 }
@@ -150,12 +154,24 @@ pub struct Offer {
 pub struct Overview {
     /// What has happened on this branch, also after the current frame.
     pub marks: Vec<Mark>,
-    /// The data of the charts.
+    /// The same for the acts alone, which are kept for longer.
+    pub acts: Vec<Act>,
+    /// The data of the charts: each of the latest seconds, and longer periods before them.
     pub samples: Vec<Sample>,
     /// The same for the twin.
     pub twin_samples: Vec<Sample>,
+    /// The last five seconds before the current frame.
+    pub recent: Sample,
+    /// The same for the twin, if there is one.
+    pub twin_recent: Option<Sample>,
     /// All sliders, with their current values.
     pub sliders: Vec<Slider>,
+    /// The sliders that matter most to the keyspace that is shown.
+    pub cards: Vec<Card>,
+    /// The latest lines of the command line.
+    pub printed: Vec<Printed>,
+    /// Whether a command has yet to end.
+    pub is_command_running: bool,
     /// The faults of a clock or a disk: the name, the label and the help of each.
     pub faults: Vec<[&'static str; 3]>,
     /// The keyspace that is shown.
@@ -183,23 +199,51 @@ pub struct Mark {
     pub claim: Claim,
 }
 
-/// What the clients saw in a second or more.
+/// Something that the reader or the script did, as the charts mark it.
 #[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
-pub struct Sample {
-    /// The frame at which that time ended.
+pub struct Act {
+    /// When it was done.
     pub frame: u32,
-    /// The number of requests that succeeded.
-    pub answered: u64,
-    /// The number of those that failed, or whose outcome is unknown.
-    pub failed: u64,
-    /// The number of reads that missed an earlier write.
-    pub stale: u64,
-    /// The median latency of successful requests, in milliseconds.
-    pub median_ms: u64,
-    /// Its 99th percentile.
-    pub p99_ms: u64,
-    /// The messages between nodes, per second.
-    pub messages: u64,
+    /// A few words, such as "n4 crashed" or "W = 1".
+    pub label: String,
+}
+
+/// Some sliders that belong together, with what they do now.
+#[derive(Debug, PartialEq, Serialize, Tsify)]
+pub struct Card {
+    /// Its heading.
+    pub title: &'static str,
+    /// The names of its sliders.
+    pub sliders: Vec<&'static str>,
+    /// One line of measurements.
+    pub effect: Word,
+    /// The diagram that shows its mechanism.
+    pub view: Option<View>,
+    /// A fault that makes its settings matter.
+    pub offer: Option<Offer>,
+}
+
+/// A line of the command line.
+#[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
+pub struct Printed {
+    /// Who it is from.
+    pub kind: PrintedKind,
+    /// Its text, which may come from a reader or a link.
+    pub text: String,
+}
+
+/// Where a line of the command line comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Tsify)]
+#[serde(rename_all = "snake_case")]
+pub enum PrintedKind {
+    /// The reader typed it.
+    Command,
+    /// The program `kv` prints it on standard output.
+    Output,
+    /// The program prints it on standard error.
+    Error,
+    /// Only the playground says it.
+    Remark,
 }
 
 /// A setting of the cluster, its network or its clients.
@@ -217,6 +261,10 @@ pub struct Slider {
     pub values: Vec<(u64, String)>,
     /// The position of the current value among them.
     pub position: usize,
+    /// How many lower steps of its scale other settings rule out. They keep their room, so that the thumb stays put.
+    pub refused_below: usize,
+    /// The same for the higher steps.
+    pub refused_above: usize,
     /// Why no other value can be chosen now; empty if one can.
     pub obstacle: String,
     /// For a rule of the core: its file below `kv-core/src`, its check there, and how to make it matter.

@@ -1,5 +1,6 @@
 //! What is drawn and measured of a run. All of it only reads a [`crate::run::Sight`].
 
+pub(crate) mod cards;
 pub mod details;
 pub mod diagram;
 pub mod inspection;

@@ -12,6 +12,23 @@ impl Claim {
         if self.is_harm() { Tone::Old } else { Tone::Plain }.word(sentence(&self.clause()))
     }
 
+    /// The few words that mark an act on a chart.
+    pub(crate) fn label(&self) -> String {
+        match self {
+            Self::Servers(nodes, Change::Added) => format!("{} added", names(nodes)),
+            Self::Servers(nodes, Change::AskedToLeave) => format!("{} removed", names(nodes)),
+            Self::Servers(nodes, Change::Repaired) => format!("{} repaired", names(nodes)),
+            Self::Cable { ends: (a, b), is_cut, .. } => {
+                format!("{}–{} {}", name(*a), name(*b), if *is_cut { "cut" } else { "repaired" })
+            }
+            Self::Split(side) => format!("{} cut off", names(side)),
+            Self::Healed => "cables repaired".into(),
+            Self::Fault(node, label) => format!("{}: {label}", name(*node)),
+            Self::Setting { label, value } => format!("{label} = {value}"),
+            _ => self.clause(),
+        }
+    }
+
     fn clause(&self) -> String {
         match self {
             Self::Servers(nodes, change) => format!("{} {}", names(nodes), change.predicate()),

@@ -7,7 +7,7 @@ use kv_stage::diagram::storage::Lookup;
 use kv_stage::diagram::{Diagram, Focus, View};
 use kv_stage::scene::State;
 
-use crate::{Reader, assert_has, lab, said, script, step};
+use crate::{Reader, assert_has, one_key, said, script, step};
 
 /// The diagram of a kind, about a node.
 macro_rules! diagram {
@@ -32,7 +32,7 @@ fn the_log_shows_an_uncommitted_entry_and_then_what_replaced_it() {
     let mut in_its_place = cells.iter().filter(|cell| cell.index == eggs[0].index);
     assert!(in_its_place.any(|cell| cell.replaced.as_deref() == Some("eggs")));
     assert_eq!(cells.iter().filter(|cell| cell.label == "tea" && cell.committed).count(), 3);
-    assert!(diagram!(lab(3), Log, 0).rows.is_empty(), "an eventual key has no log");
+    assert!(diagram!(one_key(3), Log, 0).rows.is_empty(), "an eventual key has no log");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn the_space_time_diagram_shows_the_lost_confirmations_of_a_timeout() {
 
 #[test]
 fn the_space_time_diagram_shows_the_read_with_which_a_write_begins() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give("laptop: save eggs", 1_000);
     let diagram = diagram!(tape, SpaceTime, 0);
     let first = &diagram.arrows[0];
@@ -103,7 +103,7 @@ fn the_vectors_of_siblings_are_concurrent_until_they_are_merged() {
 
 #[test]
 fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     assert!(diagram!(tape, Storage, 0).memory.unwrap().has_key);
     tape.give("load n1 300; load n1 300", 500);
     let storage = diagram!(tape, Storage, 0);
@@ -120,7 +120,7 @@ fn a_key_moves_from_the_memtable_into_a_table_whose_filter_has_its_bits() {
 #[test]
 #[ignore = "slow"]
 fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give("load any 200; add", 15_000);
     let ring = diagram!(tape, Ring, 0);
     assert!(!ring.moving && ring.members.len() == 6 && ring.keys > 200, "{ring:?}");
@@ -135,7 +135,7 @@ fn adding_and_removing_a_node_moves_only_a_part_of_the_keys() {
 
 #[test]
 fn resharding_divides_the_causal_ring() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give("slide requests 0; show causal cart; phone: save tea; load any 50; reshard 2", 5_000);
     let ring = diagram!(tape, Ring, 0);
     assert_eq!((ring.arcs.len(), ring.keys, ring.moving), (2, 51, false));
@@ -154,7 +154,7 @@ fn the_merkle_trees_open_the_way_to_the_one_key_that_differs() {
 
 #[test]
 fn a_node_is_suspected_when_its_timer_in_the_gossip_table_has_run_out() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let row = |tape: &Tape| diagram!(tape, Gossip, 0).tables[0].1.remove(2);
     tape.give("pause n3", 1_500);
     let waiting = row(&tape);

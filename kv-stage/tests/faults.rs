@@ -4,7 +4,7 @@ use kv_core::model::id::FileKind;
 use kv_core::storage::disk::Disk;
 use kv_stage::scene::State;
 
-use crate::{Reader, assert_has, lab, said};
+use crate::{Reader, assert_has, one_key, said};
 
 #[test]
 #[ignore = "slow"]
@@ -21,10 +21,10 @@ fn each_fault_leaves_a_badge_at_once_and_can_be_provoked() {
         ("misread", "n3 found damaged data"),
         ("flip", "n3 found damaged data"),
     ];
-    let faults = lab(5).overview().faults;
+    let faults = one_key(5).overview().faults;
     assert_eq!(faults.len(), effects.len());
     for ([fault, label, _], (name, effect)) in faults.into_iter().zip(effects) {
-        let mut tape = lab(5);
+        let mut tape = one_key(5);
         let scene = tape.give(&format!("fault n3 {fault}"), 0);
         assert_eq!((fault, &scene.picture.servers[2].badges[..]), (name, &[label.to_owned()][..]));
         assert_has(&said(&scene), "n3");
@@ -47,7 +47,7 @@ fn damage_is_reported_although_no_client_has_read_it() {
 #[test]
 fn a_node_with_a_damaged_log_begins_anew_or_says_that_it_does_not_start() {
     let damaged = |nodes| {
-        let mut tape = lab(nodes);
+        let mut tape = one_key(nodes);
         let files = tape.world().disk(0).unwrap().list().unwrap();
         let log = files.iter().find(|it| it.kind() == Some(FileKind::Log)).unwrap().0;
         let scene = tape.give(&format!("fault n1 flip {log}; power n1; power n1"), 0);
@@ -63,7 +63,7 @@ fn a_node_with_a_damaged_log_begins_anew_or_says_that_it_does_not_start() {
 
 #[test]
 fn repairing_a_node_that_has_halted_restarts_it() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let scene = tape.give("fault n1 failing_sync; provoke n1 failing_sync", 3_000);
     assert_eq!(scene.picture.servers[0].state, State::Halted);
     assert_has(&tape.act("fault n1 misread").unwrap_err().0, "n1 … is not running");

@@ -5,7 +5,7 @@ use kv_stage::Tape;
 use kv_stage::challenge::{Core, Game};
 use kv_stage::inspection::{Inspected, Inspection};
 
-use crate::{Reader, assert_has, lab, script, step, test_or_soak};
+use crate::{Reader, assert_has, one_key, script, step, test_or_soak};
 
 /// Steps through this many messages. Returns a line for each, with its verdict.
 fn step_through(tape: &mut Tape, messages: usize) -> String {
@@ -132,7 +132,7 @@ fn the_verdict_follows_the_core_if_a_rule_is_off() {
 fn a_granted_vote_is_given_and_inspecting_changes_nothing() {
     let mut votes = 0;
     for seed in 0..test_or_soak(2, 40) {
-        let (mut tape, mut rng, mut current) = (lab(3), Rng::new(seed), None);
+        let (mut tape, mut rng, mut current) = (one_key(3), Rng::new(seed), None);
         tape.act("show strong cart").unwrap();
         for round in 0..150 {
             if round % 10 == 0 {
@@ -163,7 +163,7 @@ fn a_granted_vote_is_given_and_inspecting_changes_nothing() {
 
 #[test]
 fn a_forced_timeout_makes_no_request_fail() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     tape.give("slide requests 10; show strong cart", 3_000);
     for node in [1, 2, 3, 1, 2, 3] {
         // The leader has no timer.

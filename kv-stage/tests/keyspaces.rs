@@ -1,10 +1,10 @@
-//! The Lab measures the keyspace that it shows.
+//! The playground measures the keyspace that it shows.
 
 use kv_core::model::Keyspace;
 
 use kv_stage::{Tape, lesson};
 
-use crate::{Reader, lab, said};
+use crate::{Reader, one_key, said};
 
 /// The keyspaces of the requests that begin in the next three seconds.
 fn traffic(tape: &mut Tape) -> Vec<Keyspace> {
@@ -22,7 +22,7 @@ fn failures(tape: &Tape) -> u64 {
 
 #[test]
 fn the_keyspace_chooses_the_traffic_and_the_checks() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     assert_eq!(traffic(&mut tape), []);
     tape.act("slide requests 10").unwrap();
     for (name, keyspace, properties) in [
@@ -40,7 +40,7 @@ fn the_keyspace_chooses_the_traffic_and_the_checks() {
 
 #[test]
 fn strong_requests_suffer_from_a_dead_leader_and_not_from_the_write_quorum() {
-    let mut tape = Tape::new(&lesson::lab(3, 1), 0).unwrap();
+    let mut tape = Tape::new(&lesson::one_key(3, 1), 0).unwrap();
     let scene = tape.give("slide requests 10; show strong cart; slide write_quorum 3", 1_000);
     let node = |leads| scene.picture.servers.iter().find(|it| it.leads == leads).unwrap();
     let scene = tape.give(&format!("pause {}", node(false).name), 500);
@@ -53,7 +53,7 @@ fn strong_requests_suffer_from_a_dead_leader_and_not_from_the_write_quorum() {
 
 #[test]
 fn hints_are_shown_only_beside_eventual_keys() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     let mut has_hints = |commands| {
         tape.give(commands, 3_000).picture.servers.iter().any(|it| it.note.contains("hint"))
     };

@@ -3,12 +3,14 @@
 //! The tests are one program, so that they are linked once and run side by side.
 
 mod challenges;
+mod commands;
 mod diagrams;
 mod faults;
 mod inspector;
 mod keyspaces;
 mod lessons;
 mod pictures;
+mod playground;
 mod purposes;
 mod recordings;
 mod rules;
@@ -18,8 +20,9 @@ mod truth;
 use std::fs;
 use std::path::Path;
 
+use kv_core::model::Keyspace;
 use kv_core::primitives::rng::Rng;
-use kv_stage::scene::{Phase, Scene, Traffic};
+use kv_stage::scene::{Phase, Scene};
 use kv_stage::{Tape, lesson};
 
 /// What a reader does with a tape.
@@ -39,7 +42,7 @@ trait Reader {
 
 impl Reader for Tape {
     fn look(&mut self) -> Scene {
-        self.scene(Traffic::Hidden)
+        self.scene()
     }
 
     fn catch_up(&mut self) -> Scene {
@@ -79,8 +82,14 @@ fn said(scene: &Scene) -> String {
     scene.sentence.iter().map(|it| &*it.text).collect::<Vec<_>>().join(" ")
 }
 
-fn lab(nodes: u16) -> Tape {
-    Tape::new(&lesson::lab(nodes, 1), 0).unwrap()
+fn one_key(nodes: u16) -> Tape {
+    Tape::new(&lesson::one_key(nodes, 1), 0).unwrap()
+}
+
+/// A tab of the playground, with as many servers as the page gives it.
+fn tab(keyspace: Keyspace, seed: u64) -> Tape {
+    let nodes = if keyspace == Keyspace::Causal { 6 } else { 5 };
+    Tape::new(&lesson::playground(keyspace, nodes, seed), 0).unwrap()
 }
 
 /// The names and texts of the scripts in a folder below `web`.

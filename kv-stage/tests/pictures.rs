@@ -5,7 +5,7 @@ use kv_stage::diagram::leases::GuardedWrite;
 use kv_stage::diagram::{Diagram, Focus, View};
 use kv_stage::scene::Scene;
 
-use crate::{Reader, assert_has, lab, said, script};
+use crate::{Reader, assert_has, one_key, said, script};
 
 fn receipt(scene: &Scene, client: usize) -> String {
     let lines = scene.picture.clients[client].receipt.iter();
@@ -23,7 +23,7 @@ fn slots(scene: &Scene) -> Vec<String> {
 
 #[test]
 fn a_saved_write_is_lost_only_once_no_disk_has_it() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     tape.give("slide write_quorum 1; partition n1; phone: save eggs", 4_000);
     let scene = tape.give("power n1", 500);
     assert_eq!((&*receipt(&scene, 0), disk(&scene, 0)), ("milk saved; eggs saved", vec!["eggs"]));
@@ -35,7 +35,7 @@ fn a_saved_write_is_lost_only_once_no_disk_has_it() {
 #[test]
 fn a_write_that_was_replaced_or_deleted_is_not_lost() {
     for keyspace in ["eventual", "causal", "strong"] {
-        let mut tape = lab(3);
+        let mut tape = one_key(3);
         tape.give(&format!("show {keyspace} cart; phone: save eggs; laptop: save tea"), 2_000);
         let scene = tape.give("laptop: erase; power n1; power n2; power n3", 1_000);
         assert!(receipt(&scene, 0).ends_with("eggs saved"), "{keyspace}");
@@ -54,7 +54,7 @@ fn a_disk_lacks_what_was_never_synced() {
 
 #[test]
 fn answers_fill_the_slots_of_a_write_one_by_one() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     tape.give("slide write_quorum 3", 3_000);
     tape.act("phone: save eggs").unwrap();
     let mut seen = Vec::new();
@@ -97,6 +97,6 @@ fn only_a_pause_past_the_end_of_the_lease_leads_to_a_stale_write() {
 
 #[test]
 fn all_acts_of_one_frame_are_told() {
-    let scene = lab(3).give("power n1; toggle n2 n3", 0);
+    let scene = one_key(3).give("power n1; toggle n2 n3", 0);
     assert_eq!(said(&scene), "n1 crashed. The cable between n2 and n3 was cut.");
 }

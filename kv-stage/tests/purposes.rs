@@ -4,7 +4,7 @@ use kv_core::primitives::rng::Rng;
 use kv_stage::Tape;
 use kv_stage::scene::{Scene, Tone};
 
-use crate::{Reader, assert_has, lab, pick, said, test_or_soak};
+use crate::{Reader, assert_has, one_key, pick, said, test_or_soak};
 
 /// Plays commands, separated by semicolons, with Ann at n1 and Bob at n3. Their `check`s must hold.
 #[track_caller]
@@ -51,7 +51,7 @@ fn a_cart_keeps_all_items_through_a_partition() {
 #[test]
 #[ignore = "slow"]
 fn the_loss_of_a_leader_is_not_taken_for_lost_writes() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give(
         "show strong hits; slide conditional 1; slide idempotent 1; phone: count; laptop: count",
         0,
@@ -79,7 +79,7 @@ fn transfers_keep_the_total_only_with_conditional_writes() {
 #[ignore = "slow"]
 fn a_frozen_holder_writes_in_the_lab_unless_it_is_fenced() {
     for (fencing, result) in [(0, "1 stale write accepted"), (1, "1 stale write refused")] {
-        let mut tape = lab(5);
+        let mut tape = one_key(5);
         tape.give(&format!("slide fencing {fencing}; show strong lock file"), 0);
         tape.give("phone: lock; phone: freeze; laptop: lock", 2_000);
         assert!((0..100).any(|_| figure(&tape.wait(100)).0 == "2 holders"));
@@ -117,7 +117,7 @@ fn the_requests_of_all_purposes_pass_the_checkers_and_can_be_written_as_commands
         "show strong a b; slide fencing 1; slide lease_ms 1000; phone: lock; laptop: lock",
         "show strong a; phone: watch; laptop: count 8",
     ] {
-        let mut tape = lab(5);
+        let mut tape = one_key(5);
         tape.give(orders, 0);
         tape.wait(12_000);
         let checks = tape.details().checks;
@@ -160,7 +160,7 @@ fn no_sequence_of_orders_stops_the_lab() {
         slide distance 18446744073709551615; slide loss 20; slide lease_ms 0; slide fencing 1; slide retries 0";
     let commands: Vec<_> = commands.split("; ").collect();
     for seed in 0..test_or_soak(2, 30) {
-        let (mut tape, mut rng) = (lab(3), Rng::new(seed));
+        let (mut tape, mut rng) = (one_key(3), Rng::new(seed));
         for _ in 0..80 {
             drop(tape.act(pick::<&str>(&mut rng, &commands)));
             tape.wait(200);

@@ -4,23 +4,23 @@ use kv_core::model::time::Micros;
 use kv_core::primitives::rng::Rng;
 use kv_sim::{Action, SimConfig, World, nemesis};
 use kv_stage::lesson::draft;
-use kv_stage::scene::{Phase, Scene, Traffic};
+use kv_stage::scene::{Phase, Scene};
 use kv_stage::{Input, Recording, Tape};
 
-use crate::{Reader, assert_has, lab, said, step, test_or_soak};
+use crate::{Reader, assert_has, one_key, said, step, test_or_soak};
 
 const STALE_READ: &str =
     "slide read_quorum 1; slide write_quorum 1; partition n1; phone: save eggs; laptop: look";
 
 /// A scene without what depends on how far its branch has been played.
 fn moment(tape: &mut Tape) -> Scene {
-    Scene { length: 0, moving: true, ..tape.scene(Traffic::All) }
+    Scene { length: 0, moving: true, ..tape.scene() }
 }
 
 #[test]
 #[ignore = "slow"]
 fn going_back_shows_the_same_frames_including_what_the_reader_did() {
-    let (mut tape, mut scenes) = (lab(5), Vec::new());
+    let (mut tape, mut scenes) = (one_key(5), Vec::new());
     let commands = [
         "power n2",
         "slide requests 10",
@@ -48,7 +48,7 @@ fn going_back_shows_the_same_frames_including_what_the_reader_did() {
 #[test]
 #[ignore = "slow"]
 fn the_recipient_sees_what_the_sender_saw() {
-    let mut causal = lab(5);
+    let mut causal = one_key(5);
     causal.give("show causal note; phone: save hello; power n4", 700);
     causal.set_twin(Some(("latency".into(), 500))).unwrap();
     causal.catch_up();
@@ -70,7 +70,7 @@ fn the_recipient_sees_what_the_sender_saw() {
 #[test]
 #[ignore = "slow"]
 fn a_slider_replays_a_demo_with_the_same_moves() {
-    let mut sender = lab(3);
+    let mut sender = one_key(3);
     let scene = sender.give(STALE_READ, 500);
     let last = |scene: &Scene, client: usize| {
         let line = scene.picture.clients[client].receipt.last().unwrap();
@@ -90,7 +90,7 @@ fn a_slider_replays_a_demo_with_the_same_moves() {
 #[ignore = "slow"]
 fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
     let is_broken = |tape: &mut Tape| tape.details().checks[0].result == "broken";
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let end = tape.give(STALE_READ, 500);
     assert!(is_broken(&mut tape));
     tape.seek(0);
@@ -105,7 +105,7 @@ fn a_command_in_the_past_begins_a_branch_with_its_own_verdicts() {
 
 #[test]
 fn a_twin_gets_the_same_commands_and_leaves_the_original_as_it_was() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let alone = tape.give("power n2; power n3; phone: look", 1_000);
     tape.set_twin(Some(("read_quorum".into(), 1))).unwrap();
     let scene = tape.catch_up();
@@ -159,14 +159,14 @@ fn hostile_commands_are_refused_or_harmless() {
             Input { frame, command: parts.join(" ").trim().into(), waited: false }
         };
         let inputs = (0..150).map(command).collect();
-        let recording = Recording { inputs, length: 150, ..lab(3).recording() };
+        let recording = Recording { inputs, length: 150, ..one_key(3).recording() };
         let mut tape = Tape::load(recording).unwrap();
         assert_eq!(tape.catch_up().text.phase, Phase::Free);
         assert!(!tape.overview().sliders.is_empty());
     }
     let backwards = Recording {
         inputs: vec![Input { frame: 9, command: "go".into(), waited: false }],
-        ..lab(1).recording()
+        ..one_key(1).recording()
     };
     assert_has(&Tape::load(backwards).err().unwrap().to_string(), "not in order");
 }

@@ -1,4 +1,4 @@
-//! Switches rules of the core off: in the famous failures, and in the Lab.
+//! Switches rules of the core off: in the famous failures, and in the playground.
 
 use kv_core::primitives::rng::Rng;
 use kv_sim::World;
@@ -7,7 +7,7 @@ use kv_stage::{Tape, lesson};
 
 use crate::lessons::play;
 use crate::sliders::slider;
-use crate::{Reader, assert_has, lab, pick, said, scripts, test_or_soak};
+use crate::{Reader, assert_has, one_key, pick, said, scripts, test_or_soak};
 
 /// Its first slider is its cure, which its twin has.
 #[test]
@@ -53,7 +53,7 @@ fn switches(tape: &Tape) -> Vec<Slider> {
 
 #[test]
 fn each_rule_quotes_its_check_from_the_core() {
-    for Slider { name, rule, .. } in switches(&lab(1)) {
+    for Slider { name, rule, .. } in switches(&one_key(1)) {
         let [path, check, _] = rule.unwrap();
         let file = std::fs::read_to_string(format!(
             "{}/../kv-core/src/{path}",
@@ -67,7 +67,7 @@ fn each_rule_quotes_its_check_from_the_core() {
 #[test]
 #[ignore = "slow"]
 fn a_rule_that_is_off_stays_off_in_a_link() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let scene = tape.give(
         "slide siblings 0; twin siblings 1; phone: look; phone: save eggs; laptop: look",
         2_000,
@@ -95,7 +95,7 @@ fn a_rule_that_is_off_stays_off_in_a_link() {
 #[test]
 #[ignore = "slow"]
 fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     tape.give("slide siblings 0; twin siblings 1; phone: shop 8; laptop: shop 8", 0);
     let seen = tape.wait(9_000);
     let draft = tape.draft().unwrap();
@@ -109,7 +109,7 @@ fn a_lesson_made_of_a_run_keeps_its_clients_their_figure_and_the_twin() {
 #[test]
 #[ignore = "slow"]
 fn a_broken_guarantee_is_shown_as_a_result() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     tape.give("show strong cart; clients phone@n1 laptop@n2; phone: save milk", 2_000);
     tape.give("slide read_index 0; twin read_index 1; partition n1 n2-n3", 5_000);
     let twin = tape.give("laptop: save eggs; phone: look", 6_000).twin.unwrap();
@@ -141,7 +141,7 @@ fn any_rules_may_be_off_under_random_clicks() {
         "dismiss n3",
     ];
     for seed in 0..test_or_soak(6, 200) {
-        let (mut tape, mut rng) = (lab(3), Rng::new(seed));
+        let (mut tape, mut rng) = (one_key(3), Rng::new(seed));
         tape.give(["show strong cart", "show strong cart", "show cart"][seed as usize % 3], 0);
         tape.act("slide requests 10").unwrap();
         let mut rules = switches(&tape);

@@ -6,7 +6,7 @@ use kv_stage::Tape;
 use kv_stage::scene::Slider;
 
 use crate::lessons::play;
-use crate::{Reader, assert_has, lab, pick, said, scripts, step, test_or_soak};
+use crate::{Reader, assert_has, one_key, pick, said, scripts, step, test_or_soak};
 
 pub(crate) fn slider(tape: &Tape, name: &str) -> Slider {
     tape.overview().sliders.into_iter().find(|slider| slider.name == name).unwrap()
@@ -19,11 +19,12 @@ fn value(slider: &Slider) -> u64 {
 #[test]
 #[ignore = "slow"]
 fn every_setting_has_a_run_in_which_it_makes_the_difference() {
-    let (sliders, runs) = (lab(3).overview().sliders, scripts("lessons/settings"));
+    let (sliders, runs) = (one_key(3).overview().sliders, scripts("lessons/settings"));
     assert!(TABLE.iter().all(|spec| sliders.iter().any(|slider| slider.name == spec.name)));
     let mut failures = Vec::new();
-    // `purposes.rs` tests the sliders of named clients and of regions. Each constant has a lesson.
-    let elsewhere = ["Other clients", "Clients", "Regions", "Constants", "Rules"];
+    // `purposes.rs` tests the sliders of named clients and of regions. Each constant has a lesson, and so
+    // have the shards.
+    let elsewhere = ["Other clients", "Clients", "Regions", "Constants", "Rules", "Shards"];
     for name in sliders.iter().filter(|it| !elsewhere.contains(&it.topic)).map(|it| &*it.name) {
         let text = &runs.iter().find(|it| it.0 == name).expect(name).1;
         match play(text) {
@@ -71,7 +72,7 @@ fn every_slider_of_a_lesson_changes_what_the_reader_sees() {
 #[ignore = "slow"]
 fn every_value_on_offer_is_accepted_whatever_has_happened_before() {
     for seed in 0..test_or_soak(3, 30) {
-        let (mut tape, mut rng) = (lab(5), Rng::new(seed));
+        let (mut tape, mut rng) = (one_key(5), Rng::new(seed));
         tape.act("slide requests 0").unwrap();
         for _ in 0..40 {
             if rng.below(5) == 0 {
@@ -125,7 +126,7 @@ fn a_variable_prepares_its_step_again_and_is_shared_with_the_run() {
 
 #[test]
 fn quorums_end_at_the_number_of_copies_and_follow_it_down() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     assert_eq!(slider(&tape, "read_quorum").values.len(), 3);
     tape.give("slide replicas 1", 10_000);
     let quorum = slider(&tape, "write_quorum");
@@ -135,7 +136,7 @@ fn quorums_end_at_the_number_of_copies_and_follow_it_down() {
 
 #[test]
 fn a_slider_that_is_locked_keeps_its_place_and_says_for_whom_it_waits() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give("power n4; slide replicas 5", 5_000);
     let copies = slider(&tape, "replicas");
     assert_eq!((copies.position, copies.values.len()), (4, 5));
@@ -144,7 +145,7 @@ fn a_slider_that_is_locked_keeps_its_place_and_says_for_whom_it_waits() {
 
 #[test]
 fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let scene = tape.give("dismiss n3; dismiss n2", 30_000);
     assert_eq!(["replicas", "read_quorum"].map(|name| value(&slider(&tape, name))), [1, 1]);
     assert!(scene.picture.clients.iter().all(|client| client.node == 0));
@@ -153,7 +154,7 @@ fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() 
 #[test]
 fn a_change_in_the_lab_gets_an_answer() {
     assert_has(
-        &said(&lab(3).give("slide read_quorum 3", 2_000)),
+        &said(&one_key(3).give("slide read_quorum 3", 2_000)),
         "R was set to 3. The laptop got … n1, n2 and n3.",
     );
 }
@@ -161,7 +162,7 @@ fn a_change_in_the_lab_gets_an_answer() {
 #[test]
 #[ignore = "slow"]
 fn the_charts_show_failing_requests() {
-    let mut tape = lab(5);
+    let mut tape = one_key(5);
     tape.give("slide requests 10", 3_000);
     assert!(
         tape.overview()

@@ -17,7 +17,7 @@ use kv_core::primitives::rng::Rng;
 use kv_sim::{Action, OperationRecord, World};
 use kv_stage::Tape;
 use kv_stage::claim::Claim;
-use kv_stage::scene::{Line, Phase, State, Traffic, Verdict};
+use kv_stage::scene::{Line, Phase, State, Verdict};
 
 use self::watcher::Watcher;
 use crate::sliders::slider;
@@ -126,7 +126,7 @@ fn the_reader_crashes_the_only_copy_and_the_slider_helps() {
 
 #[test]
 fn one_copy_is_enough_to_save_whatever_a_read_needs() {
-    let mut tape = Tape::new(&kv_stage::lesson::lab(3, 7), 0).unwrap();
+    let mut tape = Tape::new(&kv_stage::lesson::one_key(3, 7), 0).unwrap();
     tape.give("slide write_quorum 1; slide read_quorum 3; power n3; phone: save eggs", 3_000);
     assert_has(&tape.story(), "The phone saved “eggs”, confirmed by n1.");
 }
@@ -141,7 +141,7 @@ fn the_phone_of_the_first_lesson_tries_another_server() {
 }
 
 fn check_picture(tape: &Tape, context: &str) {
-    let scene = tape.scene(Traffic::Hidden);
+    let scene = tape.scene();
     let world = tape.world();
     for (node, server) in (0..).zip(&scene.picture.servers) {
         assert_eq!(server.state == State::Removed, world.is_removed(node), "{context}");

@@ -11,13 +11,14 @@ pub mod search;
 #[cfg(all(test, target_arch = "wasm32"))]
 mod tests;
 
+use kv_core::model::Keyspace;
 use kv_sim::{ActionRefused, share_link};
 use kv_stage::challenge::Game;
 use kv_stage::details::Details;
 use kv_stage::diagram::{Diagram, Focus};
 use kv_stage::inspection::{Inspected, Inspection};
 use kv_stage::lesson::{self, LessonError};
-use kv_stage::scene::{Overview, Scene, Traffic};
+use kv_stage::scene::{Overview, Scene};
 use kv_stage::{Recording, Tape};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -152,10 +153,9 @@ impl Simulation {
     ///
     /// # Errors
     ///
-    /// If the argument or the result cannot be converted.
-    pub fn scene(&mut self, traffic: Ts<Traffic>) -> Result<Ts<Scene>, JsError> {
-        let traffic = from_js(traffic)?;
-        to_js(&self.tape(|tape| tape.scene(traffic)))
+    /// If the result cannot be converted for JavaScript.
+    pub fn scene(&mut self) -> Result<Ts<Scene>, JsError> {
+        to_js(&self.tape(|tape| tape.scene()))
     }
 
     /// The timeline and the sliders.
@@ -287,21 +287,42 @@ pub fn draft_lesson(link: &str) -> Result<String, JsError> {
     lesson::draft(&share_link::decode(link)?.run).map_err(refusal)
 }
 
-/// The script of the Lab. The seed has up to 16 hexadecimal digits; if it is empty, it is chosen at random.
+/// The script of a tab of the playground: `ring`, `causal` or `raft`. The seed is as for [`one_key_script`].
+///
+/// # Errors
+///
+/// If the tab or the seed is invalid, or the browser supplies no random number.
+#[wasm_bindgen]
+pub fn playground_script(tab: &str, nodes: u16, seed: &str) -> Result<String, JsError> {
+    let keyspace = match tab {
+        "ring" => Keyspace::Eventual,
+        "causal" => Keyspace::Causal,
+        "raft" => Keyspace::Strong,
+        _ => return Err(JsError::new("the playground has the tabs ring, causal and raft")),
+    };
+    Ok(lesson::playground(keyspace, nodes, seed_of(seed)?))
+}
+
+/// The script of a cluster with one key and two clients. The seed has up to 16 hexadecimal digits; if it is empty, it
+/// is chosen at random.
 ///
 /// # Errors
 ///
 /// If the seed is invalid, or the browser supplies no random number.
 #[wasm_bindgen]
-pub fn lab_script(nodes: u16, seed: &str) -> Result<String, JsError> {
-    let seed = match seed {
-        "" => getrandom::u32()
+pub fn one_key_script(nodes: u16, seed: &str) -> Result<String, JsError> {
+    Ok(lesson::one_key(nodes, seed_of(seed)?))
+}
+
+fn seed_of(digits: &str) -> Result<u64, JsError> {
+    if digits.is_empty() {
+        let random = getrandom::u32();
+        return random
             .map(u64::from)
-            .map_err(|error| format!("no seed can be chosen: {error}")),
-        digits => u64::from_str_radix(digits, 16)
-            .map_err(|_| "the seed must have 1 to 16 hexadecimal digits".into()),
-    };
-    Ok(lesson::lab(nodes, seed.map_err(|reason| JsError::new(&reason))?))
+            .map_err(|error| JsError::new(&format!("no seed can be chosen: {error}")));
+    }
+    u64::from_str_radix(digits, 16)
+        .map_err(|_| JsError::new("the seed must have 1 to 16 hexadecimal digits"))
 }
 
 /// Identifies the sources: those of the core, as in a share link, and then those of the stage.

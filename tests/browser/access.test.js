@@ -5,12 +5,13 @@ import {
   expect,
   figure,
   finish,
-  LAB,
+  ONE_KEY,
   more,
   pause,
   run,
   save,
   seriousFindings,
+  showAll,
   shows,
   test,
   variants,
@@ -30,6 +31,14 @@ async function expectInView(page, selector) {
   for (const part of await run(page).locator(selector).all()) await expect(part).toBeInViewport({ ratio: 0.98 });
 }
 
+/** On a phone, the settings and the views take turns. */
+async function showView(page, view) {
+  const takesTurns = await button(page, 'Views').isVisible();
+  if (takesTurns) await button(page, 'Settings').click();
+  await choose(page, view);
+  if (takesTurns) await button(page, 'Views').click();
+}
+
 for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
   test.describe(`${width} by ${height}, ${colorScheme}`, () => {
     test.use({ viewport: { width, height }, colorScheme, reducedMotion: 'reduce' });
@@ -42,18 +51,18 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
     });
 
     test('the stage and the view are visible together', async ({ page, open }) => {
-      for (const address of ['#figure/cut-off/1', '#challenge/figure-8', LAB]) {
+      for (const address of ['#figure/cut-off/1', '#challenge/figure-8', ONE_KEY]) {
         await open(address);
-        if (address === LAB) await choose(page, 'Storage');
+        if (address === ONE_KEY) await showView(page, 'Storage');
         await run(page).evaluate((it) => it.scrollTo(0, 0));
         await expect(page.getByRole('group', { name: 'Diagram' })).toBeInViewport({ ratio: 0.98 });
         await expectInView(page, '.server, .client');
       }
     });
 
-    test('the stage stays in view while any slider of the Lab moves', async ({ page, open }) => {
-      await open(LAB);
-      await button(page, 'All').click();
+    test('the stage stays in view while any slider of the playground moves', async ({ page, open }) => {
+      await open(ONE_KEY);
+      await showAll(page);
       await page.getByRole('region', { name: 'Storage' }).getByRole('slider').last().press('End');
       await expectInView(page, '.server, .client');
     });
@@ -75,29 +84,32 @@ for (const [width, height, colorScheme] of variants(SCREENS, 5)) {
       }
     });
 
-    test('axe finds nothing serious in any view or panel of the Lab', async ({ page, open }) => {
-      await open(LAB);
+    test('axe finds nothing serious in any view or panel of the playground', async ({ page, open }) => {
+      await open(ONE_KEY);
       await save(page);
       await shows(page, 'n2', 'has eggs');
       await pause(page);
-      for (const name of ['Events', 'Checks', 'All']) await page.getByText(name, { exact: true }).click();
+      await showAll(page);
+      for (const name of ['Events', 'Checks']) await page.getByText(name, { exact: true }).click();
       expect(await seriousFindings(page)).toEqual([]);
       for (const view of VIEWS) {
-        await choose(page, view);
-        await page.locator('.pictures').getByRole('region', { name: view }).waitFor();
+        await showView(page, view);
+        await page.locator('.view').getByRole('region', { name: view }).waitFor();
         expect(await seriousFindings(page), view).toEqual([]);
       }
     });
   });
 }
 
-test('Tab reaches every control of the Lab, and Enter uses it', async ({ page, open }) => {
-  await open(LAB);
+test('Tab reaches every control of the playground, and Enter uses it', async ({ page, open }) => {
+  await open('#play/ring/5/5eed');
   await pause(page);
-  const controls = page.locator('a[href], button:not(.message), input, select, summary').filter({ visible: true });
-  await controls.evaluateAll((all) => all.forEach((it) => it.addEventListener('focus', () => (it.wasReached = true))));
+  const controls = run(page).locator('a[href], button:not(.message), input, select, summary').filter({ visible: true });
+  await page.evaluate(() => document.addEventListener('focusin', ({ target }) => (target.wasReached = true)));
   await controls.first().focus();
-  for (let presses = await controls.count(); presses > 1; presses -= 1) await page.keyboard.press('Tab');
+  // A card that gets the focus shows its view, so the number of controls changes on the way.
+  const last = await controls.last().elementHandle();
+  while (!(await last.evaluate((it) => it.wasReached))) await page.keyboard.press('Tab');
   expect(await controls.evaluateAll((all) => all.filter((it) => !it.wasReached).map((it) => it.outerHTML))).toEqual([]);
   await figure(page, 'n2').press('Enter');
   await shows(page, 'n2', 'crashed');
@@ -117,7 +129,7 @@ test.describe('by touch', () => {
   test.use({ hasTouch: true, viewport: { width: 390, height: 664 } });
 
   test('a node can be crashed', async ({ page, open }) => {
-    await open(LAB);
+    await open(ONE_KEY);
     await figure(page, 'n3').tap();
     await shows(page, 'n3', 'crashed');
   });

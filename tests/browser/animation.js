@@ -1,6 +1,6 @@
 /**
- * `npm run animation`: loses a write in the figure of the home page, and records that for the README. It
- * also takes the preview image of each page of the book.
+ * `npm run animation`: breaks the cluster of the playground, and records that for the README. It also
+ * takes the preview image of each page of the book.
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -8,12 +8,14 @@ import { chromium } from '@playwright/test';
 import gifenc from 'gifenc';
 import { PNG } from 'pngjs';
 import { CHAPTERS, LAUNCH, servePage } from './browser.js';
-import { button, client, live, sentence, timeline } from './fixtures.js';
+import { enter, figure, live, pause, run, slider, timeline } from './fixtures.js';
 
-const FILE = new URL('../../docs/images/home.gif', import.meta.url);
-const SIZE = { width: 880, height: 440 };
-/** Every fifth frame of the run is kept. A picture stays longer if it has a new sentence, and longest at the end. */
-const [STRIDE, PICTURE_MS, SENTENCE_MS, END_MS] = [5, 80, 1_100, 4_000];
+const FILE = new URL('../../docs/images/playground.gif', import.meta.url);
+const SIZE = { width: 1280, height: 800 };
+/** Every so many frames of the run are kept, and each is shown for so long. The last one stays longer. */
+const STRIDE = 10;
+const PICTURE_MS = 100;
+const END_MS = 3_000;
 /** The index in the palette of pixels that have not changed. */
 const UNCHANGED = 127;
 
@@ -21,7 +23,7 @@ const server = await servePage();
 const browser = await chromium.launch(LAUNCH);
 try {
   const page = await browser.newPage({ viewport: SIZE });
-  await loseWrite(page);
+  await breakCluster(page);
   writeFileSync(FILE, encode(await record(page)));
   for (const folder of ['book', ...CHAPTERS]) await takePreview(folder);
 } finally {
@@ -46,34 +48,39 @@ async function takePreview(folder) {
   await page.screenshot({ path: fileURLToPath(new URL(`../../web/public/previews/${folder}.png`, import.meta.url)) });
 }
 
-async function loseWrite(page) {
-  const told = (text) => sentence(page).getByText(text).waitFor();
-  await page.goto(`${server.url}#figure/home/1`);
-  await page.addStyleTag({ content: '.side { display: none !important }' });
-  await told('Bob got');
-  await button(page, 'Cut the cable between n1 and n3').click();
-  await told('was cut');
-  await told('Bob got');
-  await button(client(page, 'Ann'), 'Save eggs').click();
-  await told('and missed');
-  await button(page, 'Pause').click();
+/** Stores a key, crashes a server, lowers the quorums, and lets the server catch up. */
+async function breakCluster(page) {
+  const wait = async (seconds) => {
+    const end = Number(await run(page).getAttribute('data-frame')) + 60 * seconds;
+    await page.waitForFunction((frame) => document.querySelector('.full').dataset.frame >= frame, end);
+  };
+  await page.goto(`${server.url}#play/ring/5/1`);
+  await live(page).waitFor();
+
+  await wait(1);
+  await enter(page, 'kv put tea black');
+  await wait(2);
+  await figure(page, 'n4').click();
+  await wait(5);
+  for (const name of ['write_quorum', 'read_quorum']) await slider(page, name).press('Home');
+  await wait(6);
+  await figure(page, 'n4').click();
+  await wait(5);
 }
 
-/** Returns the pictures of the demo, each with its duration. */
+/** Returns the pictures of the run, each with its duration. */
 async function record(page) {
-  await live(page).waitFor();
-  const [first, last] = await timeline(page).evaluate(({ min, max }) => [Number(min), Number(max)]);
+  const last = Number(await pause(page));
+  await page.mouse.move(0, 0);
+
   const pictures = [];
-  let said = '';
-  for (let frame = first + ((last - first) % STRIDE); frame <= last; frame += STRIDE) {
+  for (let frame = last % STRIDE; frame <= last; frame += STRIDE) {
     await timeline(page).fill(String(frame));
     await page.locator(`[data-live=true][data-frame="${frame}"]`).waitFor();
     await timeline(page).blur();
 
     const { data } = PNG.sync.read(await page.screenshot({ animations: 'disabled' }));
-    const previous = said;
-    said = await sentence(page).textContent();
-    pictures.push({ data, delay: frame === last ? END_MS : said === previous ? PICTURE_MS : SENTENCE_MS });
+    pictures.push({ data, delay: frame === last ? END_MS : PICTURE_MS });
   }
   return pictures;
 }

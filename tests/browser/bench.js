@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium } from '@playwright/test';
 import { FIGURES, LAUNCH, PAGE, servePage } from './browser.js';
 import { buttonOf, CHALLENGES, make, reveal, solutionOf } from './challenges.js';
-import { button, choose, client, find, linkOf, live, run, save, timeline, VIEWS } from './fixtures.js';
+import { button, choose, find, linkOf, live, run, slider, speed, timeline, VIEWS } from './fixtures.js';
 
 /** How often the page is loaded, each time with an empty cache. */
 const LOADS = 5;
@@ -21,11 +21,15 @@ const PARTS = {
   click: () => measureFirstClick(HERE).then(() => measureFirstClick(PHONE)),
   sliders: () =>
     measureSliders()
-      .then(() => measureLabSliders(false))
-      .then(() => measureLabSliders(true)),
+      .then(() => measureSceneSliders(false))
+      .then(() => measureSceneSliders(true)),
   book: () => measureChapterLoad().then(measureChapterUse),
   challenges: measureChallenges,
-  frames: () => measureFrames(5, 8).then(() => measureFrames(100, 14)),
+  frames: () =>
+    measureTabs()
+      .then(() => measureViews(5, 8))
+      .then(() => measureViews(100, 14)),
+  large: measureLargeClusters,
   seeks: measureSeeks,
   memory: measureMemory,
 };
@@ -159,11 +163,11 @@ async function measureSliders() {
   );
 }
 
-/** Moves each slider below the stage of the Lab to each of its values. */
-async function measureLabSliders(hasTwin) {
+/** Moves each slider below the stage of two small scenes to each of its values. */
+async function measureSceneSliders(hasTwin) {
   const times = [];
   for (const scene of [5, 'playground']) {
-    const { page } = await openLab(scene);
+    const { page } = await openScene(scene);
     if (hasTwin) await startTwin(page);
     await button(page, 'Pause').click();
     for (const input of await run(page).locator('.sliders input:not([name=replicas])').all())
@@ -171,7 +175,7 @@ async function measureLabSliders(hasTwin) {
   }
   const note = `median ${percentile(times, 0.5).toFixed(0)}, at most ${Math.max(...times).toFixed(0)}`;
   print(
-    `the same in the Lab${hasTwin ? ' with a twin' : ''}, ${times.length} moves`,
+    `the same in the playground${hasTwin ? ' with a twin' : ''}, ${times.length} moves`,
     percentile(times, 0.95),
     'ms',
     100,
@@ -240,23 +244,50 @@ async function timeVerdict(pressed, selector) {
   return { ms: performance.now() - start, updates: progress.size };
 }
 
-async function measureFrames(nodes, limitMs) {
-  const { page, devtools } = await openLab(nodes);
+/** Each tab of the playground as it opens. */
+async function measureTabs() {
+  for (const tab of ['ring/5', 'causal/6', 'raft/5']) await measureFrames(await openTab(tab), tab, 8);
+}
+
+async function measureViews(nodes, limitMs) {
+  const opened = await openTab(`ring/${nodes}`);
+  for (const view of VIEWS.filter((name) => !['Raft log', 'Leases'].includes(name))) {
+    await choose(opened.page, view);
+    await button(opened.page, '← Fewer settings').click();
+    await measureFrames(opened, `${nodes} nodes, ${view}`, limitMs);
+  }
+  if (nodes > 5) return;
+  await startTwin(opened.page);
+  await measureFrames(opened, `${nodes} nodes, a twin`, 2 * limitMs);
+}
+
+async function measureFrames({ page, devtools }, name, limitMs) {
   await devtools.send('Performance.enable', { timeDomain: 'threadTicks' });
   const busyMs = async () => {
     const { metrics } = await devtools.send('Performance.getMetrics');
-    return 1_000 * metrics.find(({ name }) => name === 'TaskDuration').value;
+    return 1_000 * metrics.find((metric) => metric.name === 'TaskDuration').value;
   };
-  for (const view of ['no view', ...VIEWS, ...(nodes === 5 ? ['a twin'] : [])]) {
-    if (view === 'Raft log') await choose(page, 'Count');
-    if (view === 'Storage') for (const row of ['Stop the clients', 'Eventual']) await choose(page, row);
-    if (VIEWS.includes(view)) await choose(page, view);
-    if (view === 'a twin') await startTwin(page);
-    await (view === 'Storage' ? button(page, 'Fill the memtable').click() : save(page));
-    const before = await busyMs();
-    const frames = await page.evaluate(countScenes, WATCH_MS);
-    const rate = `${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
-    print(`main thread per frame, ${nodes} nodes, ${view}`, ((await busyMs()) - before) / frames, 'ms', limitMs, rate);
+  const before = await busyMs();
+  const frames = await page.evaluate(countScenes, WATCH_MS);
+  const rate = `${Math.round((1_000 * frames) / WATCH_MS)} frames/s`;
+  print(`main thread per frame, ${name}`, ((await busyMs()) - before) / frames, 'ms', limitMs, rate);
+  await devtools.send('Performance.disable');
+}
+
+/** How much real time a simulated second takes with 30 servers and 200 requests per second. */
+async function measureLargeClusters() {
+  for (const tab of ['ring/30', 'causal/30', 'raft/30']) {
+    const { page } = await openTab(tab);
+    await slider(page, 'requests').press('End');
+    await sleep(WATCH_MS);
+
+    const now = () => run(page).evaluate(({ dataset }) => ({ ms: performance.now(), frame: Number(dataset.frame) }));
+    const start = await now();
+    await sleep(4 * WATCH_MS);
+    const end = await now();
+    const seconds = (60 * (end.frame - start.frame)) / FRAMES_PER_MINUTE;
+    const load = await page.getByRole('region', { name: 'Load' }).locator('p').textContent();
+    print(`a simulated second, ${tab}`, (end.ms - start.ms) / seconds, 'ms', 1_020, load);
   }
 }
 
@@ -271,45 +302,39 @@ async function countScenes(watchMs) {
 }
 
 async function measureSeeks() {
-  const times = await playAndSeek(await openLab(9), 10);
-  print(
-    'seek, 9 nodes, 10 minutes, 95th percentile',
-    percentile(times, 0.95),
-    'ms',
-    100,
-    `median ${percentile(times, 0.5).toFixed(0)}`,
-  );
+  const { page } = await openTab('ring/5');
+  const times = await playAndSeek(page, 10);
+  const note = `median ${percentile(times, 0.5).toFixed(0)}`;
+  print('seek, 10 minutes, 95th percentile', percentile(times, 0.95), 'ms', 250, note);
+
+  const link = await linkOf(page);
+  const recipient = (await newPage()).page;
+  const start = performance.now();
+  await recipient.goto(link);
+  await recipient.locator('.playground[data-live=true]').waitFor();
+  const notices = await recipient.getByRole('alert').allTextContents();
+  print('its link opens', performance.now() - start, 'ms', 10_000, `${link.length} characters ${notices}`);
 }
 
 async function measureMemory() {
-  const { page } = await openLab(5);
-  const times = await playAndSeek({ page }, 60);
-  print(
-    'peak memory of the tab, one hour',
-    await tabMegabytes(),
-    'MB',
-    500,
-    `median seek ${percentile(times, 0.5).toFixed(0)} ms`,
-  );
-  const [link, start] = [await linkOf(page), performance.now()];
-  const recipient = (await newPage()).page;
-  await recipient.goto(link);
-  await live(recipient).waitFor();
-  const notices = await recipient.getByRole('alert').allTextContents();
-  console.log(
-    `  its link has ${link.length} characters, and opens in ${Math.round(performance.now() - start)} ms`,
-    ...notices,
-  );
+  for (const tab of ['ring/5', 'causal/6', 'raft/5']) {
+    const times = await playAndSeek((await openTab(tab)).page, 60);
+    const note = `median seek ${percentile(times, 0.5).toFixed(0)} ms`;
+    print(`peak memory, one hour, ${tab}`, await tabMegabytes(), 'MB', 350, note);
+  }
 }
 
-/** Plays the Lab at the highest speed, with a click in every minute. Returns the times of moves through that run. */
-async function playAndSeek({ page }, minutes) {
-  await choose(page, '64 ×');
+/** Plays at the highest speed, and crashes or starts n4 in every minute. Returns the times of moves through that run. */
+async function playAndSeek(page, minutes) {
+  await speed(page, 64);
   for (let minute = 1; minute <= minutes; minute += 1) {
-    await (minute % 2 ? button(client(page, 'phone'), /^Save/) : button(page, /^n4/)).dispatchEvent('click');
+    await button(run(page), /^n4/).dispatchEvent('click');
     const frame = minute * FRAMES_PER_MINUTE;
     await page.waitForFunction((end) => document.querySelector('.full').dataset.frame >= end, frame, { polling: 100 });
   }
+  await button(page, 'Pause').click();
+  await button(page, 'The last minute').click();
+
   const times = [];
   for (let i = 1; i <= SEEKS; i += 1) {
     // Multiples of the golden ratio jump back and forth, and cover the run evenly.
@@ -333,9 +358,16 @@ async function tabSeconds() {
   return (await tabProcesses()).reduce((sum, { cpuTime }) => sum + cpuTime, 0);
 }
 
-async function openLab(nodes) {
+async function openScene(nodes) {
   const { page, devtools } = await newPage();
-  await page.goto(`${server.url}#lab/${nodes}/5eed`);
+  await page.goto(`${server.url}#scene/${nodes}/5eed`);
+  await live(page).waitFor();
+  return { page, devtools };
+}
+
+async function openTab(tab) {
+  const { page, devtools } = await newPage();
+  await page.goto(`${server.url}#play/${tab}/5eed`);
   await live(page).waitFor();
   return { page, devtools };
 }

@@ -51,7 +51,7 @@ test.describe('without scripts', () => {
         && it !== server.url
         // The tests of the manual follow these.
         && !it.startsWith(`${server.url}manual/`)
-        && !/#(lab$|challenge\/)/.test(it),
+        && !/#(play$|challenge\/)/.test(it),
     );
     expect(inBook.filter((it) => !addresses.has(it))).toEqual([]);
   });

@@ -58,7 +58,7 @@ test('the console of kv play produces a stale read on real processes, and a mode
 
   for (const name of [/^Repair.*n1 and n3/, /^Repair.*n2 and n3/, /^n1.*Crash$/]) await button(page, name).click();
   await finds(page, /n1 (is|has been) silent.*Keep n2 and n3 running/s);
-  await button(page, 'Try it in the Lab').click();
+  await button(page, 'Try it in the playground').click();
   const model = await page.getByRole('link', { name: 'Open the model' }).getAttribute('href');
   await button(page, 'Close').click();
   await button(page, /^n1.*Start$/).click();
@@ -67,9 +67,9 @@ test('the console of kv play produces a stale read on real processes, and a mode
   await page.goto(model);
   await expect(page.getByText('a model, not a replay')).toBeVisible();
   await finish(page);
-  for (const name of ['Next', 'Lab']) await button(page, name).click();
-  await page.getByText('Checks', { exact: true }).click();
-  await expect(page.locator('.side')).toContainText(/n1 (is|has been) silent.*need not overlap/s);
+  for (const name of ['Next', 'Playground']) await button(page, name).click();
+  for (const name of ['All settings, rules and faults', 'Checks']) await page.getByText(name, { exact: true }).click();
+  await expect(page.locator('.causes')).toContainText(/n1 (is|has been) silent.*need not overlap/s);
 });
 
 test('one click in the console of kv play adds a node, which can be broken @quick', async ({ page, machine }) => {

@@ -4,7 +4,7 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { PAGE, servePage } from './browser.js';
-import { expect, LAB, linkOf, test } from './fixtures.js';
+import { expect, ONE_KEY, linkOf, test } from './fixtures.js';
 
 const EXPORT = fileURLToPath(new URL('../../web/build/export.js', import.meta.url));
 
@@ -33,7 +33,7 @@ test('a link from the release before opens with the page that made it', async ({
   const site = test.info().outputPath('site');
   const before = exportTo(site, otherRelease());
   const server = await servePage(site);
-  const url = await linkOf(await open(server.url + LAB));
+  const url = await linkOf(await open(server.url + ONE_KEY));
 
   expect(exportTo(site, PAGE)).not.toBe(before);
   await open(url);
@@ -48,6 +48,6 @@ test('after the first load, the whole page works without its server', async ({ p
   await page.goto(server.url);
   await page.waitForFunction(() => navigator.serviceWorker.controller !== null);
   server.close();
-  await open(await linkOf(await open(`${server.url}?offline${LAB}`)));
+  await open(await linkOf(await open(`${server.url}?offline${ONE_KEY}`)));
   await expect(page.getByRole('alert')).toHaveCount(0);
 });

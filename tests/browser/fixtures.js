@@ -8,7 +8,7 @@ import { servePage } from './browser.js';
 export { expect };
 
 /** Five nodes. n2, n3 and n4 have the cart; the phone talks to n2, and the laptop to n3. */
-export const LAB = '#lab/5/5eed';
+export const ONE_KEY = '#scene/5/5eed';
 export const VIEWS = ['Time', 'Versions', 'Raft log', 'Storage', 'Ring', 'Merkle', 'Leases', 'Gossip'];
 
 export const test = base.extend({
@@ -46,6 +46,7 @@ export const live = (page) => page.locator('.run[data-live=true]');
 export const slider = (page, name) => run(page).locator(`input[name=${name}]`);
 export const timeline = (page) => page.getByRole('slider', { name: 'Position in the run' });
 export const sentence = (page) => run(page).locator('.sentence');
+export const output = (page) => page.getByRole('log');
 export const reaches = (page, phase) => expect(live(page)).toHaveAttribute('data-phase', phase);
 export const pack = (text) => deflateSync(text).toString('base64url');
 
@@ -55,12 +56,31 @@ export const figure = (page, name) => button(stage(page), new RegExp(`^${name}[,
 export const shows = (page, name, text) => expect(figure(page, name)).toHaveAccessibleName(new RegExp(text));
 export const client = (page, name) => stage(page).getByRole('group', { name });
 export const save = (page) => button(client(page, 'phone'), /^Save/).click();
-export const find = (page, query) => page.getByLabel('Find a setting').fill(query);
+export const speed = (page, factor) => page.getByLabel('Speed', { exact: true }).selectOption(String(factor));
 
-/** Uses a row of the Lab's list, on these servers or clients. */
+/** Opens the playground's long list, unless it is open. */
+export async function showAll(page) {
+  const toggle = run(page).locator('.controls > button[aria-expanded]');
+  if ((await toggle.getAttribute('aria-expanded')) === 'false') await toggle.click();
+}
+
+export async function find(page, query) {
+  await showAll(page);
+  await page.getByLabel('Find a setting').fill(query);
+}
+
+/** Enters a command, and waits for its end. */
+export async function enter(page, line) {
+  await page.getByLabel('Command', { exact: true }).fill(line);
+  await page.keyboard.press('Enter');
+  await expect(output(page).locator('.command').last()).toHaveText(line);
+  await expect(output(page)).not.toContainText('waiting…');
+}
+
+/** Uses a row of the playground's long list, on these servers or clients. */
 export async function choose(page, label, ...on) {
   await find(page, label);
-  const row = page.locator('.lab form', { has: button(page, label) });
+  const row = page.locator('.everything form', { has: button(page, label) });
   for (const [place, name] of on.entries()) await row.locator('select').nth(place).selectOption(name);
   await row.getByRole('button').click();
 }
@@ -86,7 +106,7 @@ export async function pause(page) {
 
 /** All that a reader sees of the cluster: the stage, its twin, the diagram, the sentence and the sliders. */
 export async function screenOf(page) {
-  const texts = await run(page).locator('.pane, .sentence, .sliders').allTextContents();
+  const texts = await run(page).locator('.pane, .sentence, .sliders, .view').allTextContents();
   const places = await run(page)
     .locator('.at, .carrier, .message')
     .evaluateAll((all) => all.map((it) => `${it.ariaLabel} ${it.style.cssText}`));

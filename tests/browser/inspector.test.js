@@ -4,7 +4,7 @@ import { button, expect, figure, sentence, seriousFindings, test } from './fixtu
 const inspector = (page) => page.getByRole('region', { name: 'Inspector' });
 
 test('a paused server shows its state, and a forced timeout can be followed by keyboard', async ({ page, open }) => {
-  await open('#lab/playground');
+  await open('#scene/playground');
   await button(page, 'Pause').click();
   const follower = await page
     .getByRole('rowheader', { name: /follower/ })

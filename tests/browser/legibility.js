@@ -23,6 +23,14 @@ export function illegible(roots) {
       if (!text || !isShown(element) || element.closest('.unseen, .handle, title, option')) continue;
       const size = parseFloat(getComputedStyle(element).fontSize) * (element.getScreenCTM?.().a ?? 1);
       range.selectNodeContents(walker.currentNode);
+      if (element.style.rotate) {
+        // The box around a slanted label has empty corners, so only the square in its middle counts.
+        const { x, y, width, height } = range.getBoundingClientRect();
+        const [left, top] = [x + (width - size) / 2, y + (height - size) / 2];
+        labels.push({ text, element, size, left, right: left + size, top, bottom: top + size });
+        continue;
+      }
+
       // A line is higher than its letters.
       for (const { left, right, top, bottom } of range.getClientRects())
         if (right - left > 1)

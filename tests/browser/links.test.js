@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { inflateSync } from 'node:zlib';
-import { button, expect, figure, LAB, linkOf, live, more, pack, run, shows, test } from './fixtures.js';
+import { button, expect, figure, ONE_KEY, linkOf, live, more, pack, run, shows, test } from './fixtures.js';
 
 const SCRIPT = '<img src=x onerror="globalThis.attacked=true">';
 
@@ -18,7 +18,7 @@ async function forger(page) {
 const visit = (page, fragment) => page.evaluate((it) => void (location.hash = it), fragment);
 
 test('a link that cannot be opened says why, and Back returns to the run', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await figure(page, 'n1').click();
   const forge = await forger(page);
   await expect(page).toHaveURL(/#figure/);
@@ -31,7 +31,7 @@ test('a link that cannot be opened says why, and Back returns to the run', async
     [forge({}, { inputs: 7 }), 'recording is damaged'],
     [forge({}, { source: 'title x\ncluster nodes=60000\nlab' }), /line 2/i],
     [`#own=${pack('title x\ncluster nodes=3\nshout\nlab')}`, 'Line 3: shout is not a command'],
-    ['#lab/5/xyz', 'hexadecimal'],
+    ['#scene/5/xyz', 'hexadecimal'],
     ['#figure/nothing/1', 'no lesson named “nothing”'],
     ['#run=', /./],
   ]) {
@@ -53,7 +53,7 @@ test('a damaged link says so, and opens its figure at the start @quick', async (
 });
 
 test('a link that would take hours to open can be cancelled', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await figure(page, 'n1').click();
   await expect(page).toHaveURL(/#figure/);
   await visit(page, (await forger(page))({}, { length: 5_000_000 }));
@@ -64,7 +64,7 @@ test('a link that would take hours to open can be cancelled', async ({ page, ope
 });
 
 test('markup in a title, a caption or a value stays text', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   const source = 'title x\ncluster\nshow k\nput n1 k <b>x</b>\nuntil agree\nlab';
   await open((await forger(page))({ title: SCRIPT, captions: [[0, SCRIPT]], hasDrawer: false }, { source }));
   for (const part of ['h1', '.caption']) await expect(run(page).locator(part)).toHaveText(SCRIPT);
@@ -73,14 +73,14 @@ test('markup in a title, a caption or a value stays text', async ({ page, open }
 });
 
 test('a link whose moves were changed does not claim to be the run that was shared', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await figure(page, 'n1').click();
   await open((await forger(page))({}, { inputs: [] }));
   await expect(page.getByRole('alert')).toContainText('This is not the run that was shared');
 });
 
 test('a file with a damaged core says so', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await more(page);
   const [file] = await Promise.all([page.waitForEvent('download'), button(page, 'Download as one file').click()]);
   const text = Buffer.concat(await (await file.createReadStream()).toArray()).toString();

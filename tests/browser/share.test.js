@@ -10,7 +10,7 @@ import {
   figure,
   find,
   finish,
-  LAB,
+  ONE_KEY,
   linkOf,
   live,
   more,
@@ -77,7 +77,7 @@ for (const address of FIGURES) {
 
 for (const view of variants(VIEWS, 2)) {
   test(`the recipient sees the same ${view} view and the same twin`, async ({ page, browser, open }) => {
-    await open(view === 'Raft log' ? '#lab/playground' : LAB);
+    await open(view === 'Raft log' ? '#scene/playground' : ONE_KEY);
     await choose(page, view);
     await save(page);
     await find(page, 'loss');
@@ -164,8 +164,8 @@ test('the HTML file works without a network, and can be passed on', async ({ pag
   expect(requests).toEqual([]);
 });
 
-test('a run of the Lab becomes a lesson', async ({ page, open }) => {
-  await save(await open(LAB));
+test('a run of the playground becomes a lesson', async ({ page, open }) => {
+  await save(await open(ONE_KEY));
   await shows(page, 'n3', 'has eggs');
   await more(page);
   await button(page, 'Edit a copy').click();

@@ -7,22 +7,23 @@ import {
   expect,
   figure,
   finish,
-  LAB,
+  ONE_KEY,
   run,
   save,
   sentence,
   shows,
   slider,
+  speed,
   test,
 } from './fixtures.js';
 
 const diagram = (page) => page.getByRole('group', { name: 'Diagram' });
 
 test('the Raft log is that of the key, and an eventual key has none', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await choose(page, 'Raft log');
   await expect(diagram(page)).toContainText('no leader');
-  await choose(page, 'Strong');
+  await open('#scene/playground');
   await save(page);
   await expect(diagram(page).getByTitle('committed', { exact: true }).filter({ hasText: 'eggs' })).toHaveCount(5);
 });
@@ -57,7 +58,7 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   open,
 }) => {
   // Founding a larger cluster can already fill a memtable.
-  await open('#lab/3/5eed');
+  await open('#scene/3/5eed');
   await choose(page, 'Storage');
   await expect(diagram(page)).toContainText('None yet');
   await button(page, 'Fill the memtable').click();
@@ -66,20 +67,18 @@ test('a memtable becomes a table with a Bloom filter, and only memory is lost wi
   await expect(diagram(page)).toContainText(/Erased.*table 1/s);
 });
 
-test('nodes join and leave the ring, and the causal keyspace is resharded', async ({ page, open }) => {
-  await open(LAB);
-  await choose(page, '4 ×');
+test('nodes join and leave the ring', async ({ page, open }) => {
+  await open(ONE_KEY);
+  await speed(page, 4);
   await choose(page, 'Ring');
-  await button(page, /drag it onto the ring/).press('Enter');
-  await expect(diagram(page)).toContainText(/n6.*got other owners/s);
+  await button(page, 'Add a server').click();
+  await expect(diagram(page)).toContainText('got other owners');
   await button(page, 'Remove a server').click();
   await shows(page, 'n6', 'removed');
-  await button(page, 'Reshard').click();
-  await expect(diagram(page)).toContainText('2 shards');
 });
 
 test('a view of one node opens on a node that has the key', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await choose(page, 'Merkle');
   await expect(diagram(page)).toContainText(/cart: milk.*cart: milk/s);
   await choose(page, 'Storage');
@@ -94,7 +93,7 @@ test('Merkle trees lead to the key that differs', async ({ page, open }) => {
 });
 
 test('the gossip table shows a silent node becoming suspected', async ({ page, open }) => {
-  await open(LAB);
+  await open(ONE_KEY);
   await choose(page, 'Gossip');
   await figure(page, 'n2').click();
   await button(page, 'Follow n2').click();

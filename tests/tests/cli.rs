@@ -7,6 +7,7 @@ pub(crate) mod lost_responses;
 mod many_keys;
 mod options;
 pub(crate) mod scripted_node;
+mod transcript;
 
 use std::process::Command;
 

@@ -137,9 +137,9 @@ fn the_nodes_stop_when_play_is_killed() {
 #[test]
 fn only_the_console_of_play_can_break_nodes() {
     let (play, kill) = (Play::spawn(&mut with_embedded_page()).running(), r#"{"kill": "n1"}"#);
-    let lab = format!("http://127.0.0.1:{}", play.page);
+    let page = format!("http://127.0.0.1:{}", play.page);
     for header in
-        [("origin", lab.as_str()), ("sec-fetch-site", "same-site"), ("host", "rebound.example")]
+        [("origin", page.as_str()), ("sec-fetch-site", "same-site"), ("host", "rebound.example")]
     {
         play.console("POST", "/play", &[header], kill).expect(403);
     }

@@ -8,6 +8,7 @@
   import { open } from './figure/open';
   import { walk } from './figure/walk';
   import Editor from './lessons/Editor.svelte';
+  import { OpenTabs } from './playground/open-tabs';
   import { currentFragment, hasBook, parseAddress, parseMode, root } from './state/address';
   import { entryNamed, movedTo, sectionOf, textOf } from './state/course';
   import { messageOf } from './state/format';
@@ -21,6 +22,7 @@
   let figure = $state.raw<Figure | null>(null);
   let desk = $state.raw<{ kind: 'write' | 'grade'; text: Promise<string> } | null>(null);
   let isBlack = $state(false);
+  const tabs = new OpenTabs();
 
   /** `isPushed` is whether Back stays on this page. */
   function enter(isPushed: boolean) {
@@ -37,8 +39,10 @@
         text: packed ? unpack(packed) : kind === 'write' ? textOf(entryNamed('timeout')) : Promise.resolve(''),
       };
     } else if (address.kind === 'figure') figure = inline.enlarge(address) ?? open(address);
+    else if (address.kind === 'play') figure = tabs.turnTo(address, before);
     else if (address.kind !== 'text') figure = open(address);
-    if (before && !inline.has(before)) before.run.attach(null);
+    if (address.kind !== 'play') tabs.close();
+    if (before && before !== figure && !inline.has(before) && !tabs.has(before)) before.run.attach(null);
     inline.cover(address.kind !== 'text');
     document.documentElement.dataset['screen'] = desk ? 'desk' : !figure ? 'text' : mode === 'embed' ? mode : 'full';
     if (before && !figure) void tick().then(() => inline.focus(before));
@@ -100,9 +104,10 @@
 {:else if figure}
   <dialog
     class:black={isBlack}
-    aria-label="Figure"
+    aria-label={figure.isInPlayground ? 'Playground' : 'Figure'}
     tabindex="-1"
     onclose={close}
+    onkeydown={(event) => event.key === 'Escape' && figure?.isWhole && event.preventDefault()}
     {@attach (dialog) => (dialog.showModal(), dialog.focus())}>
     {#each [figure] as shown (shown)}<FigureView figure={shown} size="full" {close} />{/each}
   </dialog>

@@ -1,7 +1,7 @@
 //! The health of a whole cluster, from what its members report.
 //!
 //! Each member knows only its own view. A shell collects a [`MemberReport`] from as many as answer, and [`diagnose`]
-//! compares them with the [`Topology`]. `kv status`, the console and the Lab all show its result.
+//! compares them with the [`Topology`]. `kv status`, the console and the playground all show its result.
 //!
 //! These types contain no keys, values or secrets. They travel as JSON, so later releases may add fields. No protocol
 //! reads them.

@@ -183,7 +183,9 @@ impl Player {
                 self.stage.prompt(Some(client))
             }
             // These end with an answer of their own.
-            Instruction::Attack(_) | Instruction::Provoke(..) => self.stage.stop_asking(),
+            Instruction::Attack(_)
+            | Instruction::Provoke(..)
+            | Instruction::Stage(Command::Typed(_)) => self.stage.stop_asking(),
             _ => self.stage.prompt(None),
         }
         Ok(())

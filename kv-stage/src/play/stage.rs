@@ -8,14 +8,16 @@
 
 mod act;
 mod observe;
+mod typed_commands;
 
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, World};
 
+use crate::run::asking::Reason;
 use crate::run::clients::Activity;
 use crate::run::{
-    Asking, Checkers, Client, Clients, Cluster, Commits, Disks, Extra, Faults, Handling, Knob,
-    Loader, Members, Messages, Meter, Pace, Pins, Promises, Purposes, Sight, Story,
+    Asking, Checkers, Client, Clients, Cluster, Commits, Disks, Extra, Faults, Handling, Inventory,
+    Knob, Loader, Members, Messages, Meter, Pace, Pins, Promises, Purposes, Sight, Story, Terminal,
 };
 use crate::script::condition::Conditions;
 use crate::view::diagram::leases::Leases;
@@ -32,6 +34,8 @@ pub(crate) struct Stage {
     messages: Messages,
     story: Story,
     meter: Meter,
+    inventory: Inventory,
+    terminal: Terminal,
     logs: Logs,
     leases: Leases,
     commits: Commits,
@@ -81,6 +85,8 @@ impl Stage {
             messages: Messages::default(),
             story: Story::default(),
             meter: Meter::default(),
+            inventory: Inventory::default(),
+            terminal: Terminal::default(),
             logs: Logs::default(),
             leases: Leases::default(),
             commits: Commits::default(),
@@ -116,6 +122,8 @@ impl Stage {
             disks: &self.disks,
             promises: &self.promises,
             meter: &self.meter,
+            inventory: &self.inventory,
+            terminal: &self.terminal,
             members: &self.members,
             pace: &self.pace,
             pins: &self.pins,
@@ -188,7 +196,7 @@ impl Stage {
         self.pace.set_frame(0);
         self.messages.begin_step();
         (self.story, self.attacks) = (Story::beginning(&self.cluster.world), None);
-        self.meter = Meter::beginning(self.world().now());
+        self.meter.begin_step(&self.cluster);
         if let Role::Original(twin) = &mut self.role {
             twin.stage.begin_step();
         }
@@ -242,6 +250,7 @@ impl Stage {
         let asker =
             self.asking.client(&self.clients).map(|index| self.clients[index].name.as_str());
         self.asking.prompt(sender == asker);
+        self.cluster.setup.is_touched = true;
     }
 
     pub(crate) fn stop_asking(&mut self) {
@@ -257,12 +266,16 @@ impl Stage {
         // Heartbeats that are drawn never end.
         let is_idle =
             self.cluster.has(Extra::Heartbeats) && !self.clients.iter().any(Client::is_busy);
-        if self.asking.is_active()
-            && (is_idle || self.sight().is_quiet())
-            && self.asking.is_due(&self.cluster, asker.map(|index| &self.clients[index]))
-            && let Some(index) = asker
-        {
-            self.clients.ask_again(&self.cluster, index);
+        if !self.asking.is_active() || !(is_idle || self.sight().is_quiet()) {
+            return;
+        }
+
+        let reason = self.asking.reason(&self.cluster, asker.map(|index| &self.clients[index]));
+        let Some((reason, index)) = reason.zip(asker) else { return };
+        let is_repeating = reason == Reason::Habit;
+        if self.clients.ask_again(&self.cluster, index, is_repeating) && is_repeating {
+            self.send(index);
+            self.observe();
         }
     }
 

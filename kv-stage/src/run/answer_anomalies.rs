@@ -18,20 +18,32 @@ pub(crate) fn missed_write<'a>(
     world: &'a World,
     record: &OperationRecord,
 ) -> Option<Option<&'a Bytes>> {
-    let Some((_, Ok(answer))) = record.outcome.as_ref().filter(|_| is_read(record)) else {
+    if !is_read(record) {
         return None;
-    };
+    }
     let (mut written, mut read) = (None, None);
     for witness in world.operations().take_while(|it| it.number < record.number) {
-        let Some((known, Ok(reply))) = &witness.outcome else { continue };
-        if *known > record.called || witness.operation.key() != record.operation.key() {
-            continue;
-        }
-        if let Some(missed) = unseen(answer, reply, witness) {
+        if let Some(missed) = missed_of(record, witness) {
             if is_read(witness) { read = read.or(Some(missed)) } else { written = Some(missed) }
         }
     }
     written.or(read)
+}
+
+/// The write that a read lacks, although the `witness` had made or seen it before that read began.
+pub(crate) fn missed_of<'a>(
+    read: &OperationRecord,
+    witness: &'a OperationRecord,
+) -> Option<Option<&'a Bytes>> {
+    if witness.operation.key() != read.operation.key() {
+        return None;
+    }
+    let Some((_, Ok(answer))) = &read.outcome else { return None };
+    let Some((known, Ok(reply))) = &witness.outcome else { return None };
+    if *known > read.called {
+        return None;
+    }
+    unseen(answer, reply, witness)
 }
 
 /// The value of a write that an earlier reply shows and that an answer lacks.

@@ -29,6 +29,15 @@ enum State {
     Asked(Vec<Vec<Word>>),
 }
 
+/// Why a client reads by itself.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Reason {
+    /// Somebody has acted, or the copies have changed.
+    News,
+    /// Nothing has changed since its last read. Such a read does not slow time down, unless its answer differs.
+    Habit,
+}
+
 impl Asking {
     pub(crate) fn repeat(&mut self, client: usize) {
         (self.tireless, self.state) = (Some(client), State::Prompted);
@@ -53,18 +62,22 @@ impl Asking {
         self.state == State::Prompted
     }
 
-    /// Counts a quiet frame. Returns whether the client should read now.
-    pub(crate) fn is_due(&mut self, cluster: &Cluster, client: Option<&Client>) -> bool {
+    /// Counts a quiet frame. Returns why the client should read now, if it should.
+    pub(crate) fn reason(&mut self, cluster: &Cluster, client: Option<&Client>) -> Option<Reason> {
         self.quiet_frames += 1;
         if self.quiet_frames < if self.is_prompted() { REACTION } else { REST } {
-            return false;
+            return None;
         }
         let now = State::Asked(cluster.nodes().map(|node| cluster.chips(node)).collect());
         let is_wrong = client.and_then(Client::told).is_some_and(|it| it.tone.is_wrong());
         // A figure that is left running keeps half of its actions for the reader.
         let has_room = (cluster.world.actions().len() as u64) < ACTIONS_MAX / 2;
-        let is_due = self.state != now || (has_room && (is_wrong || self.tireless.is_some()));
+        let reason = if self.state != now {
+            Some(Reason::News)
+        } else {
+            (has_room && (is_wrong || self.tireless.is_some())).then_some(Reason::Habit)
+        };
         (self.state, self.quiet_frames) = (now, 0);
-        is_due && !cluster.key().is_empty()
+        reason.filter(|_| !cluster.key().is_empty())
     }
 }

@@ -39,6 +39,8 @@ pub(crate) struct Client {
     activity: Activity,
     /// For how many frames it has been doing that.
     frames: u32,
+    /// Whether its request only repeats a read, and is not shown.
+    is_repeating: bool,
 }
 
 #[derive(Clone, Default)]
@@ -75,6 +77,15 @@ impl Client {
 
     pub(crate) fn is_reading(&self) -> bool {
         self.is_busy() && self.request.as_ref().is_some_and(|it| it.name() == "get")
+    }
+
+    pub(crate) fn is_repeating(&self) -> bool {
+        self.is_busy() && self.is_repeating
+    }
+
+    /// Whether an answer only tells it again what a repeated read was told before.
+    pub(crate) fn knows(&self, answer: &Answer) -> bool {
+        self.is_repeating && self.told() == Some(&answer.word)
     }
 
     /// The operation whose answer it has not got yet.
@@ -216,17 +227,26 @@ impl Clients {
         let index = self.place(cluster, client, node)?;
         let client = &mut self.0[index];
         (client.id, client.request, client.answer) = (id.or(client.id), Some(operation), None);
+        client.is_repeating = false;
         client.begin(Activity::Sending);
         self.leave_dead_nodes(cluster);
         Ok(())
     }
 
-    /// Lets a client read by itself. Its last answer stays until the new one comes.
-    pub(crate) fn ask_again(&mut self, cluster: &Cluster, index: usize) {
+    /// Lets a client read by itself, and returns whether it does. Its last answer stays until the new one comes.
+    pub(crate) fn ask_again(
+        &mut self,
+        cluster: &Cluster,
+        index: usize,
+        is_repeating: bool,
+    ) -> bool {
         let Client { name, answer, .. } = self.0[index].clone();
-        if self.request(cluster, &name, "look").is_ok() {
-            self.0[index].answer = answer;
+        if self.request(cluster, &name, "look").is_err() {
+            return false;
         }
+        self.0[index].answer = answer;
+        self.0[index].is_repeating = is_repeating;
+        true
     }
 
     pub(crate) fn leave_dead_nodes(&mut self, cluster: &Cluster) {
@@ -266,7 +286,10 @@ impl Clients {
     pub(crate) fn imitate(&mut self, cluster: &Cluster, original: &Client) -> bool {
         let Ok(index) = self.place(cluster, &original.name, original.node) else { return false };
         let client = &mut self.0[index];
-        (client.id, client.request, client.answer) = (original.id, original.request.clone(), None);
+        client.id = original.id;
+        client.request.clone_from(&original.request);
+        client.is_repeating = original.is_repeating;
+        client.answer.take_if(|_| !original.is_repeating);
         true
     }
 

@@ -1,7 +1,11 @@
 //! A simulated cluster with the keys that are shown of it, and what can be read from its nodes and links.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
 use kv_core::model::Keyspace;
 use kv_core::model::id::{NodeId, PartitionId};
+use kv_core::model::ring::layout::Layout;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::peers::gossip::HeartbeatView;
@@ -13,7 +17,6 @@ use kv_sim::{Action, ActionRefused, SimConfig, World};
 use super::founding::Founding;
 use super::objects::Objects;
 use super::setup::{Extra, Setup};
-use crate::lists::distinct;
 use crate::scene::State;
 use crate::words::{name, pairs};
 
@@ -27,6 +30,10 @@ pub(crate) struct Cluster {
     /// `None` while the cluster is being founded.
     pub(crate) founding: Option<Founding>,
     pub(super) objects: Objects,
+    /// The layout when a node last lost power, for the time in which none runs.
+    last_layout: Option<Rc<Layout>>,
+    /// The nodes that have left. The world knows that only if their removal was quick enough to be confirmed.
+    pub(super) departed: BTreeSet<u16>,
 }
 
 impl Cluster {
@@ -40,7 +47,34 @@ impl Cluster {
             setup: Setup::default(),
             founding: None,
             objects: Objects::default(),
+            last_layout: None,
+            departed: BTreeSet::new(),
         })
+    }
+
+    /// Must be called before each action.
+    pub(crate) fn before(&mut self, action: &Action) {
+        if matches!(action, Action::Crash { .. } | Action::Kill { .. } | Action::Wipe { .. }) {
+            self.last_layout = self.layout().cloned().map(Rc::new);
+        }
+        if let Action::Wipe { node } = action {
+            self.departed.remove(node);
+        }
+    }
+
+    /// Whether a node has handed its data over, and is no longer a member.
+    pub(crate) fn is_removed(&self, node: u16) -> bool {
+        self.world.is_removed(node) || self.departed.contains(&node)
+    }
+
+    /// The latest layout, even if no node runs.
+    pub(crate) fn layout(&self) -> Option<&Layout> {
+        self.world.layout().or(self.last_layout.as_deref())
+    }
+
+    /// Whether the whole cluster is shown, as in the playground, and not only what concerns a few keys.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.has(Extra::WholeCluster)
     }
 
     pub(crate) fn follow_founding(&mut self) {
@@ -89,7 +123,7 @@ impl Cluster {
 
     pub(crate) fn state(&self, node: u16) -> State {
         match self.world.node(node) {
-            _ if self.world.is_removed(node) => State::Removed,
+            _ if self.is_removed(node) => State::Removed,
             None if self.world.failure(node).is_some() => State::Halted,
             None => State::Down,
             Some(running) if running.halted().is_some() => State::Halted,
@@ -129,8 +163,19 @@ impl Cluster {
 
     /// The nodes that some node which is awake suspects.
     pub(crate) fn suspects(&self) -> Vec<u16> {
-        let suspected = self.opinions().filter(|row| !row.alive);
-        distinct(suspected.filter_map(|row| self.world.index_of(row.node)).collect())
+        self.suspicions().into_keys().collect()
+    }
+
+    /// For each of these nodes, those that suspect it.
+    pub(crate) fn suspicions(&self) -> BTreeMap<u16, Vec<u16>> {
+        let mut suspicions: BTreeMap<u16, Vec<u16>> = BTreeMap::new();
+        for observer in self.awake() {
+            let suspected = self.gossip_table(observer).filter(|row| !row.alive);
+            for node in suspected.filter_map(|row| self.world.index_of(row.node)) {
+                suspicions.entry(node).or_default().push(observer);
+            }
+        }
+        suspicions
     }
 
     pub(crate) fn opinions(&self) -> impl Iterator<Item = HeartbeatView> {
@@ -147,8 +192,8 @@ impl Cluster {
 
     /// Whether a node knows all members, their settings and their leaders, and no data is moving.
     pub(crate) fn is_ready(&self, node: u16) -> bool {
-        let Some(view) = self.world.view(node) else { return self.world.is_removed(node) };
-        let members = self.nodes().filter(|node| !self.world.is_removed(*node)).count();
+        let Some(view) = self.world.view(node) else { return self.is_removed(node) };
+        let members = self.nodes().filter(|node| !self.is_removed(*node)).count();
         let initial = &self.world.config().settings;
         let is_changed =
             || self.world.actions().iter().any(|it| matches!(it.action, Action::Set { .. }));

@@ -3,12 +3,12 @@
 //! One rule serves all keyspaces: a value is old if a running node or a client knows of a write that has replaced it.
 
 use bytes::Bytes;
-use kv_core::model::Keyspace;
 use kv_core::model::id::GroupId;
 use kv_core::model::request::Reply;
 use kv_core::model::request::eventual::EventualReply;
 use kv_core::model::request::strong::StrongReply;
 use kv_core::model::version::{Dot, Object};
+use kv_core::model::{Keyspace, causality};
 use kv_core::primitives::collections;
 use kv_core::raft::{Group, GroupView, RaftRole};
 use kv_sim::{Action, OperationRecord};
@@ -135,13 +135,24 @@ impl Cluster {
 
     /// The nodes that should have a copy of the first key that is shown, running or not.
     pub(crate) fn owners(&self) -> Vec<u16> {
-        match self.world.replicas(self.setup.keyspace, self.key()) {
-            // The first request starts the causal keyspace, with all nodes in one shard.
-            none if none.is_empty() && self.setup.keyspace == Keyspace::Causal => {
-                self.nodes().collect()
+        self.owners_of(self.key())
+    }
+
+    /// The same for any key of the keyspace that is shown, in ascending order.
+    pub(crate) fn owners_of(&self, key: &[u8]) -> Vec<u16> {
+        let ids = self.layout().map_or_else(Vec::new, |layout| match self.setup.keyspace {
+            Keyspace::Eventual => layout.owners(layout.ring.partition_of(key)),
+            Keyspace::Causal => layout.causal.replicas(causality::partition_of(key)).collect(),
+            Keyspace::Strong => {
+                layout.shard_of(key).into_iter().flat_map(|shard| layout.holders(shard)).collect()
             }
-            owners => owners,
+        });
+
+        // The first request starts the causal keyspace, with all nodes in one shard.
+        if ids.is_empty() && self.setup.keyspace == Keyspace::Causal {
+            return self.nodes().collect();
         }
+        self.indices(&ids)
     }
 
     /// The Raft group of the first key that is shown, if that key is strong.
@@ -150,7 +161,9 @@ impl Cluster {
     }
 
     pub(crate) fn group_of(&self, key: &[u8]) -> Option<GroupId> {
-        self.nodes().find_map(|node| Some(self.world.node(node)?.layout()?.shard_of(key)?.group()))
+        let running = self.nodes().find_map(|node| self.world.node(node)?.layout()?.shard_of(key));
+        let shard = running.or_else(|| self.layout()?.shard_of(key))?;
+        Some(shard.group())
     }
 
     /// The running replicas of the group of the first key.
@@ -170,10 +183,28 @@ impl Cluster {
         self.in_role(RaftRole::Leader).into_iter().max_by_key(|it| Some(self.group(*it)?.term))
     }
 
+    /// Whether a leader of that group is awake, and reaches a majority that has not moved on to a later term.
+    pub(crate) fn has_working_leader(&self) -> bool {
+        let mut leaders = self.replicas().filter(|(_, group)| group.is_leader());
+        leaders.any(|(leader, led)| {
+            let voters = &led.membership().voters;
+            let follows = |(node, group): &(u16, &Group)| {
+                voters.iter().any(|voter| voter.node == self.world.node_id(*node))
+                    && group.term() <= led.term()
+                    && self.is_awake(*node)
+                    && !self.world.is_cut(leader, *node)
+                    && !self.world.is_cut(*node, leader)
+            };
+            self.is_awake(leader) && 2 * self.replicas().filter(follows).count() > voters.len()
+        })
+    }
+
     /// All keys of a keyspace that may have been written, in order.
     pub(crate) fn known_keys(&self, keyspace: Keyspace) -> Vec<Vec<u8>> {
         let written = self.world.actions().iter().filter_map(|timed| match &timed.action {
-            Action::Client { operation, .. } if operation.keyspace() == keyspace => {
+            Action::Client { operation, .. } | Action::ClientWith { operation, .. }
+                if operation.keyspace() == keyspace =>
+            {
                 operation.value().map(|_| operation.key().to_vec())
             }
             _ => None,

@@ -3,7 +3,7 @@
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
 use kv_core::primitives::hash;
-use kv_sim::Action;
+use kv_sim::{Action, Verb};
 
 use super::cluster::Cluster;
 use super::setup::Extra;
@@ -43,10 +43,21 @@ pub(crate) fn done(cluster: &Cluster, action: &Action) -> Option<Claim> {
     Some(Claim::Servers(vec![node], change))
 }
 
+/// Whether a write of the key with this hash is under way. A read that overtakes it has found nothing to repair.
+fn is_being_written(cluster: &Cluster, key: u64) -> bool {
+    let mut open = cluster.world.operations().filter(|record| record.outcome.is_none());
+    open.any(|record| {
+        *record.operation.verb() != Verb::Get && hash::of(record.operation.key()) == key
+    })
+}
+
 /// An event of a server, if it concerns what the stage shows.
 pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
     let index = |id| cluster.world.index_of(id);
-    let is_shown = |key| cluster.setup.keys.iter().any(|it| hash::of(it.as_bytes()) == key);
+    // In a whole cluster, other clients may keep the key that is shown busy.
+    let is_busy = cluster.is_whole() && cluster.shows_generated_key();
+    let is_shown =
+        |key| !is_busy && cluster.setup.keys.iter().any(|it| hash::of(it.as_bytes()) == key);
     let suspects = || cluster.has(Extra::Heartbeats) || cluster.has(Extra::Suspicions);
     // Generated clients leave hints all the time.
     let hints = || cluster.has(Extra::Hints) && cluster.world.workload().per_second == 0;
@@ -55,7 +66,11 @@ pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
         EventKind::Opened { records: records @ 1.., .. } if cluster.group_id().is_none() => {
             Event::Recovered { records }
         }
-        EventKind::Repaired { replica, key } if is_shown(key) => Event::Repaired(index(replica)?),
+        EventKind::Repaired { replica, key }
+            if is_shown(key) && !is_being_written(cluster, key) =>
+        {
+            Event::Repaired(index(replica)?)
+        }
         EventKind::ClockPruned { key, pairs } if is_shown(key) => Event::Pruned { pairs },
         EventKind::HintsDelivered { to, objects: writes @ 1.. } if hints() => {
             Event::HandedOver { to: index(to)?, writes }

@@ -150,7 +150,10 @@ impl Faults {
             action => Action::parse(&cluster.world, &action.replace("{n}", &n))?,
         })?;
         let label = fault.provocation.0.replace("{n}", &n);
-        self.provocation = Some(Offer { label, command: format!("provoke {n} {}", fault.name) });
+        let offer = Offer { label, help: "", command: format!("provoke {n} {}", fault.name) };
+        // In a whole cluster, the traffic does what a single request would.
+        let needs_one_request = [TIMEOUT, EXPIRY, WRITE].contains(&fault.provocation);
+        self.provocation = (!cluster.is_whole() || !needs_one_request).then_some(offer);
         Ok(Claim::Fault(node, fault.label))
     }
 
@@ -158,7 +161,10 @@ impl Faults {
     pub(crate) fn provoke(&mut self, cluster: &Cluster, node: u16, fault: &Fault) -> Vec<String> {
         self.provocation = None;
         let (n, key) = (name(node), key_owned_by(cluster, node));
-        fault.provocation.1.iter().map(|it| it.replace("{n}", &n).replace("{key}", &key)).collect()
+        let is_about_one_key = |command: &str| command.contains("{key}");
+        let commands = fault.provocation.1.iter();
+        let commands = commands.filter(|command| !cluster.is_whole() || !is_about_one_key(command));
+        commands.map(|command| command.replace("{n}", &n).replace("{key}", &key)).collect()
     }
 
     /// Ends the faults of a node's clock and disk. A flipped bit stays.
@@ -177,7 +183,7 @@ impl Faults {
             cluster.cuts().len() > 2
                 || faulty_nodes(cluster).iter().any(|it| cluster.state(*it) != State::Down)
         };
-        let repair = || Offer { label: "Repair all".into(), command: "repair".into() };
+        let repair = || Offer { label: "Repair all".into(), help: "", command: "repair".into() };
         self.provocation.clone().or_else(|| is_needed().then(repair))
     }
 }
@@ -197,8 +203,10 @@ pub(crate) fn preparation(
         if !cluster.is_awake(node) {
             return refuse(format!("{n} has to write a table first, but is not running; start it"));
         }
-        let key = key_owned_by(cluster, node);
-        commands.extend([format!("show eventual {key}"), format!("load {n} 40 bytes=2000")]);
+        if !cluster.is_whole() {
+            commands.push(format!("show eventual {}", key_owned_by(cluster, node)));
+        }
+        commands.push(format!("load {n} 40 bytes=2000"));
         commands.push(format!("hurry until loaded and tables {n}"));
     }
     commands.push(format!("inject {n} {} {file}", fault.name));

@@ -18,7 +18,6 @@ use kv_core::strong;
 use kv_sim::InFlight;
 
 use super::answer::outcome_word;
-use super::clients::Client;
 use super::cluster::Cluster;
 use super::setup::Extra;
 use crate::scene::{Tone, Word};
@@ -38,10 +37,23 @@ pub(super) struct ShownRequest {
     is_read: bool,
 }
 
+/// Which of the messages about the keys on the stage get a word now.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Interest {
+    /// None: the whole cluster is shown, and the reader waits for no answer.
+    Nothing,
+    /// All but those of reads, because a client repeats one that has no news.
+    NoReads,
+    /// All but the read with which a write begins.
+    Usual,
+    /// All, because somebody waits for a read.
+    Reading,
+}
+
 /// Finds the word for one message.
 pub(super) struct Labeller<'a> {
     pub(super) cluster: &'a Cluster,
-    pub(super) clients: &'a [Client],
+    pub(super) interest: Interest,
     pub(super) requests: &'a mut Vec<ShownRequest>,
     pub(super) info: &'a InFlight,
 }
@@ -63,6 +75,10 @@ impl Labeller<'_> {
         }
     }
 
+    fn shows_reads(&self) -> bool {
+        self.interest != Interest::NoReads
+    }
+
     fn eventual(&mut self, message: &EventualMessage) -> Option<Word> {
         match message {
             EventualMessage::Store { correlation, key, object, .. } => {
@@ -75,7 +91,7 @@ impl Labeller<'_> {
             }
             // A write begins with a read too, which would only distract.
             EventualMessage::Fetch { correlation, key, .. }
-                if self.clients.iter().any(Client::is_reading) =>
+                if self.interest == Interest::Reading =>
             {
                 self.ask(*correlation, key)?;
                 Some(question(key))
@@ -92,7 +108,7 @@ impl Labeller<'_> {
                 let (key, word) = match &**request {
                     EventualRequest::Put { key, value, .. } => (key, in_order([text(value)])?),
                     EventualRequest::Delete { key, .. } => (key, Tone::New.word("delete")),
-                    EventualRequest::Get { key, .. } => (key, question(key)),
+                    EventualRequest::Get { key, .. } if self.shows_reads() => (key, question(key)),
                     _ => return None,
                 };
                 self.ask(*correlation, key)?;
@@ -205,7 +221,7 @@ impl Labeller<'_> {
                 StrongRequest::Write { operations, .. } => {
                     in_order(self.write(*correlation, operations))
                 }
-                StrongRequest::Get { key, .. } => {
+                StrongRequest::Get { key, .. } if self.shows_reads() => {
                     self.ask(*correlation, key)?;
                     Some(question(key))
                 }
@@ -226,6 +242,9 @@ impl Labeller<'_> {
             }
             CausalMessage::Forward { correlation, request, .. } => {
                 let CausalRequest::Key { key, access, .. } = &**request else { return None };
+                if *access == Access::Get && !self.shows_reads() {
+                    return None;
+                }
                 self.ask(*correlation, key)?;
                 match access {
                     Access::Put(value) => in_order([text(value)]),

@@ -34,6 +34,16 @@ impl Loader {
         Some(Action::Client { client: None, node, operation })
     }
 
+    /// The first write of a key of the generated clients, which are counted from 1. `None` unless an owner is awake.
+    pub(crate) fn first_write(cluster: &Cluster, number: u32) -> Option<Action> {
+        let key = format!("k{number}");
+        let node =
+            cluster.owners_of(key.as_bytes()).into_iter().find(|node| cluster.is_awake(*node))?;
+        let value = format!("v0.{number}");
+        let operation = ClientOperation::put(cluster.setup.keyspace, key.into(), value.into());
+        Some(Action::Client { client: None, node, operation })
+    }
+
     /// Reads of the latest keys that were written to a node.
     pub(crate) fn reads(&self, world: &World, node: u16) -> Vec<Action> {
         let keys = (0..self.items).rev().map(|item| format!("item{item}"));

@@ -19,8 +19,12 @@ pub(crate) struct Members {
     /// Whether that change has yet to be reported as complete.
     is_changing: bool,
     operator: u16,
+    /// The settings of the operator's node when it was last seen awake.
+    seen_settings: Option<Rc<Settings>>,
     /// The number of copies that was requested, until it is in force or has been refused.
     replicas: Option<u64>,
+    /// The same for the number of causal shards.
+    shards: Option<u32>,
     /// The nodes to switch off once they have left, and have answered their last requests.
     leaving: Vec<u16>,
     /// How many errors of the operator have been told.
@@ -46,6 +50,25 @@ impl Members {
 
     pub(crate) fn requested_replicas(&self) -> Option<u64> {
         self.replicas
+    }
+
+    /// The number of causal shards, or the one that was requested.
+    pub(crate) fn shards(&self, cluster: &Cluster) -> u32 {
+        let present = cluster.layout().map_or(0, |layout| layout.causal.shards.len() as u32);
+        self.shards.unwrap_or_else(|| present.max(1))
+    }
+
+    /// Divides the causal keyspace anew.
+    pub(crate) fn reshard(
+        &mut self,
+        cluster: &mut Cluster,
+        shards: u32,
+    ) -> Result<(), ActionRefused> {
+        let action = Action::Reshard { node: self.operator(cluster)?, shards };
+        self.before(&cluster.world, &action);
+        cluster.world.act(action)?;
+        self.shards = Some(shards);
+        Ok(())
     }
 
     /// Changes settings on all nodes of a small cluster at once. The others learn them by gossip.
@@ -96,6 +119,11 @@ impl Members {
         Some(cluster.world.node(self.operator(cluster).ok()?)?.settings())
     }
 
+    /// The same, or while no node is awake, the last ones that were seen.
+    pub(super) fn latest_settings<'a>(&'a self, cluster: &'a Cluster) -> Option<&'a Settings> {
+        self.settings(cluster).or(self.seen_settings.as_deref())
+    }
+
     /// The name of the member with the best view, and what it would tell an operator.
     pub(crate) fn diagnosis(&self, cluster: &Cluster) -> Option<(String, Box<Diagnosis>)> {
         let node = self.best_operator(cluster, None)?;
@@ -113,6 +141,12 @@ impl Members {
 
     pub(crate) fn choose_operator(&mut self, cluster: &Cluster) {
         self.operator = self.best_operator(cluster, None).unwrap_or(self.operator);
+
+        if let Some(settings) = self.settings(cluster)
+            && self.seen_settings.as_deref() != Some(settings)
+        {
+            self.seen_settings = Some(Rc::new(settings.clone()));
+        }
     }
 
     /// Whether the node that an operator would ask reaches a majority of the metadata group.
@@ -144,8 +178,7 @@ impl Members {
     pub(crate) fn is_settled(&self, cluster: &Cluster) -> bool {
         cluster.world.layout().is_some_and(|layout| {
             let is_member = |node| layout.members.contains_key(&cluster.world.node_id(node));
-            let is_dismissed =
-                |node| cluster.world.is_removed(node) || self.leaving.contains(&node);
+            let is_dismissed = |node| cluster.is_removed(node) || self.leaving.contains(&node);
             let mut running = cluster.nodes().filter(|node| cluster.world.is_up(*node));
             layout.is_settled()
                 && layout.unsettled().is_none()
@@ -156,19 +189,30 @@ impl Members {
 
     /// Whether copies are moving, or are about to.
     pub(crate) fn is_busy(&self, cluster: &Cluster) -> bool {
-        self.replicas.is_some() || !self.is_settled(cluster)
+        self.replicas.is_some() || self.shards.is_some() || !self.is_settled(cluster)
     }
 
     /// The dismissed nodes that can now be switched off.
-    pub(crate) fn take_gone(&mut self, world: &World) -> Vec<u16> {
-        let is_done = |node| world.is_removed(node) && !world.has_open_requests(node);
-        self.leaving.extract_if(.., |node| is_done(*node)).collect()
+    pub(crate) fn take_gone(&mut self, cluster: &mut Cluster) -> Vec<u16> {
+        let world = &cluster.world;
+        let has_left = |node| {
+            let is_member = |layout: &Layout| layout.members.contains_key(&world.node_id(node));
+            let is_settled = |layout: &Layout| layout.is_settled() && layout.causal.is_settled();
+            world.is_removed(node)
+                || world.layout().is_some_and(|layout| !is_member(layout) && is_settled(layout))
+        };
+
+        let is_done = |node: &mut u16| has_left(*node) && !world.has_open_requests(*node);
+        let gone: Vec<u16> = self.leaving.extract_if(.., is_done).collect();
+        cluster.departed.extend(&gone);
+        gone
     }
 
     /// Gives up a change that has failed since the last call.
     pub(crate) fn take_failure(&mut self, world: &World) -> Option<Claim> {
         let error = world.operator_errors().get(self.errors..)?.last()?;
         (self.errors, self.replicas) = (world.operator_errors().len(), None);
+        self.shards = None;
         self.leaving.retain(|node| {
             let member = world.layout().and_then(|it| it.members.get(&world.node_id(*node)));
             member.is_none_or(|member| member.leaving)
@@ -181,6 +225,10 @@ impl Members {
         let is_pending =
             |number| self.settings(cluster).is_some_and(|it| it.get(Setting::Replicas) != number);
         self.replicas = self.replicas.filter(|number| is_pending(*number));
+        let has_shards =
+            |number| cluster.layout().is_some_and(|it| it.causal.shards.len() == number as usize);
+        self.shards = self.shards.filter(|number| !has_shards(*number));
+
         let has_changed = || self.earlier_layout().is_some_and(|it| has_moved_from(cluster, it));
         let is_complete = self.is_changing && has_changed() && self.is_settled(cluster);
         self.is_changing &= !is_complete;

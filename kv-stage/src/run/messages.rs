@@ -7,17 +7,15 @@ use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, InFlight, World};
 
-use super::clients::Client;
 use super::cluster::{Cluster, SMALL};
 use super::first_reads::FirstReads;
+use super::flow::Flow;
 use super::held_messages::Gate;
-use super::labels::{Labeller, ShownRequest};
-use crate::scene::{Flight, Tone, Traffic, Word};
+use super::labels::{Interest, Labeller, ShownRequest};
+use crate::scene::{Flight, Tone, Word};
 
 /// The most messages with a word that are drawn at once.
 const SHOWN_MAX: usize = 6;
-/// The most other messages that are drawn at once.
-const TRAFFIC_MAX: usize = 200;
 /// How many messages are remembered after they have arrived.
 const PAST_MAX: usize = 40;
 
@@ -30,6 +28,7 @@ pub(crate) struct Messages {
     past: Vec<(InFlight, Word)>,
     pub(crate) gate: Gate,
     pub(crate) first_reads: FirstReads,
+    pub(crate) flow: Flow,
     requests: Vec<ShownRequest>,
     counts: Counts,
 }
@@ -54,9 +53,20 @@ fn term_of(world: &World, number: u64) -> Option<u64> {
     }
 }
 
+/// Whether the reader has caused trouble, and so waits for a timer. The heartbeats of a leader are no news then.
+fn awaits_timer(cluster: &Cluster) -> bool {
+    let is_calm = || {
+        cluster.world.network().loss.numerator == 0
+            && cluster.nodes().all(|node| cluster.is_awake(node))
+            && cluster.cuts().is_empty()
+    };
+    cluster.setup.is_touched && !is_calm()
+}
+
 impl Messages {
     pub(crate) fn begin_step(&mut self) {
         self.past.clear();
+        self.flow.begin_step();
         self.counts = Counts::default();
     }
 
@@ -75,18 +85,6 @@ impl Messages {
         others.into_iter().take(SHOWN_MAX).chain(routine.into_iter().take(SHOWN_MAX)).collect()
     }
 
-    pub(crate) fn traffic(&self, world: &World, wanted: Traffic) -> Vec<(u16, u16, u64)> {
-        let is_wanted = |info: &&InFlight| match wanted {
-            Traffic::Hidden => false,
-            Traffic::Data => !info.kind.starts_with("heartbeat"),
-            Traffic::All => true,
-        };
-        let now = world.now();
-        let moving = world.in_flight().filter(is_wanted).filter(|it| !it.lost && it.arrives >= now);
-        let others = moving.filter(|it| self.word(it.number).is_none()).take(TRAFFIC_MAX);
-        others.map(|it| (it.from, it.to, self.gate.progress(it, now))).collect()
-    }
-
     /// What a message says, if it is shown.
     pub(crate) fn word(&self, number: u64) -> Option<&Word> {
         self.under_way.iter().find(|(info, _)| info.number == number).map(|(_, word)| word)
@@ -97,9 +95,15 @@ impl Messages {
     pub(crate) fn pace(&self, cluster: &Cluster) -> Option<Micros> {
         let now = cluster.world.now();
         let flights = self.travelling(now).filter(|(info, _)| info.kind != "heartbeats");
+        let flights =
+            flights.filter(|(_, word)| word.tone != Tone::Routine || !awaits_timer(cluster));
         let moving = flights.filter(|(info, _)| self.gate.left(info.number).is_none());
         let latency = moving.map(|(info, _)| self.gate.latency(info)).min()?;
         let frames = 22 + 8 * u64::from(latency.as_millis().clamp(2, 32).ilog2());
+        if cluster.is_whole() {
+            // Somebody waits at the command line.
+            return Some(Micros((2 * latency.0 / frames).max(1)));
+        }
         (!cluster.shows_generated_key()).then_some(Micros((latency.0 / frames).max(1)))
     }
 
@@ -159,7 +163,7 @@ impl Messages {
     }
 
     /// Looks at the messages that were sent since the last call. Returns whether one of them is shown.
-    pub(crate) fn observe(&mut self, cluster: &Cluster, clients: &[Client]) -> bool {
+    pub(crate) fn observe(&mut self, cluster: &Cluster, interest: Interest) -> bool {
         let world = &cluster.world;
         self.follow(world);
         self.first_reads.follow(world);
@@ -181,10 +185,17 @@ impl Messages {
             {
                 self.counts.keys_listed += versions.objects.len() as u64;
             }
-            let word =
-                Labeller { cluster, clients, requests: &mut self.requests, info }.word(message);
-            if word.is_none() {
-                self.first_reads.observe(cluster, info, message);
+
+            let mut word = None;
+            if interest != Interest::Nothing {
+                let requests = &mut self.requests;
+                word = Labeller { cluster, interest, requests, info }.word(message);
+                if word.is_none() && interest != Interest::NoReads {
+                    self.first_reads.observe(cluster, info, message);
+                }
+            }
+            if cluster.is_whole() {
+                self.flow.observe(world, cluster.setup.keyspace, info, message, word.is_none());
             }
             self.under_way.extend(word.map(|word| (info.clone(), word)));
         }

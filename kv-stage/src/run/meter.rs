@@ -1,28 +1,45 @@
-//! Measures what all clients see: for the charts, and for conditions.
+//! Measures what all clients see and how the cluster stands: for the charts, the cards and the conditions.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
+use kv_core::model::event::EventKind;
+use kv_core::model::id::NodeId;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::collections;
-use kv_sim::World;
+use kv_sim::{OperationRecord, Verb};
 
-use super::answer_anomalies::missed_write;
-use crate::scene::Sample;
+use super::answer_anomalies::{is_read, missed_of, missed_write};
+use super::cluster::Cluster;
+use super::flow::Flow;
+use super::inventory::Inventory;
+use crate::scene::{DotKind, Sample};
 
 /// The time between two samples.
 const PERIOD: Micros = Micros::from_millis(1_000);
 /// How many samples are kept: those of two hours.
 const SAMPLES_MAX: usize = 7_200;
+/// How many of the latest samples a chart gets as they are, and into how many it merges the earlier ones.
+const CHART_SAMPLES: usize = 64;
+/// Servers notice a silence one after the other. Only the first suspicion in this time is kept.
+const SUSPICIONS_APART: Micros = Micros::from_millis(5_000);
+/// How many samples make up the present.
+pub(crate) const RECENT: usize = 5;
 
 #[derive(Clone, Default)]
 pub(crate) struct Meter {
-    samples: Vec<Sample>,
+    /// Checkpoints share them.
+    samples: Vec<Rc<Sample>>,
     /// The sums of this step, up to the latest sample.
     total: Totals,
     /// The end of the latest sample.
     until: Mono,
     /// How often each node has reported each kind of event in this step.
     events: BTreeMap<(&'static str, u16), u64>,
+    suspicion: Option<Suspicion>,
+    leadership: Leadership,
+    /// The most causal writes that were held back at once since the latest sample.
+    most_held: u64,
 }
 
 /// What happened in some period.
@@ -33,13 +50,53 @@ pub(crate) struct Totals {
     messages: u64,
 }
 
+/// A node has begun to suspect another.
+#[derive(Clone, Copy)]
+pub(crate) struct Suspicion {
+    pub(crate) suspect: NodeId,
+    pub(crate) silence: Micros,
+    pub(crate) at: Mono,
+    /// Whether the suspect was running, and its cable to the node that suspects it was whole.
+    pub(crate) is_false: bool,
+}
+
+/// The times in which the Raft group of the key that is shown had no working leader.
+#[derive(Clone, Default)]
+struct Leadership {
+    /// When it was last looked at.
+    seen: Mono,
+    /// The length of the gap that lasts now, or else zero.
+    open_gap: Micros,
+    last_gap: Option<Micros>,
+    /// The part of all gaps that is in no sample yet.
+    unsampled: Micros,
+}
+
 impl Meter {
-    pub(crate) fn beginning(until: Mono) -> Self {
-        Self { until, ..Self::default() }
+    /// Begins a step. A whole cluster keeps its recent samples, so that it has figures from the first frame on.
+    pub(crate) fn begin_step(&mut self, cluster: &Cluster) {
+        let now = cluster.world.now();
+        let kept = if cluster.is_whole() { self.latest(RECENT - 2) } else { Vec::new() };
+        let samples = kept.into_iter().map(|sample| Rc::new(Sample { frame: 0, ..sample.clone() }));
+        let leadership = Leadership { seen: now, ..Leadership::default() };
+        *self = Self { samples: samples.collect(), until: now, leadership, ..Self::default() };
     }
 
-    pub(crate) fn count_event(&mut self, node: u16, name: &'static str) {
-        *self.events.entry((name, node)).or_default() += 1;
+    pub(crate) fn count_event(
+        &mut self,
+        cluster: &Cluster,
+        node: u16,
+        at: Mono,
+        event: &EventKind,
+    ) {
+        *self.events.entry((event.name(), node)).or_default() += 1;
+        if let EventKind::Suspected { node: suspect, silent } = *event
+            && self.suspicion.is_none_or(|earlier| at - earlier.at > SUSPICIONS_APART)
+        {
+            let is_healthy = |index| cluster.is_awake(index) && !cluster.world.is_cut(index, node);
+            let is_false = cluster.world.index_of(suspect).is_some_and(is_healthy);
+            self.suspicion = Some(Suspicion { suspect, silence: silent, at, is_false });
+        }
     }
 
     pub(crate) fn events(&self, name: &str) -> u64 {
@@ -50,76 +107,158 @@ impl Meter {
         self.events.get(&(name, node)).copied().unwrap_or(0)
     }
 
-    pub(crate) fn samples(&self) -> &[Sample] {
+    pub(crate) fn latest_suspicion(&self) -> Option<Suspicion> {
+        self.suspicion
+    }
+
+    /// For how long there was no working leader, the last time that this has ended.
+    pub(crate) fn last_gap(&self) -> Option<Micros> {
+        self.leadership.last_gap
+    }
+
+    pub(crate) fn samples(&self) -> &[Rc<Sample>] {
         &self.samples
+    }
+
+    /// The latest samples as one.
+    pub(crate) fn last(&self, seconds: usize) -> Sample {
+        Sample::merged(&self.latest(seconds))
+    }
+
+    /// The samples for a chart. The earlier ones are merged, so that their number has a bound.
+    pub(crate) fn chart(&self) -> Vec<Sample> {
+        let all = self.latest(SAMPLES_MAX);
+        let (earlier, latest) = all.split_at(all.len().saturating_sub(CHART_SAMPLES));
+        let merged =
+            earlier.chunks(earlier.len().div_ceil(CHART_SAMPLES).max(1)).map(Sample::merged);
+        merged.chain(latest.iter().copied().cloned()).collect()
     }
 
     pub(crate) fn total(&self) -> &Totals {
         &self.total
     }
 
-    /// Adds a sample if one is due.
-    pub(crate) fn sample(&mut self, world: &World, frame: u32, sent: u64) {
-        let (now, after) = (world.now(), self.until);
-        if now < after + PERIOD {
+    /// Must be called in each frame.
+    pub(crate) fn follow(&mut self, cluster: &Cluster) {
+        if !cluster.is_whole() {
             return;
         }
-        let before = self.total.clone();
-        let mut latencies = self.total.add(world, after);
-        collections::sort(&mut latencies);
-        let percentile = |percent: usize| {
-            latencies.get(latencies.len() * percent / 100).map_or(0, |it| it / 1_000)
-        };
-        (self.total.messages, self.until) = (sent, now);
-        self.samples.push(Sample {
+        let held = cluster.nodes().map(|node| cluster.world.causal_held(node) as u64).sum();
+        self.most_held = self.most_held.max(held);
+
+        let leadership = &mut self.leadership;
+        let passed = cluster.world.now() - leadership.seen;
+        leadership.seen = cluster.world.now();
+
+        if cluster.group_id().is_some() && !cluster.has_working_leader() {
+            leadership.open_gap = Micros(leadership.open_gap.0 + passed.0);
+            leadership.unsampled = Micros(leadership.unsampled.0 + passed.0);
+        } else if leadership.open_gap > Micros(0) {
+            leadership.last_gap = Some(std::mem::take(&mut leadership.open_gap));
+        }
+    }
+
+    pub(crate) fn is_due(&self, now: Mono) -> bool {
+        now >= self.until + PERIOD
+    }
+
+    /// Adds a sample. `sent` is the number of all messages of this step.
+    pub(crate) fn sample(
+        &mut self,
+        cluster: &Cluster,
+        inventory: &mut Inventory,
+        flow: &mut Flow,
+        frame: u32,
+        sent: u64,
+    ) {
+        let world = &cluster.world;
+        let requests = requests_after(cluster, inventory, self.until);
+        inventory.renew(cluster);
+        let copies = inventory.summary(world);
+        let messages = flow.end_second(world);
+
+        let sample = Sample {
             frame,
-            answered: latencies.len() as u64,
-            failed: self.total.failed - before.failed,
-            stale: self.total.stale - before.stale,
-            median_ms: percentile(50),
-            p99_ms: percentile(99),
-            messages: (self.total.messages - before.messages) * PERIOD.0 / (now - after).0,
-        });
+            span_ms: (world.now() - self.until).as_millis(),
+            messages: sent - self.total.messages,
+            lost: messages.lost,
+            heartbeats: messages.of_kind(DotKind::Heartbeat),
+            comparisons: messages.comparisons,
+            keys_compared: messages.keys_compared,
+            keys: copies.keys,
+            short_keys: copies.short_keys,
+            lag_ms: copies.lag.as_millis(),
+            held: std::mem::take(&mut self.most_held),
+            term: cluster.replicas().map(|(_, group)| group.term().0).max().unwrap_or(0),
+            leaderless_ms: std::mem::take(&mut self.leadership.unsampled).as_millis(),
+            ..requests
+        };
+
+        self.total.failed += sample.failed;
+        self.total.stale += sample.stale;
+        self.total.messages = sent;
+        self.until = world.now();
+        self.samples.push(Rc::new(sample));
         self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
     }
-}
 
-impl Totals {
-    /// Adds the operations that have ended after a time. Returns the latencies of the successful ones.
-    fn add(&mut self, world: &World, after: Mono) -> Vec<u64> {
-        let mut latencies = Vec::new();
-        for record in world.operations() {
-            let Some((ended, outcome)) = record.outcome.as_ref().filter(|it| it.0 > after) else {
-                continue;
-            };
-            if outcome.is_err() {
-                self.failed += 1;
-                continue;
-            }
-            // A watch takes as long as nothing changes.
-            if matches!(record.operation.verb(), kv_sim::Verb::Watch(..)) {
-                continue;
-            }
-            latencies.push((*ended - record.called).0);
-            self.stale += u64::from(missed_write(world, record).is_some());
-        }
-        latencies
+    fn latest(&self, count: usize) -> Vec<&Sample> {
+        let first = self.samples.len().saturating_sub(count);
+        self.samples[first..].iter().map(Rc::as_ref).collect()
     }
 }
 
-/// At most this many samples that cover the same time.
-pub(crate) fn merged(samples: &[Sample], most: usize) -> Vec<Sample> {
-    let merge = |chunk: &[Sample]| {
-        let sum = |part: fn(&Sample) -> u64| chunk.iter().map(part).sum::<u64>();
-        Sample {
-            frame: chunk.last().map_or(0, |last| last.frame),
-            answered: sum(|it| it.answered),
-            failed: sum(|it| it.failed),
-            stale: sum(|it| it.stale),
-            median_ms: sum(|it| it.median_ms * it.answered) / sum(|it| it.answered).max(1),
-            p99_ms: chunk.iter().map(|it| it.p99_ms).max().unwrap_or(0),
-            messages: sum(|it| it.messages) / chunk.len() as u64,
+/// The part of a sample that is about the operations which have ended after a time.
+fn requests_after(cluster: &Cluster, inventory: &Inventory, after: Mono) -> Sample {
+    let world = &cluster.world;
+    let mut sample = Sample::default();
+    let mut latencies = Vec::new();
+    let mut reading_us = 0;
+    let mut writing_us = 0;
+
+    for record in world.operations() {
+        let Some((ended, outcome)) = &record.outcome else { continue };
+        if *ended <= after {
+            continue;
         }
-    };
-    samples.chunks(samples.len().div_ceil(most).max(1)).map(merge).collect()
+        if outcome.is_err() {
+            sample.failed += 1;
+            continue;
+        }
+        // A watch takes as long as nothing changes.
+        if matches!(record.operation.verb(), Verb::Watch(..)) {
+            continue;
+        }
+
+        let latency = *ended - record.called;
+        latencies.push(latency.as_millis());
+        if is_read(record) {
+            sample.stale += u64::from(is_stale(cluster, inventory, record));
+            sample.reads += 1;
+            reading_us += latency.0;
+        } else {
+            writing_us += latency.0;
+        }
+    }
+
+    collections::sort(&mut latencies);
+    let percentile = |percent| latencies.get(latencies.len() * percent / 100).copied().unwrap_or(0);
+    sample.answered = latencies.len() as u64;
+    sample.median_ms = percentile(50);
+    sample.p99_ms = percentile(99);
+    sample.read_ms = reading_us / 1_000 / sample.reads.max(1);
+    sample.write_ms = writing_us / 1_000 / (sample.answered - sample.reads).max(1);
+    sample
+}
+
+/// In a whole cluster, a read is stale if it misses a write that was confirmed before it began. That is what overlapping
+/// quorums rule out. The figures of the book also count a write that only another read has returned.
+fn is_stale(cluster: &Cluster, inventory: &Inventory, read: &OperationRecord) -> bool {
+    if !cluster.is_whole() {
+        return missed_write(&cluster.world, read).is_some();
+    }
+
+    // The world remembers only the latest operations, and the inventory only those of earlier samples.
+    let mut writes = cluster.world.operations().filter(|record| !is_read(record));
+    inventory.is_missed_by(read) || writes.any(|write| missed_of(read, write).is_some())
 }

@@ -79,6 +79,9 @@ fn turn(
         missing.extend((value == 0).then_some(rule));
         return rules::run_without(&mut cluster.world, &missing);
     }
+    if knob.name == "shards" {
+        return members.reshard(cluster, u32::try_from(value).unwrap_or(u32::MAX));
+    }
     if knob.name == "distance" {
         let latency = Micros(value.saturating_mul(1_000));
         return cluster.setup.regions.set_distance(&mut cluster.world, None, latency);

@@ -32,6 +32,8 @@ pub(crate) struct Setup {
     /// Whether clients with a purpose are at work.
     pub(crate) has_busy_keys: bool,
     pub(crate) regions: Regions,
+    /// Whether the reader has acted.
+    pub(crate) is_touched: bool,
 }
 
 /// Something that is hidden unless a script asks for it.
@@ -51,6 +53,8 @@ pub(crate) enum Extra {
     Outline,
     /// The key stands for something that only one client may have.
     Exclusive,
+    /// All keys and messages count, and not only those of the key that is shown.
+    WholeCluster,
 }
 
 impl Default for Setup {
@@ -68,6 +72,7 @@ impl Default for Setup {
             habits: Habits::default(),
             has_busy_keys: false,
             regions: Regions::default(),
+            is_touched: false,
         }
     }
 }
@@ -88,6 +93,7 @@ impl Extra {
             "diagram" => Self::Diagram,
             "outline" => Self::Outline,
             "exclusive" => Self::Exclusive,
+            "cluster" => Self::WholeCluster,
             _ => return refuse(format!("the stage cannot show {name}")),
         })
     }

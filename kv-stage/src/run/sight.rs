@@ -8,6 +8,7 @@ use super::cluster::Cluster;
 use super::commits::Commits;
 use super::disks::Disks;
 use super::faults::Faults;
+use super::inventory::Inventory;
 use super::loader::Loader;
 use super::members::Members;
 use super::messages::Messages;
@@ -18,6 +19,7 @@ use super::promises::Promises;
 use super::purposes::Purposes;
 use super::sliders::Sliders;
 use super::story::Story;
+use super::terminal::Terminal;
 use crate::claim::{Claim, Tally};
 
 #[derive(Clone, Copy)]
@@ -33,6 +35,8 @@ pub(crate) struct Sight<'a> {
     pub(crate) disks: &'a Disks,
     pub(crate) promises: &'a Promises,
     pub(crate) meter: &'a Meter,
+    pub(crate) inventory: &'a Inventory,
+    pub(crate) terminal: &'a Terminal,
     pub(crate) members: &'a Members,
     pub(crate) pace: &'a Pace,
     pub(crate) pins: &'a Pins,
@@ -73,7 +77,7 @@ impl<'a> Sight<'a> {
 
     /// Whether all clients have their answers, and all messages that matter have arrived.
     pub(crate) fn is_quiet(&self) -> bool {
-        self.is_still() && !self.clients.iter().any(Client::is_busy)
+        self.is_still() && !self.clients.iter().any(Client::is_busy) && !self.terminal.is_busy()
     }
 
     /// Whether no message is moving.

@@ -36,12 +36,17 @@ const SHARE: (&str, &[u64]) = ("%", &[0, 10, 25, 50, 75, 90, 100]);
 
 const SWITCH: (&str, &[u64]) = ("switch", &[0, 1]);
 
-static KNOBS: [Knob; 44] = [
+static KNOBS: [Knob; 45] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
     setting("Copies", "sloppy_quorum", "Sloppy quorum"),
     setting("Copies", "request_timeout_ms", "Request timeout"),
+    other(
+        ("Shards", "shards", "Shard count"),
+        ("shards", &[1, 2, 3, 4, 5, 6, 8, 10, 12, 16, 20, 25, 33, 50]),
+        "Into how many shards the causal keys are divided. Each needs at least two servers.",
+    ),
     other(
         ("Network", "latency", "Latency"),
         ("ms", &[2, 5, 10, 20, 50, 100, 200, 500, 1_200]),
@@ -62,8 +67,8 @@ static KNOBS: [Knob; 44] = [
     ),
     other(
         ("Other clients", "requests", "Requests"),
-        ("per second", &[0, 1, 2, 5, 10, 20, 50, 100]),
-        "How much traffic other clients send, with a chart of it. They use the keys k1, k2, … on random nodes.",
+        ("/s", &[0, 1, 2, 5, 10, 20, 50, 100, 200]),
+        "How much traffic other clients send. They use the keys k1, k2, … on random nodes.",
     ),
     other(("Other clients", "writes", "Writes"), SHARE, "How many of their requests write."),
     other(("Other clients", "strong", "Strong keys"), SHARE, "How many use the strong keyspace."),
@@ -184,7 +189,8 @@ impl Knob {
                 format!("{} {prefix}B{}", value >> shift, &unit["bytes".len()..])
             }
             (
-                "nodes" | "keys" | "values" | "buckets" | "tables" | "pairs" | "retries" | "bits",
+                "nodes" | "keys" | "values" | "buckets" | "tables" | "pairs" | "retries" | "bits"
+                | "shards",
                 _,
             ) => value.to_string(),
             _ => format!("{value} {unit}"),

@@ -2,6 +2,7 @@
 //!
 //! A slider offers only the values that would be accepted now. The number of copies takes the quorums along.
 
+use kv_core::model::Keyspace;
 use kv_core::model::settings::{Setting, Settings};
 use kv_core::primitives::rng::Ratio;
 use kv_sim::{Action, TimedAction};
@@ -27,10 +28,22 @@ impl Sliders<'_> {
     pub(crate) fn slider(&self, knob: &Knob) -> Slider {
         // Copies and quorums shrink to fit a cluster that has lost members.
         let counts_nodes = ["replicas", "read_quorum", "write_quorum"].contains(&knob.name);
-        let most = if counts_nodes { self.members_count() } else { u64::MAX };
-        let value = self.value(knob).min(most);
-        let others = knob.scale().into_iter().filter(|it| *it <= most && self.accepts(knob, *it));
+        let value = if counts_nodes {
+            self.value(knob).min(self.members_count())
+        } else {
+            self.value(knob)
+        };
+        let most = match knob.name {
+            "shards" => self.members_count() / 2,
+            _ if counts_nodes => self.members_count(),
+            _ => u64::MAX,
+        };
+        let scale = distinct(knob.scale().into_iter().filter(|step| *step <= most).collect());
+        let others = scale.iter().copied().filter(|step| self.accepts(knob, *step));
         let values = distinct(others.chain([value]).collect());
+        let refused_below = scale.iter().filter(|step| Some(*step) < values.first()).count();
+        let refused_above = scale.iter().filter(|step| Some(*step) > values.last()).count();
+
         let meaning = || knob.setting().map_or("", |setting| setting.spec().meaning);
         Slider {
             name: knob.name.into(),
@@ -39,6 +52,8 @@ impl Sliders<'_> {
             help: knob.own.map_or_else(meaning, |own| own.1),
             position: values.partition_point(|it| *it < value),
             values: values.into_iter().map(|value| (value, knob.text(value))).collect(),
+            refused_below,
+            refused_above,
             obstacle: self.obstacle(knob),
             rule: knob.rule().map(|rule| [rule.source.0, rule.source.1, rule.hint]),
         }
@@ -62,6 +77,7 @@ impl Sliders<'_> {
     /// Why a slider cannot be moved now; empty if it can.
     fn obstacle(&self, knob: &Knob) -> String {
         match knob.setting() {
+            None if knob.name == "shards" => self.obstacle_to_resharding().into(),
             None if knob.name == "distance" && self.cluster.setup.regions.longest().is_none() => {
                 "Divide the nodes into regions first.".into()
             }
@@ -86,6 +102,18 @@ impl Sliders<'_> {
         }
     }
 
+    fn obstacle_to_resharding(&self) -> &'static str {
+        if self.cluster.setup.keyspace != Keyspace::Causal {
+            "Only causal keys have these shards."
+        } else if !self.members.can_change_members(self.cluster) {
+            "Too few nodes can agree on a change."
+        } else if self.members.is_busy(self.cluster) {
+            "The shards cannot change while copies are moving."
+        } else {
+            ""
+        }
+    }
+
     /// The current value of a slider. For a setting, it is that of the node which an operator would ask.
     pub(crate) fn value(&self, knob: &Knob) -> u64 {
         let (network, workload) = (self.cluster.world.network(), self.cluster.world.workload());
@@ -107,6 +135,7 @@ impl Sliders<'_> {
             return value.into();
         }
         match knob.name {
+            "shards" => self.members.shards(self.cluster).into(),
             "timer_spread" => 100,
             "filter_bits" => 10,
             "distance" => self.cluster.setup.regions.longest().map_or(0, |it| it.as_millis()),
@@ -121,7 +150,7 @@ impl Sliders<'_> {
             "strong" => percent(workload.strong),
             "causal" => self.cluster.world.actions().iter().rev().find_map(share).unwrap_or(0),
             _ => knob.setting().map_or(0, |setting| {
-                let settings = self.members.settings(self.cluster);
+                let settings = self.members.latest_settings(self.cluster);
                 settings.map_or_else(|| setting.spec().default, |it| it.get(setting))
             }),
         }

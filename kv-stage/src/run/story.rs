@@ -3,14 +3,14 @@
 use std::rc::Rc;
 
 use kv_core::model::time::{Micros, Mono};
-use kv_sim::World;
+use kv_sim::{TraceEntry, World};
 
 use super::answer::Answer;
 use super::cluster::Cluster;
 use super::events;
 use crate::claim::{Claim, Event};
 use crate::lists::distinct;
-use crate::scene::Mark;
+use crate::scene::{Act, Mark};
 
 /// The most marks that are kept.
 const MARKS_MAX: usize = 100;
@@ -26,6 +26,8 @@ pub(crate) struct Story {
     /// The latest acts, which all happened in one frame.
     acts: Vec<Claim>,
     acted: u32,
+    /// All acts for the charts, oldest first.
+    timeline: Vec<Rc<Act>>,
     effect: Option<Claim>,
     began: Mono,
     /// The first entry of the world's trace that has not been read.
@@ -69,9 +71,11 @@ impl Story {
             *nodes = distinct([&others[..], nodes].concat());
             self.acts.retain(|it| *it != last.claim);
             self.marks.pop();
+            self.timeline.pop();
         }
         let sentence = claim.sentence();
         if claim.is_act() {
+            self.add_act(claim.label(), frame);
             let is_same_frame = std::mem::replace(&mut self.acted, frame) == frame;
             let kept = if is_same_frame { ACTS_MAX - 1 } else { 0 };
             self.acts.drain(..self.acts.len().saturating_sub(kept));
@@ -88,6 +92,16 @@ impl Story {
         self.marks.drain(..self.marks.len().saturating_sub(MARKS_MAX));
     }
 
+    /// Marks an act on the charts.
+    pub(crate) fn add_act(&mut self, label: String, frame: u32) {
+        self.timeline.push(Rc::new(Act { frame, label }));
+        self.timeline.drain(..self.timeline.len().saturating_sub(MARKS_MAX));
+    }
+
+    pub(crate) fn timeline(&self) -> impl Iterator<Item = &Act> {
+        self.timeline.iter().map(Rc::as_ref)
+    }
+
     /// When many servers notice the same, only the first one is told.
     fn is_echo(&self, claim: &Claim, now: Mono) -> bool {
         let Claim::Reported(node, event) = claim else { return false };
@@ -97,19 +111,19 @@ impl Story {
         recent.any(|(_, it)| matches!(&it.claim, Claim::Reported(by, same) if same == event && (is_shared || by == node)))
     }
 
-    /// Adds what the servers have reported since the last call. `count` gets each server and kind of event.
+    /// Adds what the servers have reported since the last call. `count` gets each event.
     pub(crate) fn follow(
         &mut self,
         cluster: &Cluster,
         frame: u32,
-        mut count: impl FnMut(u16, &'static str),
+        mut count: impl FnMut(&TraceEntry),
     ) {
         let first = std::mem::replace(&mut self.next_event, cluster.world.trace_len());
         if first == self.next_event {
             return;
         }
         for entry in cluster.world.trace_since(first) {
-            count(entry.node, entry.event.kind.name());
+            count(entry);
             if let Some(event) = events::reported(cluster, &entry.event.kind) {
                 self.add(Claim::Reported(entry.node, event), entry.at, frame);
             }

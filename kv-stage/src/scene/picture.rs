@@ -2,7 +2,7 @@
 //!
 //! Nothing here presumes a simulation. Nodes are referred to by their positions in [`Picture::servers`].
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tsify::Tsify;
 
 use super::Word;
@@ -18,8 +18,10 @@ pub struct Picture {
     pub clients: Vec<Device>,
     /// The messages that matter to the keys that are shown.
     pub messages: Vec<Flight>,
-    /// Other messages, each as its sender, its receiver, and how far it has come, in thousandths.
-    pub traffic: Vec<(u16, u16, u64)>,
+    /// A sample of all other messages, if the whole cluster is shown.
+    pub traffic: Vec<Dot>,
+    /// The servers of each shard of `causal`, if the whole cluster is shown.
+    pub shards: Vec<Vec<u16>>,
     /// The directions of links that are cut. If there are many, only those between owners and the nodes of clients.
     pub cuts: Vec<(u16, u16)>,
     /// The directions that have their own latency and loss, each with a description.
@@ -34,17 +36,48 @@ pub struct Picture {
     pub distances: Vec<(String, String, u64)>,
 }
 
-/// Which messages are in [`Picture::traffic`].
-#[derive(Clone, Copy, Default, Deserialize, Tsify)]
+/// A message that is drawn without a word. It travels for longer than the message did, so that eyes can follow it.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Tsify)]
+pub struct Dot {
+    /// The sender.
+    pub from: u16,
+    /// The receiver.
+    pub to: u16,
+    /// What the message is for.
+    pub kind: DotKind,
+    /// How far it has come, in thousandths.
+    pub progress: u64,
+}
+
+/// What a message is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Tsify)]
 #[serde(rename_all = "snake_case")]
-pub enum Traffic {
-    /// None.
-    #[default]
-    Hidden,
-    /// All but heartbeats.
-    Data,
-    /// All.
-    All,
+pub enum DotKind {
+    /// A client's write, a copy of it, or a confirmation.
+    Write,
+    /// A client's read, or an answer to it.
+    Read,
+    /// Gossip, what a causal replica says it has, or the heartbeat of a leader.
+    Heartbeat,
+    /// Anti-entropy, or the delivery of hints.
+    Repair,
+    /// Data for a new owner.
+    Move,
+    /// A part of an election.
+    Vote,
+}
+
+/// What a server stores and does, over all keys. The numbers are renewed once per simulated second.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Tsify)]
+pub struct Stats {
+    /// The number of keys with a value.
+    pub keys: u64,
+    /// The number of its keys whose confirmed write it has lacked for longer than a message takes.
+    pub behind: u64,
+    /// The number of writes that it remembers for owners that have missed them.
+    pub hints: u64,
+    /// For each of the last seconds, oldest first: the requests that it got from clients and from other servers.
+    pub load: Vec<u32>,
 }
 
 /// A node.
@@ -74,6 +107,8 @@ pub struct Server {
     pub leads: bool,
     /// How much of its election timer is left, in thousandths.
     pub timer: Option<u64>,
+    /// Present if the whole cluster is shown.
+    pub stats: Option<Stats>,
 }
 
 /// A quorum that fills.

@@ -15,7 +15,7 @@ use crate::scene::View;
 use crate::words::{first_word, pairs};
 
 /// The most keys that one `load` writes, and the largest of its values.
-const KEYS_MAX: u32 = 2_000;
+pub(crate) const KEYS_MAX: u32 = 2_000;
 const BYTES_MAX: usize = 8_000;
 
 pub(crate) enum Command<'a> {
@@ -49,6 +49,10 @@ pub(crate) enum Command<'a> {
         keys: u32,
         bytes: usize,
     },
+    /// Writes each key of the generated clients once.
+    LoadAll,
+    /// The words after `kv`, for the command line.
+    Typed(&'a str),
     Reread(u16),
     /// A node, a fault, and maybe the file that it hits.
     Inject(u16, &'static Fault, Option<&'a str>),
@@ -92,6 +96,8 @@ impl<'a> Command<'a> {
             ("time_out", [node]) => Self::TimeOut(node_of(node)?),
             ("slide", [slider, value]) => Self::Slide(Knob::named(slider)?, number(value)?),
             ("set", ["all", ..]) => Self::SetAll(pairs(first_word(rest).1)?),
+            ("kv", _) => Self::Typed(rest),
+            ("load", ["all"]) => Self::LoadAll,
             ("load", [node, keys, size @ ..]) => Self::parse_load(node, number(keys)?, size)?,
             ("reread", [node]) => Self::Reread(node_of(node)?),
             ("inject", [node, fault, file @ ..]) => {

@@ -5,7 +5,7 @@ use kv_sim::ActionRefused;
 use kv_sim::action::command::{duration, node_of};
 
 use super::command::Command;
-use crate::run::Fault;
+use crate::run::{Experiment, Fault};
 use crate::words::first_word;
 
 pub(crate) enum Instruction<'a> {
@@ -34,6 +34,7 @@ pub(crate) enum Instruction<'a> {
         file: String,
     },
     Provoke(u16, &'static Fault),
+    Experiment(Experiment),
     Stage(Command<'a>),
 }
 
@@ -67,6 +68,7 @@ impl<'a> Instruction<'a> {
                 file: file.concat(),
             },
             ("provoke", [node, fault]) => Self::Provoke(node_of(node)?, Fault::named(fault)?),
+            ("experiment", [name]) => Self::Experiment(Experiment::named(name)?),
             _ => Self::Stage(Command::parse(line)?),
         })
     }

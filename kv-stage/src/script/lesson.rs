@@ -6,6 +6,7 @@ mod draft;
 
 use std::{fmt, mem};
 
+use kv_core::model::Keyspace;
 use kv_sim::ActionRefused;
 use kv_sim::action::command::number;
 use kv_sim::config::refuse;
@@ -19,13 +20,53 @@ use crate::words::first_word;
 /// The lines that belong to a lesson as a whole, and connect it to the book.
 const REFERENCES: [&str; 8] = ["term", "about", "unlike", "textbook", "paper", "source", "$", ">"];
 
-/// The script of the Lab: a cluster in which the reader may do anything.
+/// The script of a tab of the playground: a whole cluster with several hundred keys and steady traffic.
+///
+/// Half of all requests go to two hot keys. Otherwise, a read would hardly ever meet a write that is still under way.
 #[must_use]
-pub fn lab(nodes: u16, seed: u64) -> String {
+pub fn playground(keyspace: Keyspace, nodes: u16, seed: u64) -> String {
+    let (title, view, extras) = match keyspace {
+        Keyspace::Eventual => ("Dynamo ring", "ring", "hints suspicions"),
+        Keyspace::Causal => ("Causal shards", "ring", "suspicions"),
+        Keyspace::Strong => ("Raft", "log", "elections"),
+    };
+    let is_raft = keyspace == Keyspace::Strong;
+    let replicas = nodes.min(if is_raft { 5 } else { 3 });
+    let quorum = replicas / 2 + 1;
+    let partitions = (2 * nodes.min(1_000)).next_power_of_two().max(32);
+    // Each client of Raft opens a session first, which is an entry of the log.
+    let (clients, per_second) = if is_raft { (50, 20) } else { (100, 50) };
+    let sharding = match (keyspace, nodes / 3) {
+        (Keyspace::Causal, shards @ 2..) => format!("slide shards {shards}\nhurry until settled\n"),
+        _ => String::new(),
+    };
+
+    format!(
+        "title {title}
+cluster nodes={nodes} seed={seed} partitions={partitions} latency=25ms..75ms clients={clients} keys=600 \
+replicas={replicas} read_quorum={quorum} write_quorum={quorum}
+show {keyspace} tea
+with cluster {extras}
+view {view}
+{sharding}load all
+hurry until loaded
+mix hot=2 share=0.5 removes=0
+workload per_second={per_second}
+kv put tea green
+run 5s
+lab
+",
+        keyspace = keyspace.name(),
+    )
+}
+
+/// The script of a small scene of the playground: one key, two clients, and no other traffic.
+#[must_use]
+pub fn one_key(nodes: u16, seed: u64) -> String {
     let (replicas, quorum) = (nodes.min(3), nodes.min(2));
     let laptop = if nodes > 1 { "{b}" } else { "{a}" };
     format!(
-        "title Quorums
+        "title One key, two clients
 cluster nodes={nodes} seed={seed} partitions=64 latency=50ms..150ms sync=8ms clients=100 keys=12 \
 replicas={replicas} read_quorum={quorum} write_quorum={quorum}
 show cart

@@ -77,6 +77,8 @@ impl Variables {
             help: "",
             values: values.iter().map(|value| (*value, value.to_string())).collect(),
             position: values.partition_point(|it| it < value),
+            refused_below: 0,
+            refused_above: 0,
             obstacle: String::new(),
             rule: None,
         })

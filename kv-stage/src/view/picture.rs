@@ -1,5 +1,7 @@
 //! Draws the cluster: what its nodes hold, who leads, and what they think of each other.
 
+use std::collections::BTreeMap;
+
 use kv_core::model::Keyspace;
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
@@ -11,13 +13,13 @@ use super::slots;
 use crate::run::answer_anomalies::is_read;
 use crate::run::faults::badges;
 use crate::run::{Cluster, Extra, Holdings, SMALL, Sight};
-use crate::scene::{Picture, Server, State, Tone, Traffic, Word};
+use crate::scene::{Picture, Server, State, Stats, Tone, Word};
 use crate::words::{count, name, names, span};
 
 /// The most cuts in a picture: all of a small cluster.
 const CUTS_MAX: usize = (SMALL * SMALL) as usize;
 
-pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
+pub(crate) fn picture(sight: &Sight<'_>) -> Picture {
     let Sight { cluster, world, clients, messages, .. } = *sight;
     let quorum = |reads: bool| {
         let answers = clients.iter().filter_map(|client| client.answer.as_ref());
@@ -26,12 +28,15 @@ pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
             answers.max_by_key(|it| it.record.number).filter(|_| cluster.has(Extra::Quorums));
         latest.map_or_else(Vec::new, |it| it.quorum.clone())
     };
-    let (mut cuts, suspects, owners) = (cluster.cuts(), cluster.suspects(), cluster.owners());
+    let mut cuts = cluster.cuts();
+    let owners = cluster.owners();
+    let shows_suspicions = cluster.has(Extra::Heartbeats) || cluster.has(Extra::Suspicions);
+    let suspicions = if shows_suspicions { cluster.suspicions() } else { BTreeMap::new() };
     let quorums = slots::of_requests(sight);
     let server = |node| {
         let cut_off = cuts.iter().filter(|(from, _)| *from == node).count();
-        let mut server =
-            server(sight, node, owners.contains(&node), suspects.contains(&node), cut_off);
+        let suspected_by = suspicions.get(&node).map_or(&[][..], Vec::as_slice);
+        let mut server = server(sight, node, owners.contains(&node), suspected_by, cut_off);
         let quorum = quorums.iter().find(|it| it.0 == node && server.state == State::Up);
         server.slots = server.slots.take().or_else(|| Some(quorum?.1.clone()));
         server
@@ -48,7 +53,8 @@ pub(crate) fn picture(sight: &Sight<'_>, traffic: Traffic) -> Picture {
         has_keys: !cluster.key().is_empty(),
         clients: clients.iter().enumerate().map(|(index, it)| device(sight, index, it)).collect(),
         messages: messages.flights(world),
-        traffic: messages.traffic(world, traffic),
+        traffic: messages.flow.dots(world),
+        shards: shards(cluster),
         cuts,
         tuned: tuned_links(cluster),
         written: quorum(false),
@@ -83,7 +89,13 @@ fn tuned_links(cluster: &Cluster) -> Vec<(u16, u16, String)> {
     tuned.take(CUTS_MAX).collect()
 }
 
-fn server(sight: &Sight<'_>, node: u16, owns: bool, is_suspected: bool, cut_off: usize) -> Server {
+fn server(
+    sight: &Sight<'_>,
+    node: u16,
+    owns: bool,
+    suspected_by: &[u16],
+    cut_off: usize,
+) -> Server {
     let cluster = sight.cluster;
     let (state, group) = (cluster.state(node), cluster.group(node));
     let timer = cluster.world.node(node).zip(group.as_ref()).and_then(|(running, group)| {
@@ -94,8 +106,10 @@ fn server(sight: &Sight<'_>, node: u16, owns: bool, is_suspected: bool, cut_off:
     if cluster.world.nodes() > SMALL && 2 * cut_off >= cluster.nodes().len() {
         badges.push("cut off".into());
     }
+    // Under steady writes, the copies of the last entry would only flicker.
+    let is_busy = cluster.shows_generated_key() || cluster.is_whole();
     let runs = matches!(state, State::Up | State::Frozen);
-    let note = runs.then(|| note(cluster, node, group.as_ref(), is_suspected)).flatten();
+    let note = runs.then(|| note(cluster, node, group.as_ref(), suspected_by)).flatten();
     // The others of a large cluster are drawn in outline.
     let is_detailed = owns || runs || cluster.world.nodes() <= SMALL;
     let Holdings { applied, proposed } =
@@ -110,20 +124,39 @@ fn server(sight: &Sight<'_>, node: u16, owns: bool, is_suspected: bool, cut_off:
         term: group.as_ref().map(|it| it.term.0),
         slots: group
             .as_ref()
-            .filter(|_| !cluster.shows_generated_key())
+            .filter(|group| !is_busy || group.role == RaftRole::Candidate && cluster.is_whole())
             .and_then(slots::of_replica),
         note: note.unwrap_or_default(),
         badges,
         leads: group.is_some_and(|group| group.role == RaftRole::Leader),
         timer: timer.filter(|_| cluster.has(Extra::Elections)),
+        stats: cluster.is_whole().then(|| stats(sight, node)),
     }
+}
+
+fn stats(sight: &Sight<'_>, node: u16) -> Stats {
+    let stock = sight.inventory.stock(node);
+    let hints = sight.world.node(node).map(|running| running.inspect().hints()).unwrap_or_default();
+    Stats {
+        keys: stock.keys,
+        behind: stock.behind,
+        hints: hints.into_iter().map(|(_, writes)| writes).sum(),
+        load: sight.messages.flow.load(node),
+    }
+}
+
+fn shards(cluster: &Cluster) -> Vec<Vec<u16>> {
+    let is_shown = cluster.is_whole() && cluster.setup.keyspace == Keyspace::Causal;
+    let Some(layout) = cluster.layout().filter(|_| is_shown) else { return Vec::new() };
+    let members = layout.causal.shards.iter().map(|shard| Vec::from_iter(shard.iter().copied()));
+    members.map(|ids| cluster.indices(&ids)).collect()
 }
 
 fn note(
     cluster: &Cluster,
     node: u16,
     group: Option<&GroupView>,
-    is_suspected: bool,
+    suspected_by: &[u16],
 ) -> Option<String> {
     match group {
         Some(GroupView { role: RaftRole::Leader, .. }) => return Some("leader".into()),
@@ -152,7 +185,11 @@ fn note(
         return Some(format!("{} held back", count(held as u64, "write")));
     }
     cluster.setup.extras.iter().find_map(|extra| match extra {
-        Extra::Heartbeats | Extra::Suspicions if is_suspected => Some("suspected".into()),
+        // A suspicion is the opinion of some servers, and no fact.
+        Extra::Heartbeats | Extra::Suspicions if !suspected_by.is_empty() => match suspected_by {
+            [only] => Some(format!("suspected by {}", name(*only))),
+            several => Some(format!("suspected by {}", several.len())),
+        },
         Extra::Heartbeats if cluster.world.is_paused(node) => {
             let silent = cluster.opinions().filter(|row| row.node == id).map(|row| row.silent);
             Some(format!("silent for {}", span(silent.max()?)))

@@ -14,6 +14,7 @@ use crate::scene::Slots;
 /// The coordinator and the quorum of each client's latest eventual request, the latest first.
 pub(super) fn of_requests(sight: &Sight<'_>) -> Vec<(u16, Slots)> {
     let mut records: Vec<_> = sight.clients.iter().filter_map(|it| latest(sight, it)).collect();
+    records.extend(sight.terminal.slow_operation(sight.world));
     records.retain(|it| it.operation.keyspace() == Keyspace::Eventual);
     kv_core::primitives::collections::sort_by_key(&mut records, |it| std::cmp::Reverse(it.number));
     records.into_iter().filter_map(|record| of_request(sight, record)).collect()

@@ -7,7 +7,7 @@
 use super::picture::picture;
 use crate::claim::Claim;
 use crate::run::{Knob, Sight, rules};
-use crate::scene::{Comparison, Traffic};
+use crate::scene::Comparison;
 
 /// A stage and its twin, side by side.
 pub(crate) struct Twins<'a> {
@@ -32,8 +32,8 @@ impl Twins<'_> {
         (caption(&self.original), caption(&self.twin))
     }
 
-    pub(crate) fn comparison(&self, traffic: Traffic, claims: &[Claim]) -> Comparison {
-        let mut picture = picture(&self.twin, traffic);
+    pub(crate) fn comparison(&self, claims: &[Claim]) -> Comparison {
+        let mut picture = picture(&self.twin);
         // A client of the twin gets its request only when that reaches the node.
         for (theirs, ours) in picture.clients.iter_mut().zip(self.original.clients.iter()) {
             if ours.is_sending() {

@@ -12,7 +12,7 @@ use kv_core::raft::{Group, RaftEvent, RaftRole};
 use kv_sim::{Action, OperationRecord, World};
 use kv_stage::Tape;
 use kv_stage::claim::{Change, Claim, Event, Told, Violation};
-use kv_stage::scene::{Picture, Traffic};
+use kv_stage::scene::Picture;
 
 use super::{answer, tallies, values};
 
@@ -29,7 +29,7 @@ pub(super) struct Moment<'a> {
 
 impl<'a> Moment<'a> {
     pub(super) fn new(tape: &'a Tape, since: (usize, u64)) -> Self {
-        let (overview, picture) = (tape.overview(), tape.scene(Traffic::Hidden).picture);
+        let (overview, picture) = (tape.overview(), tape.scene().picture);
         let keyspace = match overview.keyspace {
             "strong" => Keyspace::Strong,
             "causal" => Keyspace::Causal,
@@ -162,7 +162,11 @@ impl<'a> Moment<'a> {
         run.actions.truncate(change);
         let before = World::replay(&run).ok()?;
         let owners = |world: &World, key: &String| world.replicas(self.keyspace, key.as_bytes());
-        let moved = keys.iter().filter(|key| owners(&before, key) != owners(self.world, key));
+        let has_new_owner = |key: &&String| {
+            let earlier = owners(&before, key);
+            owners(self.world, key).iter().any(|owner| !earlier.contains(owner))
+        };
+        let moved = keys.iter().filter(has_new_owner);
         Some((moved.count() as u64, keys.len() as u64))
     }
 

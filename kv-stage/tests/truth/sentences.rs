@@ -1,16 +1,17 @@
-//! Compares each new sentence with the world in its frame: in the Lab, and in challenges, where a rule may be off.
+//! Compares each new sentence with the world in its frame: in the playground, and in challenges, where a rule may be
+//! off.
 
 use kv_core::primitives::rng::Rng;
 use kv_stage::challenge::{Core, Game};
 
 use super::watcher::Watcher;
-use crate::{Reader, assert_has, lab, pick, script, scripts, test_or_soak};
+use crate::{Reader, assert_has, one_key, pick, script, scripts, test_or_soak};
 
 #[test]
 fn the_sentences_of_the_lab_are_true_whatever_is_clicked() {
     let mut watcher = Watcher::default();
     for seed in 0..test_or_soak(6, 60) {
-        let (mut tape, mut rng) = (lab(3), Rng::new(seed));
+        let (mut tape, mut rng) = (one_key(3), Rng::new(seed));
         watcher.begin(&tape, format!("seed {seed}"));
         watcher.give(
             &mut tape,
@@ -32,7 +33,7 @@ fn the_sentences_on_the_rows_of_the_lab_are_true() {
         "show strong clicks; phone: watch; laptop: count 30; phone: cut; phone: reconnect; laptop: stop",
         "show strong left right; phone: transfer; laptop: transfer; phone: stop; laptop: stop",
     ] {
-        let mut tape = lab(3);
+        let mut tape = one_key(3);
         watcher.begin(&tape, String::new());
         commands.split("; ").for_each(|command| watcher.give(&mut tape, command, 900));
     }
@@ -106,7 +107,7 @@ fn the_first_part_of_a_goal_is_ticked_before_the_last_move() {
 
 #[test]
 fn a_cut_off_follower_is_said_to_ask_for_pre_votes() {
-    let mut tape = lab(3);
+    let mut tape = one_key(3);
     let servers = tape.give("show strong cart", 100).picture.servers;
     let leader = servers.iter().position(|it| it.leads).unwrap();
     tape.give(&format!("toggle n{} n{}", leader + 1, (leader + 1) % 3 + 1), 4_000);

@@ -7,11 +7,11 @@ use wasm_bindgen::JsValue;
 use wasm_bindgen_test::wasm_bindgen_test;
 
 use crate::search::Search;
-use crate::{Simulation, lab_script, read_link};
+use crate::{Simulation, one_key_script, read_link};
 
 #[wasm_bindgen_test]
 fn a_recording_passes_through_json_and_shows_the_same_scene() {
-    let mut first = lab();
+    let mut first = one_key();
     for command in ["power n2", "slide loss 10", "phone: save \"kept here\""] {
         first.act(command).unwrap();
         first.play(60, f64::INFINITY).unwrap();
@@ -27,7 +27,7 @@ fn a_recording_passes_through_json_and_shows_the_same_scene() {
 
 #[wasm_bindgen_test]
 fn an_impossible_command_is_refused_with_a_reason_and_changes_nothing() {
-    let mut simulation = lab();
+    let mut simulation = one_key();
     let before = json(&scene(&mut simulation));
     for command in ["restart n1", "crash n100", "slide read_quorum 5", "dance"] {
         let error = JsValue::from(simulation.act(command).unwrap_err());
@@ -35,7 +35,7 @@ fn an_impossible_command_is_refused_with_a_reason_and_changes_nothing() {
     }
     assert_eq!(json(&scene(&mut simulation)), before);
     assert!(read_link("hello").is_err());
-    assert!(lab_script(3, "not a seed").is_err());
+    assert!(one_key_script(3, "not a seed").is_err());
 }
 
 #[wasm_bindgen_test]
@@ -63,7 +63,7 @@ fn the_result_of_a_search_is_available_as_a_script() {
 
 #[wasm_bindgen_test]
 fn the_hash_of_a_link_keeps_its_leading_zeros() {
-    let mut simulation = lab();
+    let mut simulation = one_key();
     let hash = (0..500).find_map(|_| {
         simulation.play(20, f64::INFINITY).unwrap();
         field(&scene(&mut simulation), "hash").as_string().filter(|it| it.starts_with('0'))
@@ -72,12 +72,12 @@ fn the_hash_of_a_link_keeps_its_leading_zeros() {
     assert_eq!(field(&origin, "hash"), hash.unwrap());
 }
 
-fn lab() -> Simulation {
-    Simulation::new(&lab_script(3, "abc").unwrap(), 0).unwrap()
+fn one_key() -> Simulation {
+    Simulation::new(&one_key_script(3, "abc").unwrap(), 0).unwrap()
 }
 
 fn scene(simulation: &mut Simulation) -> JsValue {
-    simulation.scene(Ts::new_unchecked("all".into())).unwrap().js_value()
+    simulation.scene().unwrap().js_value()
 }
 
 fn field(object: &JsValue, name: &str) -> JsValue {

@@ -69,6 +69,8 @@
   {/if}
   <nav class="neighbours" aria-label="Chapters">
     <a class="link" href="../{previous?.folder ?? 'book'}/">← {previous?.title ?? 'Contents'}</a>
-    <a class="link" href="../{next ? `${next.folder}/` : '#lab'}">{next?.title ?? 'Try your own ideas in the Lab'} →</a>
+    <a class="link" href="../{next ? `${next.folder}/` : '#play'}">
+      {next?.title ?? 'Try your own ideas in the playground'} →
+    </a>
   </nav>
 </main>

@@ -19,12 +19,16 @@
   <h1>{step.text.title}</h1>
   <p class="summary">Click a server to crash it, or draw a line to split the network.</p>
   <figure class="figure"><Still name={HOME} {step} isFirst /></figure>
+  <p class="invitation">
+    <a class="main" href="#play">Open the playground →</a>
+    <span>A whole cluster under load, with live settings, charts and a command line.</span>
+  </p>
   <nav class="doors" aria-label="Where to go on">
     <a href="raft/#playground">
       <div inert>
         <Server server={endOf('playground').servers.find(({ leads }) => leads)!} node={0} hand={undefined} />
       </div>
-      <span><b>Raft playground</b> Topple the leader.</span>
+      <span><b>Raft, step by step</b> Topple the leader.</span>
     </a>
     <a href="failures/">
       <div inert><Client client={endOf('old-leader').clients[0]!} hand={undefined} shape="short" /></div>

@@ -29,7 +29,7 @@ export function play(core: Core, path: string, source: string): Played {
       return { steps: [], references: undefined };
     }
     const simulation = new core.Simulation(source, 0);
-    const steps = Array.from({ length: simulation.scene('hidden').text.steps }, (_, step) => ({
+    const steps = Array.from({ length: simulation.scene().text.steps }, (_, step) => ({
       ...playStep(simulation, step),
       script: source,
     }));
@@ -42,7 +42,7 @@ export function play(core: Core, path: string, source: string): Played {
 
 function playStep(simulation: InstanceType<Core['Simulation']>, step: number): Omit<Step, 'script'> {
   const look = (): Snapshot => {
-    const scene = simulation.scene('hidden');
+    const scene = simulation.scene();
     const [view, node = 0] = scene.text.view ?? [];
     const [diagram, twinDiagram] = view
       ? [simulation.diagram({ view, node }), simulation.twin_diagram({ view, node })]
@@ -52,7 +52,7 @@ function playStep(simulation: InstanceType<Core['Simulation']>, step: number): O
   simulation.open(step);
   const first = look();
   simulation.act('go');
-  while (simulation.scene('hidden').text.phase === 'playing') simulation.play(1_000, Infinity);
+  while (simulation.scene().text.phase === 'playing') simulation.play(1_000, Infinity);
   const last = look();
   // The roles of the servers may have changed since the question.
   const { introduction, question, choices, button } = first.scene.text;

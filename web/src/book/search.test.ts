@@ -70,11 +70,11 @@ test('every word on a stage has a match', async () => {
   for (const [path, script] of readLessons('txt')) {
     if (/^(settings|challenges)/.test(path)) continue;
     const simulation = new core.Simulation(script, 0);
-    for (let step = 0; step < simulation.scene('hidden').text.steps; step += 1) {
+    for (let step = 0; step < simulation.scene().text.steps; step += 1) {
       simulation.open(step);
       simulation.act('go');
       for (let isPlaying = true; isPlaying; simulation.play(20, Infinity)) {
-        const { picture, text } = simulation.scene('hidden');
+        const { picture, text } = simulation.scene();
         for (const word of wordsOf(picture, simulation.overview().key)) words.add(word);
         isPlaying = text.phase === 'playing';
       }

@@ -1,5 +1,5 @@
 <script lang="ts">
-  // Where the data comes from and how old it is, and the ways out: a file, the Lab, and another user.
+  // Where the data comes from and how old it is, and the ways out: a file, the playground, and another user.
   import { count } from '../state/format';
   import { pack } from '../state/link-encoding';
   import { switchTheme } from '../state/theme';
@@ -7,7 +7,7 @@
   import { Attempt } from './attempt.svelte';
   import type { Cluster } from './cluster.svelte';
   import Dialog from './Dialog.svelte';
-  import { modelOf } from './lab-script';
+  import { modelOf } from './model-script';
 
   const { cluster }: { cluster: Cluster } = $props();
   const { shown, latest, file, playground, source } = $derived(cluster);
@@ -21,7 +21,7 @@
         ? new URL('..', location.href).href
         : '',
   );
-  let lab = $derived(page || 'http://127.0.0.1:7700/');
+  let site = $derived(page || 'http://127.0.0.1:7700/');
   let model = $state('');
   let chooser: HTMLInputElement;
 
@@ -41,7 +41,7 @@
 
 <header class="row">
   <a class="name" href={page || undefined}><b>kv</b></a>
-  {#if page}<a href="{page}book/">Book</a> <a href="{page}#lab">Lab</a>
+  {#if page}<a href="{page}#play">Playground</a> <a href="{page}book/">Book</a>
     <a href="{page}book/#challenges">Challenges</a> <a href="{page}manual/">Manual</a>{/if}
   <b class="kind">{file ? 'Saved report' : 'Real cluster'}</b>
   <span class="source">
@@ -66,7 +66,7 @@
     {#if shown}<button
         class="plain-button"
         onclick={() => attempt.run(async () => (model = await pack(modelOf(shown))))}>
-        Try it in the Lab
+        Try it in the playground
       </button>{/if}
     {#if latest && session.token}<button class="plain-button" onclick={() => cluster.connect(null)}>
         Log out
@@ -78,18 +78,18 @@
 {#if attempt.error}
   <Dialog title="That did not work" close={() => (attempt.error = '')}><p role="alert">{attempt.error}</p></Dialog>
 {:else if model}
-  <Dialog title="Try it in the Lab" close={() => (model = '')}>
+  <Dialog title="Try it in the playground" close={() => (model = '')}>
     <p>
-      The Lab simulates a cluster with the layout, the settings and the outages that you see now. Nothing there can
-      reach your nodes.
+      The playground simulates a cluster with the layout, the settings and the outages that you see now. Nothing there
+      can reach your nodes.
     </p>
     {#if !page}
-      <label class="row">Address of the Lab <input class="grow" type="url" bind:value={lab} /></label>
-      <p class="hint">Nodes do not serve the Lab. <code>kv play</code> starts one on your own machine.</p>
+      <label class="row">Address of the playground <input class="grow" type="url" bind:value={site} /></label>
+      <p class="hint">Nodes do not serve the playground. <code>kv play</code> starts one on your own machine.</p>
     {/if}
-    {#if /^https?:\/\//.test(lab)}<a
+    {#if /^https?:\/\//.test(site)}<a
         class="main"
-        href="{lab.replace(/#.*/, '')}#own={model}/1"
+        href="{site.replace(/#.*/, '')}#own={model}/1"
         target="_blank"
         rel="noreferrer">
         Open the model

@@ -38,13 +38,6 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
   const request = live?.request && place(live.request.node) >= 0 ? live.request : null;
   const places = (names: string[] = []) => names.map(place).filter((it) => it >= 0);
   const [written, read] = [places(request?.written), places(request?.read)];
-  // In a large cluster, these stand in the middle.
-  const starring = [
-    ...written,
-    ...read,
-    ...diagnosis.findings.flatMap(({ members, cause }) => (cause == null ? members : [])),
-    ...(topology.strong[0] ?? []),
-  ].slice(0, 5);
   const servers = topology.members.map(({ name, zone, leaving }, index): Server => {
     const { presence, leads } = diagnosis.members[index]!;
     const role = leads === 0 ? '' : topology.strong.length === 1 ? 'leader' : `leads ${leads}`;
@@ -52,7 +45,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
       name,
       zone: zone.length > 16 ? `${zone.slice(0, 15)}…` : zone,
       state: PROCESSES[live?.playground?.nodes[name] ?? 'running'] ?? (presence === 'silent' ? 'silent' : 'up'),
-      owns: starring.includes(index),
+      owns: written.includes(index) || read.includes(index),
       chips: [],
       proposed: [],
       term: undefined,
@@ -61,6 +54,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
       badges: badgesOf(moment, index),
       leads: leads > 0,
       timer: undefined,
+      stats: undefined,
     };
   });
   const cuts = live?.playground?.links.filter(({ fault }) => fault.cut).map(({ between }) => between.map(place));
@@ -96,6 +90,7 @@ export function pictureOf(moment: Moment, live: Pick<Cluster, 'request' | 'playg
     ]),
     tuned: delayed.map(({ between: [a = '', b = ''], fault }) => [place(a), place(b), `+${fault.delay_ms} ms`]),
     traffic: [],
+    shards: [],
     written,
     read,
     figures: [],

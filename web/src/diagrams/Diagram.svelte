@@ -28,6 +28,7 @@
   const clientNames = $derived(scene.picture.clients.map(({ name }) => name).join('\n'));
   const names = $derived(serverNames.split('\n'));
   const clients = $derived(clientNames ? clientNames.split('\n') : []);
+  const stopped = $derived(scene.picture.servers.map(({ state }) => state !== 'up' && state !== 'frozen'));
   const key = $derived(run.overview?.key ?? '');
   const keyspace = $derived(run.overview?.keyspace ?? 'eventual');
   const isOfOneNode = $derived(
@@ -35,12 +36,6 @@
   );
 
   const focus = (part: Omit<Focus, 'view'>) => run.focus(run.view, part);
-
-  /** Divides the causal keyspace into one more shard or, if there are too few nodes for that, into one. */
-  function reshard(shards: number, members: number) {
-    const wanted = keyspace !== 'causal' ? 2 : 2 * (shards + 1) <= members ? shards + 1 : 1;
-    figure.give(...(keyspace === 'causal' ? [] : [`show causal ${quoted(key)}`]), `reshard ${wanted}`);
-  }
 </script>
 
 {#snippet button(label: string, command: string)}
@@ -61,18 +56,20 @@
     {:else if diagram.kind === 'space_time'}
       <SpaceTime diagram={diagram.data} {names} {clients} title={figure.heading} />
     {:else if diagram.kind === 'versions'}
-      <Versions versions={diagram.data} />
+      <Versions versions={diagram.data} {names} />
     {:else if diagram.kind === 'storage' && scene.text.filters}
       <Bloom tables={diagram.data.tables} {key} look={(key) => figure.give(`show ${keyspace} ${quoted(key)}`)} />
     {:else if diagram.kind === 'storage'}
-      <Storage storage={diagram.data} name={names[diagram.data.node] ?? ''} {key} showsFilter={figure.hasDrawer} />
+      <Storage storage={diagram.data} name={names[diagram.data.node] ?? ''} {key} showsFilter={figure.isInPlayground} />
     {:else if diagram.kind === 'ring'}
       <Ring
         ring={diagram.data}
         {names}
         {key}
         {keyspace}
-        add={figure.game || (keyspace !== 'eventual' && !figure.hasDrawer) ? undefined : () => figure.give('add')} />
+        down={stopped}
+        isWhole={figure.isWhole}
+        add={figure.game || keyspace !== 'eventual' || figure.isInPlayground ? undefined : () => figure.give('add')} />
     {:else if diagram.kind === 'merkle' && keyspace !== 'eventual'}
       <p>Merkle trees compare only eventual keys, and this key is {keyspace}.</p>
     {:else if diagram.kind === 'merkle'}
@@ -101,13 +98,6 @@
       {/if}
       {#if diagram.kind === 'storage' && !scene.text.filters && !figure.game}
         {@render button('Fill the memtable', `load ${names[diagram.data.node]} 40 bytes=2000`)}
-      {:else if figure.hasDrawer && diagram.kind === 'ring'}
-        {@const { members, arcs } = diagram.data}
-        {#if members.length > 1}{@render button('Remove a server', `dismiss ${names[members.at(-1)!]}`)}{/if}
-        {#if members.length > 3}<button class="plain-button" onclick={() => reshard(arcs.length, members.length)}>
-            Reshard
-          </button>{/if}
-        {@render button('Save 250 keys', 'load any 250')}
       {/if}
     </div>
   {/if}

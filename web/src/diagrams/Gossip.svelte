@@ -1,6 +1,7 @@
 <script lang="ts">
   // How the heartbeats of one server spread: which of them each server knows, and the timer that they reset.
   import type { Gossip, Heartbeat } from 'kv-wasm';
+  import Swatch from './Swatch.svelte';
 
   interface Props {
     gossip: Gossip;
@@ -64,7 +65,7 @@
       {#each [subject, ...observers.filter((it) => it !== subject)] as node (node)}
         {@const row = known(node)}
         <tr class:own={node === subject}>
-          <th scope="row">{names[node]} {node === subject ? 'sent' : 'has'}</th>
+          <th scope="row"><Swatch {node} />{names[node]} {node === subject ? 'sent' : 'has'}</th>
           {#if row}
             {@const had = Math.max(0, BEATS - (newest - row.count))}
             <td colspan={BEATS}>
@@ -109,7 +110,7 @@
       font-weight: 400;
     }
     td {
-      width: 4.4em;
+      width: 5em;
     }
     th:last-child {
       width: 6em;

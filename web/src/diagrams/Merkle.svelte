@@ -1,6 +1,7 @@
 <script lang="ts">
   // The Merkle trees of two nodes, side by side. Both are open along the same path, and a click opens another.
   import type { Focus, Merkle } from 'kv-wasm';
+  import Swatch from './Swatch.svelte';
 
   interface Props {
     trees: Merkle;
@@ -30,7 +31,7 @@
   <div class="trees" role="group" aria-label="Two Merkle trees">
     {#each trees.nodes as node, side (side)}
       <div class="tree">
-        <b class="root">{names[node]}</b>
+        <b class="root"><Swatch {node} />{names[node]}</b>
         {#each trees.levels as level, depth (depth)}
           <svg viewBox="0 0 100 10" preserveAspectRatio="none" aria-hidden="true">
             {#each level.branches as [number, own, other], place (number)}

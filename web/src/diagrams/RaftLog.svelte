@@ -42,9 +42,10 @@
       <tr>
         <th scope="col" class="who">index</th>
         {#if folded > 0}<th scope="col" class="narrow" aria-label="up to {folded}">…</th>{/if}
-        {#each indices as index (index)}<th scope="col" class:narrow={columns > COLUMNS_MIN && index > last}>
-            {index}
-          </th>{/each}
+        {#each indices as index (index)}
+          {@const isNarrow = columns > COLUMNS_MIN && index > last}
+          <th scope="col" class:narrow={isNarrow}><span class:unseen={isNarrow && index > 99}>{index}</span></th>
+        {/each}
       </tr>
     </thead>
     <tbody>
@@ -120,8 +121,9 @@
     text-align: center;
     white-space: nowrap;
   }
-  :global(.drawn .twins) table {
-    font-size: clamp(11px, min(2.85cqw, 1.6vh), 18px);
+  :global(.playground .twins) table,
+  :global(.playground .twins) table.few {
+    font-size: clamp(11px, min(2.85cqw, 1.9vh), 18px);
   }
   :global(.outline) table.few {
     font-size: clamp(11px, min(5.6cqw - 9px, 3.2vh), 26px);

@@ -1,7 +1,9 @@
 <script lang="ts">
-  // The ring: each partition or shard with its owners and its keys. The reader can drag a new server onto it.
-  import type { Ring } from 'kv-wasm';
-  import { count } from '../state/format';
+  // The ring: each partition in the colour of the server that has claimed it, and the walk from the key to its
+  // owners. A shard has the colours of all its replicas. The reader can drag a new server onto it.
+  import type { Ring, RingArc } from 'kv-wasm';
+  import { count, fitted } from '../state/format';
+  import { colourOf } from '../stage/scenery';
   import Icon from '../stage/Icon.svelte';
 
   interface Props {
@@ -9,26 +11,45 @@
     names: string[];
     key: string;
     keyspace: string;
+    /** For each server, whether it is stopped. */
+    down: boolean[];
+    /** Whether the whole cluster is shown beside it, with far too many keys to draw. */
+    isWhole: boolean;
     add: (() => void) | undefined;
   }
-  const { ring, names, key, keyspace, add }: Props = $props();
+  const { ring, names, key, keyspace, down, isWhole, add }: Props = $props();
 
   const TURN = 4_096;
   /** In percent of the picture: the outer radius of the ring, and its width. */
-  const [RADIUS, WIDTH] = [41, 8];
-  /** The most owners of an arc that are drawn, the most of its keys, and the most members in the legend. */
-  const [BANDS_MAX, DOTS_MAX, LEGEND_MAX] = [5, 12, 12];
-  /** None of them is red. */
-  const HUES = [255, 90, 305, 190, 145, 65, 325, 225, 120];
+  const [RADIUS, WIDTH] = [41, 12];
+  /** The most replicas of a shard that are drawn, the most keys of an arc, and the most arcs with names. */
+  const [BANDS_MAX, DOTS_MAX, LABELS_MAX] = [5, 9, 32];
 
+  const isPartitioned = $derived(keyspace === 'eventual');
+  const part = $derived(isPartitioned ? 'partition' : 'shard');
   const home = $derived(ring.arcs.findIndex(({ span }) => ring.position < span[1]));
-  const owners = $derived((ring.arcs[home]?.owners ?? []).map((node) => names[node]));
-  const part = $derived(keyspace === 'eventual' ? 'partition' : 'shard');
-  const legend = $derived(
-    ring.members.length > LEGEND_MAX ? (ring.arcs[home]?.owners ?? []).slice(0, LEGEND_MAX) : ring.members,
-  );
-  const hasLabels = $derived(names.length < 10 && ring.arcs.flatMap(({ owners }) => owners).length <= 48);
-  const colour = (node: number) => `oklch(${[0.58, 0.82, 0.68][node % 3]} 0.13 ${HUES[node % HUES.length]})`;
+  const owners = $derived(ring.arcs[home]?.owners ?? []);
+  const ownerNames = $derived(owners.map((node) => names[node]));
+  const showsMoves = $derived(!isWhole || ring.moving);
+
+  /** The arcs at which the walk from the key meets each of its owners first. */
+  const steps = $derived.by(() => {
+    if (!isPartitioned) return [home];
+    const clockwise = ring.arcs.map((_, offset) => (home + offset) % ring.arcs.length);
+    return owners.flatMap((owner) => clockwise.find((index) => ring.arcs[index]!.owners[0] === owner) ?? []);
+  });
+  const middleOf = ({ span }: RingArc) => (span[0] + span[1]) / 2;
+  /** A narrow arc has its name along the radius, and never upside down. */
+  const spokeAngle = (arc: RingArc) => (((360 * middleOf(arc)) / TURN) % 180) - 90;
+  /** Where the number of a step stands. On a fine ring, the numbers move apart so that they can be read. */
+  const badges = $derived.by(() => {
+    const places: number[] = [];
+    for (const index of isPartitioned ? steps.slice(0, 9) : []) {
+      const place = middleOf(ring.arcs[index]!) + (index < home ? TURN : 0);
+      places.push(Math.max(place, (places.at(-1) ?? -Infinity) + TURN / 28));
+    }
+    return places;
+  });
 
   function point(position: number, radius: number): [string, string] {
     const angle = (2 * Math.PI * position) / TURN;
@@ -44,7 +65,7 @@
   /** The keys of an arc, three abreast. */
   function dots([from, to]: [number, number], keys: number): string {
     const dot = (_: unknown, at: number) =>
-      `M${point(from + ((to - from) * ((at % 3) + 0.75)) / 3.5, RADIUS - WIDTH - 2 - 2 * Math.floor(at / 3))}h0`;
+      `M${point(from + ((to - from) * ((at % 3) + 0.75)) / 3.5, RADIUS - WIDTH - 1.8 - 1.8 * Math.floor(at / 3))}h0`;
     return Array.from({ length: Math.min(keys, DOTS_MAX) }, dot).join('');
   }
 
@@ -67,30 +88,54 @@
 
 <div class="ring">
   <div class="disc" class:over={drag?.isOver} bind:this={disc}>
-    <svg viewBox="0 0 100 100" role="img" aria-label="{key} is in {part} {home}, on {owners.join(', ')}">
+    <svg viewBox="0 0 100 100" role="img" aria-label="{key} is in {part} {home}, on {ownerNames.join(', ')}">
       {#each ring.arcs as { span, owners, moved, keys }, index (index)}
-        {@const width = WIDTH / Math.min(owners.length, BANDS_MAX)}
+        {@const bands = owners.slice(0, isPartitioned ? 1 : BANDS_MAX)}
+        {@const width = WIDTH / bands.length}
         <g>
           <title>{part} {index}: {owners.map((node) => names[node]).join(', ')}</title>
-          {#each owners.slice(0, BANDS_MAX) as node, band (band)}
-            <path d={arc(span, RADIUS - (band + 0.5) * width)} style:stroke={colour(node)} stroke-width={width - 0.3} />
+          {#each bands as node, band (band)}
+            <path
+              class:faint={!steps.includes(index)}
+              class:down={down[node]}
+              d={arc(span, RADIUS - (band + 0.5) * width)}
+              style:stroke={colourOf(node)}
+              stroke-width={width - 0.3} />
           {/each}
-          {#if moved}<path class="mark" d={arc(span, RADIUS + 1.1)} />{/if}
-          <path class="keys" class:moved d={dots(span, keys)} />
+          {#if moved && showsMoves}<path class="mark" d={arc(span, RADIUS + 0.9)} />{/if}
+          {#if !isWhole}<path class="keys" class:moved d={dots(span, keys)} />{/if}
         </g>
       {/each}
-      <path class="hand" d="M50 27V8" style:rotate="{(360 * (ring.position + 0.5)) / TURN}deg" />
+      {#if badges.length > 1}<path class="walk" d={arc([badges[0]!, badges.at(-1)!], RADIUS + 5)} />{/if}
+      <path
+        class="hand"
+        d="M50 33V{50 - RADIUS + WIDTH - 1}"
+        style:rotate="{(360 * (ring.position + 0.5)) / TURN}deg" />
     </svg>
-    {#each hasLabels ? ring.arcs : [] as { span, owners }, index (index)}
-      {@const [left, top] = point((span[0] + span[1]) / 2, RADIUS + 5.8)}
-      <small style:left="{left}%" style:top="{top}%" aria-hidden="true">{owners.map((it) => it + 1).join('')}</small>
+    {#each ring.arcs.length <= LABELS_MAX ? ring.arcs : [] as labelled, index (index)}
+      {@const node = labelled.owners[0] ?? 0}
+      {@const [left, top] = point(middleOf(labelled), isPartitioned ? RADIUS - WIDTH / 2 : RADIUS + 5)}
+      <small
+        class:on={isPartitioned && steps.includes(index) && !down[node]}
+        class:down={isPartitioned && down[node]}
+        style:rotate={ring.arcs.length > 16 && isPartitioned ? `${spokeAngle(labelled)}deg` : undefined}
+        style:left="{left}%"
+        style:top="{top}%"
+        aria-hidden="true">
+        {isPartitioned ? names[node] : index}
+      </small>
+    {/each}
+    {#each badges as place, step (step)}
+      {@const [left, top] = point(place, RADIUS + 5)}
+      <small class="step" style:left="{left}%" style:top="{top}%" aria-hidden="true">{step + 1}</small>
     {/each}
     <div class="middle">
-      <b>{key.length > 12 ? `${key.slice(0, 11)}…` : key}</b>
-      {owners.length > 3 ? count(owners.length, 'node') : owners.join(' ')}
+      <span class="key">{fitted(key, 9)}</span>
+      <span>{part} {home}</span>
+      <b>{owners.length > 3 ? count(owners.length, 'server') : ownerNames.join(', ')}</b>
     </div>
   </div>
-  <div class="beside">
+  <div class="beside" hidden={isWhole}>
     {#if add}
       <button
         class="new-server"
@@ -105,9 +150,6 @@
       </button>
       <p>Drag it onto the ring.</p>
     {/if}
-    <ul aria-label="Members">
-      {#each legend as node (node)}<li><i style:background={colour(node)}></i>{names[node]}</li>{/each}
-    </ul>
     <p>
       {count(ring.keys, 'key')} in {count(ring.arcs.length, part)}.
       {#if ring.arcs.some(({ moved }) => moved) || ring.moved_keys > 0}
@@ -148,6 +190,16 @@
       stroke 700ms,
       stroke-width 700ms;
   }
+  .faint {
+    stroke-opacity: 0.33;
+  }
+  path.down {
+    stroke-opacity: 0.08;
+  }
+  .walk {
+    stroke: var(--ink);
+    stroke-width: 0.5;
+  }
   .keys {
     stroke: var(--wire);
     stroke-width: 0.9;
@@ -173,21 +225,46 @@
     translate: -50% -50%;
   }
   small {
+    color: var(--ink);
     font-size: 11px;
     line-height: 1;
+  }
+  .on {
+    color: #fff;
+    font-weight: 700;
+  }
+  small.down {
+    color: var(--muted);
+    text-decoration: line-through;
+  }
+  .step {
+    width: 17px;
+    border-radius: 50%;
+    background: var(--ink);
+    color: var(--ground);
+    font-weight: 700;
+    line-height: 17px;
   }
   .middle {
     top: 50%;
     left: 50%;
     display: grid;
-    b {
-      font-size: 1.25em;
-    }
+    justify-items: center;
+    font-size: max(11px, 0.92em);
+    white-space: nowrap;
+  }
+  .key {
+    margin-bottom: 0.2em;
+    padding: 0.1em 0.7em;
+    border-radius: 1em;
+    background: var(--ink);
+    color: var(--ground);
+    font-weight: 700;
   }
   b {
     color: var(--ink);
   }
-  .beside {
+  .beside:not([hidden]) {
     display: grid;
     flex: 0 1 13em;
     justify-items: center;
@@ -210,18 +287,5 @@
       width: 1.1em;
       height: 1.1em;
     }
-  }
-  ul {
-    display: flex;
-    flex-wrap: wrap;
-    justify-content: center;
-    gap: 0 0.7em;
-  }
-  i {
-    display: inline-block;
-    width: 0.8em;
-    height: 0.8em;
-    margin-right: 0.25em;
-    border-radius: 50%;
   }
 </style>

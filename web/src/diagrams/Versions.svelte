@@ -1,19 +1,20 @@
 <script lang="ts">
   // The version vectors of the copies, and the contexts of the clients. Any two can be compared.
   import type { Versions } from 'kv-wasm';
+  import Swatch from './Swatch.svelte';
   import { compare, counterText, mostTelling } from './vectors';
 
-  const { versions }: { versions: Versions } = $props();
+  const { versions, names }: { versions: Versions; names: string[] } = $props();
 
   /** The names of the rows that the reader has chosen, the latest last. */
   let chosen = $state<string[]>([]);
   const { writers, rows, threshold } = $derived(versions);
   const [first, second] = $derived.by(() => {
     const telling = mostTelling(rows.map(({ counters }) => counters)).map((index) => rows[index]?.name);
-    const names = [...new Set([...chosen.toReversed(), ...telling])].filter((name) =>
+    const preferred = [...new Set([...chosen.toReversed(), ...telling])].filter((name) =>
       rows.some((row) => row.name === name),
     );
-    return rows.filter(({ name }) => names.slice(0, 2).includes(name));
+    return rows.filter(({ name }) => preferred.slice(0, 2).includes(name));
   });
   /** Up to this count, each write is drawn. */
   const PIPS_MAX = 6;
@@ -52,7 +53,7 @@
               class="plain-button"
               aria-pressed={other !== undefined}
               onclick={() => (chosen = [...chosen.slice(-1), row.name])}>
-              {row.name}
+              {#if names.includes(row.name)}<Swatch node={names.indexOf(row.name)} />{/if}{row.name}
             </button>
           </th>
           <td><span class="chip {row.value.tone}">{row.value.text}</span></td>

@@ -1,5 +1,5 @@
 <script lang="ts">
-  // The buttons of a figure, and on the full screen its timeline.
+  // The buttons of a figure, and on the full screen its timeline. In the playground, the charts are the timeline.
   import type { Scene } from 'kv-wasm';
   import { figureAddress, urlOf } from '../state/address';
   import type { Figure, Size } from './state.svelte';
@@ -7,6 +7,8 @@
 
   const { figure, scene, size }: { figure: Figure; scene: Scene; size: Size } = $props();
   const run = $derived(figure.run);
+  const isPlayground = $derived(figure.isInPlayground && size === 'full');
+  const SPEEDS = [0.25, 1, 4, 64];
 
   /** While the run plays, the timeline follows in steps, because each costs a layout. */
   const coarse = (frame: number) => (run.isRunning ? frame - (frame % 10) : frame);
@@ -29,13 +31,19 @@
     onclick={() => (run.isRunning ? run.pause('paused') : figure.play())}>
     {run.isRunning || !scene.moving ? 'Pause' : 'Play'}
   </button>
-  {#if size === 'full'}
+  {#if isPlayground}
+    <select aria-label="Speed" bind:value={run.speed}>
+      {#each SPEEDS as speed (speed)}<option value={speed}>{speed < 1 ? '¼' : speed}×</option>{/each}
+    </select>
+  {:else if size === 'full'}
     <input
       type="range"
       aria-label="Position in the run"
       max={length}
       value={position}
       oninput={({ currentTarget }) => run.seek(currentTarget.valueAsNumber)} />
+  {/if}
+  {#if size === 'full'}
     {#if run.overview && run.overview.branches.length > 1}
       <select
         aria-label="Branch"
@@ -48,9 +56,9 @@
   {/if}
   <button class="plain-button" onclick={() => figure.startOver()}>Start over</button>
   {#if size !== 'full'}<button class="plain-button enlarge" onclick={enlarge}>Enlarge</button>
-  {:else if !figure.game}
-    <button class="plain-button" aria-pressed={figure.hasDrawer} onclick={() => (figure.hasDrawer = !figure.hasDrawer)}>
-      Lab
+  {:else if !figure.game && !(isPlayground && figure.isWhole)}
+    <button class="plain-button" aria-pressed={isPlayground} onclick={() => (figure.isInPlayground = !isPlayground)}>
+      Playground
     </button>
   {/if}
   <Share {figure} frame={scene.frame} />

@@ -1,7 +1,7 @@
 <script lang="ts">
   // The one figure: in the text, on the full screen, or embedded. A static page has the same markup.
   import Challenge from '../challenges/Challenge.svelte';
-  import Drawer from '../lab/Drawer.svelte';
+  import Playground from '../playground/Playground.svelte';
   import Bar from './Bar.svelte';
   import type { Figure, Size } from './state.svelte';
   import Pictures from './Pictures.svelte';
@@ -11,7 +11,7 @@
   const { figure, size, close }: { figure: Figure; size: Size; close?: (() => void) | undefined } = $props();
   const { run, game } = $derived(figure);
   const scene = $derived(run.scene);
-  const hasDrawer = $derived(figure.hasDrawer && size === 'full');
+  const isPlayground = $derived(figure.isInPlayground && size === 'full');
   const names = $derived(game ? '' : (scene?.text.sliders.join() ?? ''));
   const own = $derived(
     [...new Set(names.split(','))].flatMap((name) => run.overview?.sliders.find((it) => it.name === name) ?? []),
@@ -34,49 +34,53 @@
   });
 </script>
 
-{#snippet sliders()}
-  <div class="sliders">
-    {#each own as slider (slider.name)}<Slider {figure} {slider} />{/each}
-  </div>
+{#snippet notices()}
+  {#if figure.notice}<p class="notice" role="alert">{figure.notice}</p>{/if}
+  {#if run.failure}
+    <p class="notice" role="alert">
+      {scene?.without ? `${scene.without}, a server has broken one of its own invariants.` : 'This run cannot go on.'}
+      {run.failure}
+    </p>
+  {:else if !scene}
+    <label class="loading">Starting the servers… <progress value={figure.progress}></progress></label>
+  {/if}
 {/snippet}
 
 <div
   class="run {size}"
-  class:drawn={hasDrawer}
+  class:playground={isPlayground}
   data-live={scene !== null && run.source !== null && !run.isWorking}
   data-changed={figure.changes > 0 || Boolean(scene?.frame)}
   data-running={run.isRunning}
   data-phase={scene?.text.phase}
   data-frame={scene?.frame}
   {@attach watch}>
-  {#if size === 'full' || game}
-    <div class="side">
-      {#if close}<button class="back" onclick={close}>← Back</button>{/if}
-      {#if scene && game}{#key game}<Challenge {figure} {game} text={scene.text} />{/key}
-      {:else if scene && hasDrawer}<Drawer {figure} {scene} {sliders} />
-      {:else if scene}<Slide {figure} text={scene.text} />{/if}
+  {#if isPlayground}
+    <Playground {figure} {own} {notices} {close} />
+  {:else}
+    {#if size === 'full' || game}
+      <div class="side">
+        {#if close}<button class="back" onclick={close}>← Back</button>{/if}
+        {#if scene && game}{#key game}<Challenge {figure} {game} text={scene.text} />{/key}
+        {:else if scene}<Slide {figure} text={scene.text} />{/if}
+      </div>
+    {/if}
+    <div class="screen">
+      {#if size === 'embed' && !game}<h1>
+          {figure.title || scene?.text.question.replaceAll('**', '') || figure.heading}
+        </h1>{/if}
+      {@render notices()}
+      {#if scene}
+        <Pictures {figure} {scene} />
+        <div class="hands">
+          <div class="sliders">
+            {#each own as slider (slider.name)}<Slider {figure} {slider} />{/each}
+          </div>
+          <Bar {figure} {scene} {size} />
+        </div>
+      {/if}
     </div>
   {/if}
-  <div class="screen">
-    {#if size === 'embed' && !game}<h1>
-        {figure.title || scene?.text.question.replaceAll('**', '') || figure.heading}
-      </h1>{/if}
-    {#if figure.notice}<p class="notice" role="alert">{figure.notice}</p>{/if}
-    {#if run.failure}
-      <p class="notice" role="alert">
-        {scene?.without ? `${scene.without}, a server has broken one of its own invariants.` : 'This run cannot go on.'}
-        {run.failure}
-      </p>
-    {/if}
-    {#if scene}
-      <Pictures {figure} {scene} />
-      <div class="hands">
-        {#if !hasDrawer}{@render sliders()}{/if}<Bar {figure} {scene} {size} />
-      </div>
-    {:else if !run.failure}
-      <label class="loading">Starting the servers… <progress value={figure.progress}></progress></label>
-    {/if}
-  </div>
 </div>
 
 <style>
@@ -104,9 +108,6 @@
     padding: 8px 14px 8px 18px;
     overflow-y: auto;
     scrollbar-width: thin;
-  }
-  .drawn .side {
-    width: 280px;
   }
   .back {
     align-self: start;
@@ -139,7 +140,7 @@
     padding: 6px;
     overflow-y: auto;
   }
-  .full:not(.drawn) {
+  .full:not(.playground) {
     --small: max(14px, 1.05vw);
     font-size: max(16px, min(1.45vw, 2.7vh));
   }
@@ -192,12 +193,6 @@
       flex: none;
       width: auto;
       overflow: visible;
-    }
-    /* The stage stays in view while the list scrolls, unless a twin or a diagram needs the room. */
-    .run.drawn:not(:has(:global(.pane + .pane), :global(.diagram))) .side {
-      flex: 1;
-      min-height: 120px;
-      overflow-y: auto;
     }
     .side {
       order: 1;

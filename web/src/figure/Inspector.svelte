@@ -1,8 +1,9 @@
 <script lang="ts">
   // What a handle opens: the fields of a server, a cable or a message, and all else that can be done to it.
   import type { Inspected, Inspection, Scene } from 'kv-wasm';
-  import { CABLE_FAULTS, machineFaults, type Row } from '../lab/rows';
-  import { ACTS, fillIn } from '../stage/acts';
+  import { CABLE_FAULTS, machineFaults, REMOVE, type Row } from '../playground/rows';
+  import { ACTS, clickOn, fillIn } from '../stage/acts';
+  import { SMALL } from '../stage/layout';
   import type { Figure } from './state.svelte';
 
   const {
@@ -11,10 +12,17 @@
     inspected,
     inspection,
   }: { figure: Figure; scene: Scene; inspected: Inspected; inspection: Inspection } = $props();
-  const { run, hand, game } = $derived(figure);
+  const { run, hand, game, isInPlayground } = $derived(figure);
   const { title, subtitle, fields, verdict, messages } = $derived(inspection);
   const name = (node: number) => scene.picture.servers[node]?.name ?? '';
   let panel: HTMLElement;
+
+  /** In a large cluster, a click on a server only opens this panel, so its power is here too. */
+  function verbsFor(node: number) {
+    const { servers } = scene.picture;
+    const power = servers.length > SMALL ? [clickOn(servers[node]!.state)] : [];
+    return [...power, ...(['freeze', 'split', 'wipe'] as const)].filter((verb) => hand.can(verb, name(node)));
+  }
 
   function holdFocus(element: HTMLElement) {
     const opener = document.activeElement as HTMLElement | null;
@@ -82,7 +90,7 @@
       {#if inspection.has_timer && !game}<button class="plain-button" onclick={() => timeOut(server)}>
           Time out now
         </button>{/if}
-      {#each (['freeze', 'split', 'wipe'] as const).filter((it) => hand.can(it, server)) as verb (verb)}
+      {#each verbsFor(inspected.server) as verb (verb)}
         <button
           class="plain-button"
           data-move="{verb} {server}"
@@ -90,6 +98,7 @@
           {ACTS[verb].label}
         </button>
       {/each}
+      {#if isInPlayground}{@render faults([REMOVE, ...machineFaults(run.overview)], [inspected.server])}{/if}
     {:else if 'cable' in inspected && !game}{@render faults(CABLE_FAULTS, inspected.cable)}
     {:else if 'message' in inspected && !game && !inspection.flight?.lost}
       <button class="plain-button" onclick={() => figure.give(`lose ${inspected.message}`)}>Drop</button>
@@ -98,10 +107,10 @@
   </div>
   {#if 'server' in inspected && !game}
     <details>
-      <summary>Clock, disk and cables</summary>
+      <summary>{isInPlayground ? 'Cables' : 'Clock, disk and cables'}</summary>
       <div class="buttons">
-        {@render faults(machineFaults(run.overview), [inspected.server])}
-        {#each [...scene.picture.servers.keys()].filter((it) => it !== inspected.server && it < 9) as other (other)}
+        {#if !isInPlayground}{@render faults(machineFaults(run.overview), [inspected.server])}{/if}
+        {#each [...scene.picture.servers.keys()].filter((it) => it !== inspected.server && it < SMALL) as other (other)}
           <button class="plain-button" onclick={() => turn({ cable: [inspected.server, other] })}>
             Cable to {name(other)}…
           </button>
@@ -117,6 +126,16 @@
     bottom: 6px;
     max-height: calc(100% - 12px);
     outline: none;
+  }
+  /* In the playground, the faults come first, so that they need no scrolling. */
+  :global(.playground) section {
+    width: min(27em, 100% - 12px);
+    header {
+      order: -2;
+    }
+    > .buttons {
+      order: -1;
+    }
   }
   h2 {
     font-size: 1.1em;

@@ -1,6 +1,7 @@
 <script lang="ts">
   // What there is to watch: the stage with its diagram, the same of its twin, and the sentence.
   import type { Picture, Scene, Word } from 'kv-wasm';
+  import type { Snippet } from 'svelte';
   import Diagram from '../diagrams/Diagram.svelte';
   import Rich from '../lessons/Rich.svelte';
   import { isHarm } from '../stage/Receipt.svelte';
@@ -11,14 +12,23 @@
   import Inspector from './Inspector.svelte';
   import Icon from '../stage/Icon.svelte';
 
-  const { figure, scene }: { figure: Figure; scene: Scene } = $props();
+  interface Props {
+    figure: Figure;
+    scene: Scene;
+    /** False if the diagram has a place of its own. */
+    hasDiagram?: boolean;
+    /** What follows the sentence. */
+    children?: Snippet;
+  }
+  const { figure, scene, hasDiagram = true, children }: Props = $props();
   const { run, hand } = $derived(figure);
   const { twin, offer, value, text } = $derived(scene);
-  const diagram = $derived(run.diagram?.kind === run.view ? run.diagram : null);
+  const diagram = $derived(hasDiagram && run.diagram?.kind === run.view ? run.diagram : null);
   const twinHand = $derived({ ...hand, inspect: () => run.refuse('Only the first cluster can be inspected.') });
+  const followed = $derived(run.overview?.key);
   const caption = $derived(captionAt(figure, scene.frame));
   const marked = $derived(run.inspected ?? (text.target === undefined || figure.game ? null : { server: text.target }));
-  const isOutline = $derived(text.outline && diagram !== null && !figure.hasDrawer);
+  const isOutline = $derived(text.outline && diagram !== null);
   const hurts = ({ picture, sentence }: Pick<Scene, 'picture' | 'sentence'>) =>
     sentence.some(({ tone }) => tone === 'old') || picture.clients.some(({ receipt }) => receipt.some(isHarm));
   /** Where a script has ended, messages would stay on top of the servers. */
@@ -50,9 +60,9 @@
 <div class="pictures" class:twins={twin}>
   <div class="pane" class:broken={twin && hurts(scene)}>
     {#if twin}{@render verdict(twin.settings[0], scene.sentence, hurts(scene))}
-    {:else if scene.without && figure.hasDrawer}<b class="without">{scene.without}</b>{/if}
+    {:else if scene.without && figure.isInPlayground}<b class="without">{scene.without}</b>{/if}
     <div class="views" class:outline={isOutline} class:first={text.diagram_first}>
-      <Stage {picture} {hand} {value} {marked} {isOutline} />
+      <Stage {picture} {hand} {value} {marked} {isOutline} {followed} />
       {#if diagram}<Diagram {figure} {scene} {diagram} />{/if}
     </div>
   </div>
@@ -60,7 +70,7 @@
     <div class="pane" class:broken={hurts(twin)}>
       {@render verdict(twin.settings[1], twin.sentence, hurts(twin))}
       <div class="views" class:outline={isOutline}>
-        <Stage picture={atRest(twin.picture)} label="The twin" hand={twinHand} {value} {isOutline} />
+        <Stage picture={atRest(twin.picture)} label="The twin" hand={twinHand} {value} {isOutline} {followed} />
         {#if diagram && run.twinDiagram}<Diagram {figure} {scene} diagram={run.twinDiagram} isTwin />{/if}
       </div>
     </div>
@@ -78,6 +88,7 @@
     {#if !twin}{#if scene.held}<b>{scene.held}:</b>{/if}
       {@render say(scene.sentence)}{/if}
     <span class="advice">{text.advice}</span>
+    {@render children?.()}
   {/if}
   {#if offer && !figure.game}<button class="plain-button offer" onclick={() => figure.give(offer.command)}>
       {offer.label}

@@ -118,7 +118,7 @@
     max-height: 70vh;
   }
   /* In the text, it leaves the outcome in view. */
-  :global(.inline) section {
+  :global(:is(.inline, .playground)) section {
     top: calc(100% + 6px);
     bottom: auto;
   }

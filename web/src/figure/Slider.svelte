@@ -3,14 +3,31 @@
   import type { Slider } from 'kv-wasm';
   import type { Figure } from './state.svelte';
 
-  const { figure, slider }: { figure: Figure; slider: Slider } = $props();
+  interface Props {
+    figure: Figure;
+    slider: Slider;
+    /** Whether it is one row of a card, whose heading says the rest of its name. */
+    isRow?: boolean;
+  }
+  const { figure, slider, isRow = false }: Props = $props();
+  const SHORT_LABELS: Record<string, string> = {
+    gossip_interval_ms: 'Interval',
+    anti_entropy_interval_ms: 'Interval',
+    raft_heartbeat_ms: 'Interval',
+    election_timeout_ms: 'Timeout',
+    clock_threshold: 'Threshold',
+  };
+  const ROW_MEANINGS: Record<string, string> = { replicas: 'copies', read_quorum: 'to read', write_quorum: 'to write' };
   const MEANINGS: Record<string, string> = { replicas: 'in all', read_quorum: 'to read', write_quorum: 'to save' };
 
   /** The value under the reader's finger, until the run has it. */
   let wanted = $state<number | null>(null);
   let isDragged = $state(false);
+  /** Where the finger is. Beyond the accepted values, the thumb returns when the reader lets go. */
+  let thumb = $state(0);
   const found = $derived(slider.values.findIndex(([value]) => value === wanted));
   const position = $derived(found < 0 ? slider.position : found);
+  const steps = $derived(slider.refused_below + slider.values.length - 1 + slider.refused_above);
   const text = $derived(slider.values[position]?.[1]);
   const meaning = $derived(MEANINGS[slider.name]);
   /** Elsewhere, the run begins anew, so nothing that has happened is in the way. */
@@ -27,8 +44,18 @@
       [input.value, input.checked] = [String(slider.position), text === 'on'];
       return figure.run.refuse(obstacle);
     }
+
     isDragged = type === 'input';
-    if (isDragged) wanted = input.type === 'range' ? slider.values[input.valueAsNumber]![0] : Number(input.checked);
+    if (isDragged && input.type === 'range') {
+      thumb = input.valueAsNumber;
+      const nearest = Math.min(Math.max(thumb, 0), slider.values.length - 1);
+      wanted = slider.values[nearest]![0];
+    } else if (isDragged) {
+      wanted = Number(input.checked);
+    }
+    // With the keyboard, no render lies between the two events.
+    if (!isDragged && input.type === 'range') input.valueAsNumber = position;
+
     if (wanted !== null && isDragged !== isLive) figure.slide(slider.name, wanted);
   }
 </script>
@@ -46,24 +73,29 @@
         onchange={move} />
       <b>{slider.label}: {text}</b>
     </label>
-    {#if slider.rule}<code class={text} title="kv-core/src/{slider.rule[0]}">{slider.rule[1]}</code>{/if}
+    {#if slider.rule && !isRow}<code class={text} title="kv-core/src/{slider.rule[0]}">{slider.rule[1]}</code>{/if}
   </div>
 {:else}
-  <label class="range">
+  <label class="range" class:row={isRow} title={isRow ? obstacle || slider.help : undefined}>
     <span>
-      {#if meaning}<b>{slider.label} = {text}</b> {text === '1' ? 'copy' : 'copies'} {meaning}{:else}{slider.label}
+      {#if isRow && meaning}<b>{slider.label}</b> {ROW_MEANINGS[slider.name]}
+      {:else if isRow}{SHORT_LABELS[slider.name] ?? slider.label}
+      {:else if meaning}<b>{slider.label} = {text}</b> {text === '1' ? 'copy' : 'copies'} {meaning}{:else}{slider.label}
         <b>{text}</b>{/if}
     </span>
     <input
       type="range"
       name={slider.name}
-      max={slider.values.length - 1}
-      value={position}
+      min={-slider.refused_below}
+      max={slider.values.length - 1 + slider.refused_above}
+      value={isDragged ? thumb : position}
       aria-label={meaning ? `${slider.label}, copies ${meaning}` : slider.label}
       aria-valuetext={text}
       aria-disabled={obstacle !== '' || slider.values.length < 2}
+      style:--filled={isRow ? (slider.refused_below + position) / Math.max(steps, 1) : undefined}
       oninput={move}
       onchange={move} />
+    {#if isRow}<b aria-hidden="true">{text}</b>{/if}
   </label>
 {/if}
 
@@ -77,6 +109,19 @@
     flex: auto;
     min-width: 11.5em;
     white-space: nowrap;
+  }
+  .row {
+    grid-template-columns: 7.8em minmax(0, 1fr) 4em;
+    align-items: center;
+    gap: 2px;
+    > b {
+      text-align: right;
+    }
+    input {
+      background:
+        linear-gradient(var(--new) 0 0) left / calc(8px + var(--filled) * (100% - 16px)) 3px no-repeat,
+        linear-gradient(var(--cable) 0 0) center / 100% 3px no-repeat;
+    }
   }
   .switch {
     display: flex;

@@ -9,6 +9,7 @@ import { entryNamed, entryWith, HOME, textOf } from '../state/course';
 import { unpackDemo, type Demo } from '../state/demo';
 import { messageOf } from '../state/format';
 import { unpack } from '../state/link-encoding';
+import { SERVERS_MAX, TABS } from '../state/tabs';
 import { Figure } from './state.svelte';
 
 /** The name that chooses the variants of homework. */
@@ -19,11 +20,13 @@ export function open(address: RunAddress): Figure {
   const figure = new Figure();
   load(figure, address).catch(async (error) => {
     if (figure.run.source === null) return;
-    const isLab = address.kind === 'lab' || (address.kind === 'figure' && address.name === 'own');
+    const isOwn = address.kind === 'figure' && address.name === 'own';
+    const isPlayground = address.kind === 'play' || address.kind === 'scene' || isOwn;
+    const newCluster = { kind: 'play', tab: TABS[0]!, servers: null, seed: '' } as const;
     const step = address.kind === 'figure' && figure.entry ? address.step : 0;
     const start = { kind: 'figure', name: figure.entry?.name ?? HOME, step, build: '', packed: '' } as const;
     figure.notice = `${messageOf(error)} ${figure.entry ? 'This is the figure at its start' : 'This is a new cluster instead'}.`;
-    await load(figure, isLab ? { kind: 'lab', scene: '', seed: '' } : start).catch((error) => {
+    await load(figure, isPlayground ? newCluster : start).catch((error) => {
       [figure.notice, figure.run.failure] = ['', messageOf(error)];
     });
   });
@@ -54,10 +57,18 @@ async function load(figure: Figure, address: RunAddress): Promise<void> {
       return play(figure, await unpackSolution(address));
     case 'own':
       return start(figure, await unpack(address.packed), address.step);
-    case 'lab':
-      figure.hasDrawer = true;
+    case 'play': {
+      const { tab, servers, seed } = address;
+      figure.isInPlayground = true;
+      return start(figure, await source.call('playground', tab.name, servers ?? tab.servers, seed));
+    }
+    case 'scene':
+      figure.isInPlayground = true;
       if (/^\D/.test(address.scene)) return start(figure, await textOf((figure.entry = entryNamed(address.scene))));
-      return start(figure, await source.call('lab', Math.min(parseInt(address.scene) || 5, 100), address.seed));
+      return start(
+        figure,
+        await source.call('oneKey', Math.min(parseInt(address.scene) || 5, SERVERS_MAX), address.seed),
+      );
     case 'figure': {
       const entry = (figure.entry = address.name === 'own' ? undefined : entryNamed(address.name));
       const script = entry ? await textOf(entry) : '';
@@ -82,9 +93,8 @@ async function start(figure: Figure, script: string, step = 0): Promise<void> {
 /** Shows the moment that the sender saw, and waits there. */
 async function replay(figure: Figure, demo: Pick<Demo, 'recording' | 'from'> & Partial<Demo>): Promise<void> {
   const { run } = figure;
-  const { recording, from, view = null, part = { node: 0 }, traffic = 'hidden', inspected = null } = demo;
+  const { recording, from, view = null, part = { node: 0 }, inspected = null } = demo;
   const wanted = {
-    traffic,
     overview: true,
     focus: view ? { ...part, view } : undefined,
     inspected: inspected ?? undefined,
@@ -101,8 +111,8 @@ async function replay(figure: Figure, demo: Pick<Demo, 'recording' | 'from'> & P
   await run.source?.call('seek', from);
   const snapshot = await reach();
   [figure.script, figure.title, figure.captions] = [recording.source, demo.title ?? '', demo.captions ?? []];
-  [figure.hasDrawer, figure.changes] = [demo.hasDrawer === true, 1];
-  [run.halt, run.traffic, run.inspected] = ['waiting', traffic, inspected];
+  [figure.isInPlayground, figure.changes] = [demo.hasDrawer === true, 1];
+  [run.halt, run.inspected] = ['waiting', inspected];
   run.show(snapshot);
   run.focus(view, part);
   if (demo.hash !== snapshot.scene.hash)

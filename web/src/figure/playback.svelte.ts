@@ -1,9 +1,10 @@
 /** Plays a simulated cluster: keeps its latest scene, moves it on with the clock, and passes on what the reader does. */
-import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, Traffic, View } from 'kv-wasm';
+import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, View } from 'kv-wasm';
 import { diff, mutated } from '../source/patch';
 import type { Simulated } from '../source/simulated';
 import { Crashed, FRAMES_PER_SECOND, type Snapshot } from '../source/source';
 import { messageOf } from '../state/format';
+import { Speedometer } from './speedometer';
 
 type Call = (source: Simulated) => Promise<unknown>;
 
@@ -32,10 +33,11 @@ export class Playback {
   /** Whether the scene does not show the reader's last act yet. */
   isWorking = $state(false);
   speed = $state(1);
+  /** The share of that speed which this machine has lately reached. */
+  reached = $state(1);
   /** The diagram, and the part of it that is shown. */
   view = $state<View | null>(null);
   part = $state.raw<Omit<Focus, 'view'>>({ node: 0 });
-  traffic = $state<Traffic>('hidden');
   wantsDetails = false;
   source: Simulated | null = null;
 
@@ -50,6 +52,7 @@ export class Playback {
   private looks = 0;
   private playedUntilMs = 0;
   private refusedMs = 0;
+  private readonly speedometer = new Speedometer();
   private readonly updatedMs = { overview: 0, focus: 0, details: 0 };
 
   /** Turns to another source, or to none, and closes the previous one. */
@@ -75,6 +78,7 @@ export class Playback {
   pump(nowMs: number): void {
     const { source, scene, stop } = this;
     if (nowMs > this.refusedMs + REFUSAL_MS) this.refusal = '';
+    if (scene !== null) this.reached = this.speedometer.measure(nowMs, scene.frame, this.speed);
     if (source === null || source.isBusy || scene === null || !this.isRunning) return;
     const [frameMs, most] = [1_000 / FRAMES_PER_SECOND / this.speed, Math.ceil(CATCH_UP_MAX * this.speed)];
     const due = Math.round((nowMs - this.playedUntilMs) / frameMs);
@@ -157,7 +161,6 @@ export class Playback {
       return true;
     };
     const wanted = {
-      traffic: this.traffic,
       overview: isDue('overview'),
       details: this.wantsDetails && isDue('details'),
       focus: view && isDue('focus') ? { ...this.part, view } : undefined,

@@ -15,7 +15,7 @@ export class Figure {
   script = '';
   entry = $state.raw<Entry>();
   game = $state.raw<Game | null>(null);
-  hasDrawer = $state(false);
+  isInPlayground = $state(false);
   /** What a sender has added. */
   title = $state('');
   captions = $state.raw<Demo['captions']>([]);
@@ -27,6 +27,8 @@ export class Figure {
   changes = $state(0);
 
   readonly isFree = $derived(this.run.scene?.text.phase === 'free');
+  /** Whether it shows a whole cluster, as the tabs of the playground do. */
+  readonly isWhole = $derived(this.run.scene?.picture.servers[0]?.stats !== undefined);
   readonly heading = $derived(this.title || (this.run.scene?.text.title ?? ''));
 
   readonly hand: Hand = {
@@ -107,13 +109,13 @@ export class Figure {
 
   /** The fragment that opens what is on the screen. */
   async fragment(): Promise<string> {
-    const { run, entry, title, captions, hasDrawer } = this;
+    const { run, entry, title, captions } = this;
     if (this.game) return packSolution(this.game.solution);
-    const { view, part, traffic, inspected } = run;
+    const { view, part, inspected } = run;
     const { recording, from, hash, build } = await run.source!.call('moment');
     const address = figureAddress(entry?.name ?? 'own', recording.step);
     if (entry) recording.source = '';
-    const demo = { recording, from, hash, title, captions, hasDrawer, view, part, traffic, inspected };
+    const demo = { recording, from, hash, title, captions, hasDrawer: this.isInPlayground, view, part, inspected };
     return `${address}/${build}.${await packDemo(demo)}`;
   }
 

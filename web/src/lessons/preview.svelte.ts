@@ -23,7 +23,7 @@ export class Preview {
       const game = await (isChallenge(source)
         ? worker.call('challenge', unplayed(source), 'as_written')
         : worker.call('start', source, step));
-      const snapshot = await worker.look({ traffic: 'hidden' });
+      const snapshot = await worker.look({});
       if (typeof snapshot !== 'number') this.shown = { scene: snapshot.scene, board: game?.board };
       if (!game) await worker.call('check', source);
       this.verdict = game ? await worker.call('verify', source) : 'All steps end as the text says.';

@@ -1,11 +1,10 @@
 /** What the page asks of a simulated cluster. The types of the contents are generated from `kv-stage`. */
-import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene, Traffic } from 'kv-wasm';
+import type { Details, Diagram, Focus, Inspected, Inspection, Overview, Scene } from 'kv-wasm';
 
 export const FRAMES_PER_SECOND = 60;
 
 /** What the page wants to know besides the scene. */
 export interface Wanted {
-  traffic: Traffic;
   overview?: boolean;
   details?: boolean;
   focus?: Focus | undefined;

@@ -30,13 +30,13 @@ const calls = {
   setTwin: (slider: string | undefined, value: number) => arrived().set_twin(slider, value),
   playScript: () => current().play_script(),
   /** See `Simulated.look`. */
-  look({ traffic, overview, focus, details, inspected }: Wanted, frames = 0): Patch | number {
+  look({ overview, focus, details, inspected }: Wanted, frames = 0): Patch | number {
     const running = current();
     if (running.work(WORK_MS)) return running.frame();
     running.play(frames, PLAY_MS);
     const before = shown;
     shown = {
-      scene: running.scene(traffic),
+      scene: running.scene(),
       overview: overview ? running.overview() : before?.overview,
       diagram: focus ? running.diagram(focus) : before?.diagram,
       twinDiagram: focus ? running.twin_diagram(focus) : before?.twinDiagram,
@@ -47,12 +47,13 @@ const calls = {
   },
   /** The recording, and where the tape stands in it. */
   moment() {
-    const { frame, hash } = arrived().scene('hidden');
+    const { frame, hash } = arrived().scene();
     return { recording: current().recording(), from: frame, hash, build: core.build() };
   },
   asLesson: () => current().draft(),
   link: () => current().link(),
-  lab: (nodes: number, seed: string) => core.lab_script(nodes, seed),
+  playground: (tab: string, nodes: number, seed: string) => core.playground_script(tab, nodes, seed),
+  oneKey: (nodes: number, seed: string) => core.one_key_script(nodes, seed),
   origin: (run: string) => core.read_link(run),
   /** Makes a recording of the run in a link of `kv replay`. */
   record(run: string): { recording: core.Recording; from: number } {
@@ -63,9 +64,9 @@ const calls = {
   check(script: string): void {
     calls.start(script, 0);
     const running = current();
-    running.open(running.scene('hidden').text.steps - 1);
+    running.open(running.scene().text.steps - 1);
     running.act('go');
-    while (running.scene('hidden').text.phase === 'playing') running.play(1_000, Infinity);
+    while (running.scene().text.phase === 'playing') running.play(1_000, Infinity);
   },
   challenge(solution: core.Solution, against: core.Core) {
     simulation = core.Simulation.challenge(solution, against);

@@ -4,8 +4,8 @@
   import { MediaQuery } from 'svelte/reactivity';
   import { ACTS, type Hand } from './acts';
   import Client from './Client.svelte';
-  import { DETAILED, FORMS, sideOf, type Point } from './layout';
-  import { joins, Scenery, termClass } from './scenery';
+  import { FORMS, sideOf, type Point } from './layout';
+  import { colourOf, isFitted, joins, Scenery, termClass } from './scenery';
   import Server from './Server.svelte';
   import Traffic from './Traffic.svelte';
   import Wires from './Wires.svelte';
@@ -16,8 +16,9 @@
     hand: Hand | undefined;
     value: string | undefined;
     marked: Inspected | null;
+    followed: string;
   }
-  const { picture, hand, value, marked }: Props = $props();
+  const { picture, hand, value, marked, followed }: Props = $props();
   const { servers, clients, messages, cuts, tuned, written, read } = $derived(picture);
 
   /** A drag of fewer pixels is not a line. */
@@ -28,12 +29,18 @@
   /** In pixels. */
   let line = $state.raw<[Point, Point] | null>(null);
 
-  const key = $derived(Scenery.keyOf(picture));
+  /** In pixels. Only a fitted stage is measured. */
+  let room = $state.raw<Point>({ x: 720, y: 420 });
+  const isMeasured = $derived(isFitted(picture));
+  const key = $derived(Scenery.keyOf(picture, room));
   const scenery = $derived(new Scenery(key));
   /** It stays true, so that the canvas is not made anew for each burst of messages. */
   let hadTraffic = false;
   const hasTraffic = $derived((hadTraffic ||= picture.traffic.length > 0));
-  const isDense = $derived(scenery.cast.length > DETAILED);
+  const isDense = $derived(scenery.detail !== 'all');
+  /** Where Raft is shown, colour is the term. */
+  const hasOwnColours = $derived(servers[0]?.stats !== undefined && servers.every(({ term }) => term === undefined));
+  const highestLoad = $derived(Math.max(1, ...servers.flatMap(({ stats }) => stats?.load ?? [])));
   const names = $derived(servers.map(({ name }) => name).join('\n'));
   const name = (node: number) => names.split('\n')[node] ?? '';
   const isCut = (a: number, b: number) => cuts.some(joins(a, b));
@@ -41,6 +48,21 @@
     scenery.plans.wide.seats.filter(({ x }) => x === scenery.plans.wide.seats[client]!.x).length > 1;
   /** With reduced motion, a message stands near its sender and then near its receiver. */
   const share = (progress: number) => (isCalm ? Math.round(progress / 1_000) : progress / 1_000);
+
+  function shapeOf(client: number) {
+    if (clients.length > 2) return 'crowded';
+    if (isMeasured) return 'flat';
+    return hasNeighbour(client) ? 'short' : 'tall';
+  }
+
+  function measure(element: HTMLElement) {
+    const observer = new ResizeObserver(([entry]) => {
+      const { width, height } = entry!.contentRect;
+      if (width > 0 && height > 0) room = { x: Math.floor(width), y: Math.floor(height) };
+    });
+    observer.observe(element);
+    return () => observer.disconnect();
+  }
 
   function verbOf(a: number, b: number) {
     const verb = isCut(a, b) ? 'repair' : 'cut';
@@ -85,6 +107,8 @@
 <!-- svelte-ignore a11y_no_static_element_interactions (for the keyboard, each server has Cut off) -->
 <div
   class="frame"
+  class:fitted={isMeasured}
+  {@attach isMeasured && measure}
   style={scenery.sizes}
   bind:this={frame}
   onpointerdown={drag}
@@ -93,16 +117,21 @@
   onpointercancel={drag}
   onpointerleave={drag}>
   <div class="room">
-    <div class="ground" class:dense={isDense} class:bare={!picture.has_keys} style:--clients={clients.length}>
+    <div
+      class="ground"
+      class:dense={isDense}
+      class:bare={!picture.has_keys || scenery.detail === 'tile'}
+      style:--clients={clients.length}>
+      {#each scenery.panels as { x, y, width, height }, shard (shard)}
+        <div class="shard" style="left:{x}%;top:{y}%;width:{width}%;height:{height}%">
+          {#if scenery.detail !== 'tile'}Shard {shard}{/if}
+        </div>
+      {/each}
       {#each FORMS as form (form)}<Wires {form} {scenery} {picture} press={pressCable} />{/each}
-      {#if hasTraffic}<Traffic {scenery} traffic={picture.traffic} />{/if}
+      {#if hasTraffic && !isCalm}<Traffic {scenery} traffic={picture.traffic} />{/if}
       {#each clients as client, index (client.name)}
         <div class="at seat" style={scenery.seat(index)}>
-          <Client
-            {client}
-            {hand}
-            {value}
-            shape={clients.length > 2 ? 'crowded' : hasNeighbour(index) ? 'short' : 'tall'} />
+          <Client {client} {hand} {value} shape={shapeOf(index)} />
         </div>
       {/each}
       {#each scenery.cast as node (node)}
@@ -111,7 +140,10 @@
             server={servers[node]!}
             {node}
             {hand}
-            detail={isDense ? 'value' : 'all'}
+            detail={scenery.detail}
+            colour={hasOwnColours ? colourOf(node) : undefined}
+            {highestLoad}
+            {followed}
             hasDisk={picture.has_keys}
             isWritten={written.includes(node)}
             isRead={read.includes(node)}
@@ -125,7 +157,7 @@
         <button
           class="knob"
           class:cut={isCut(a, b)}
-          class:apart={scenery.areApart(a, b)}
+          class:apart={scenery.areApart(a, b) || (scenery.joinsShards(a, b) && !isCut(a, b))}
           style={place}
           aria-label={action}
           title={action}
@@ -170,6 +202,22 @@
     height: max(var(--h) * var(--least-em), var(--stage, 0px));
     min-height: 0;
     touch-action: pan-y pinch-zoom;
+  }
+  .fitted {
+    height: max(var(--least-height, 340px), var(--stage, 0px));
+    .place {
+      transition: translate var(--motion);
+    }
+  }
+  .shard {
+    position: absolute;
+    padding: 0.3em 0.7em;
+    border: 3px solid var(--field);
+    border-radius: 0.9em;
+    background: color-mix(in srgb, var(--card) 55%, var(--field));
+    color: var(--soft);
+    font-size: var(--fine);
+    font-weight: 600;
   }
   .room {
     position: absolute;
@@ -290,11 +338,12 @@
     color: var(--ink);
     scale: 1.25;
   }
-  .dense .knob:not(.cut),
+  /* Among flowing dots, it would be taken for one. */
+  :is(.dense, .fitted) .knob:not(.cut),
   .apart {
     opacity: 0;
   }
-  .ground .knob:is(:hover, :focus-visible) {
+  .frame .ground .knob:is(:hover, :focus-visible) {
     z-index: 1;
     opacity: 1;
     :global(svg) {

@@ -2,16 +2,24 @@
   // A server in the colour of its term, with what its disk holds. A click breaks or repairs it, and its handle opens
   // the rest. With less room it shows less, and its text keeps its size.
   import type { Server } from 'kv-wasm';
-  import { fitted, widthOf } from '../state/format';
+  import { count, fitted, widthOf } from '../state/format';
   import { ACTS, clickOn, type Hand } from './acts';
   import { termClass } from './scenery';
+  import type { Detail } from './fitted-plan';
   import Icon from './Icon.svelte';
+  import Stats from './Stats.svelte';
 
   interface Props {
     server: Server;
     node: number;
     hand: Hand | undefined;
-    detail?: 'all' | 'value' | 'name' | 'number';
+    detail?: Detail | 'name' | 'number';
+    /** Its own colour, in place of that of a term. */
+    colour?: string | undefined;
+    /** The highest load of any server. */
+    highestLoad?: number;
+    /** The key that is followed. It stands before a value if both fit. */
+    followed?: string;
     hasDisk?: boolean;
     /** Whether it was part of the latest quorums. */
     isWritten?: boolean;
@@ -23,15 +31,18 @@
     node,
     hand,
     detail = 'all',
+    colour,
+    highestLoad = 1,
+    followed = '',
     hasDisk = true,
     isWritten = false,
     isRead = false,
     isMarked = false,
   }: Props = $props();
-  const { name, zone, state, chips, proposed, term, slots, badges, timer, leads } = $derived(server);
+  const { name, zone, state, chips, proposed, term, slots, badges, timer, leads, stats } = $derived(server);
 
   /** How many letters fit into a row of values. */
-  const ROW = { all: 11.5, value: 6.5, name: 0, number: 0 };
+  const ROW = { all: 11.5, value: 6.5, tile: 0, name: 0, number: 0 };
   const trouble = $derived(state === 'up' ? '' : state === 'down' ? 'crashed' : state);
   const quorums = $derived([isWritten && 'written', isRead && 'read'].filter(Boolean).join(' + '));
   const values = $derived([...chips, ...proposed.map((text) => ({ text, tone: 'proposed' }))]);
@@ -44,6 +55,8 @@
       [server.note, term !== undefined && `term ${term}`, quorums],
       slots && `${slots.filled} of ${slots.needed} ${slots.goal}`,
       badges,
+      stats && state !== 'removed' ? [count(stats.keys, 'key'), stats.behind && `${stats.behind} behind`] : [],
+      stats?.load.length && `${count(stats.load.at(-1)!, 'request')} per second`,
     ]
       .flat()
       .filter(Boolean)
@@ -55,18 +68,27 @@
   const note = $derived(
     (detail === 'all'
       ? [zone === subtitle ? '' : zone, slots && term !== undefined ? '' : server.note, quorums]
-      : [trouble || (term === undefined || leads ? '' : server.note.split(' ').at(-1))]
+      : [shortNote()]
     )
       .filter(Boolean)
       .join(' · '),
   );
+
+  function shortNote(): string | undefined {
+    if (stats?.behind) return `${stats.behind} behind`;
+    if (trouble) return trouble;
+    if (stats?.hints) return count(stats.hints, 'hint');
+    if (stats && term === undefined) return server.note.replace(/ writes?|(?<=suspected).*/, '');
+    return term === undefined || leads ? '' : server.note.split(' ').at(-1);
+  }
+
   /** The values that fit, and at least one. Only at full size are there two rows. */
   const shown = $derived.by(() => {
     const [room, rows] = [ROW[detail], [0]];
     const fitting = values.filter(({ text }) => {
       if (rows.at(-1)! > 0 && rows.at(-1)! + widthOf(text) > room) rows.push(0);
       rows[rows.length - 1]! += widthOf(text) + 1.9;
-      return rows.length <= (detail === 'all' ? 2 : 1);
+      return rows.length <= (detail === 'all' && !stats ? 2 : 1);
     });
     // The last one leaves room for the number of the others.
     const roomOf = (index: number) =>
@@ -74,30 +96,48 @@
     const kept = fitting.length > 2 && fitting.length < values.length ? fitting.slice(0, -1) : fitting;
     return kept.map(({ text, tone }, index) => ({ tone, text: fitted(text, roomOf(index)) }));
   });
-  const verb = $derived(hand?.can(clickOn(state), name) ? clickOn(state) : null);
+  const prefix = $derived(
+    stats && shown.length === 1 && widthOf(`${followed}: ${shown[0]!.text}`) <= ROW[detail] + 1 ? `${followed}: ` : '',
+  );
+  /** A tile has no room for a handle, so a click opens all that can be done to it. */
+  const verb = $derived(detail !== 'tile' && hand?.can(clickOn(state), name) ? clickOn(state) : null);
+  const isNumbered = $derived(detail === 'number' || detail === 'tile');
   const action = $derived(verb ? ACTS[verb].label : 'Inspect');
   const inspect = () => hand?.inspect({ server: node });
 </script>
 
-<div class="server {state} shows-{detail} {termClass(term)}" class:marked={isMarked}>
+<div
+  class="server {state} shows-{detail} {colour ? 'term-none' : termClass(term)}"
+  class:marked={isMarked}
+  class:measured={stats}
+  class:owner={detail === 'tile' && server.owns}
+  class:outdated={detail === 'tile' && values.some(({ tone }) => tone === 'old')}
+  style:--term={state === 'up' ? colour : undefined}>
   <button
     class="press"
     aria-label="{label}. {action}"
-    title="{action} {name}"
+    title={detail === 'tile' ? label : `${action} ${name}`}
     data-move={verb && `${verb} ${name}`}
     onclick={() => (verb ? hand?.make(verb, name) : inspect())}></button>
   <div class="box" class:written={isWritten} class:read={isRead} aria-hidden="true">
-    <div class="head" class:alone={!hasDisk}>
+    <div class="head" class:alone={!hasDisk && detail !== 'tile'}>
       {#if verb && (detail === 'all' || detail === 'name')}<Icon name="power" />{/if}
-      <b class:long={name.length > 4 && detail !== 'number'}>
-        {detail === 'number' ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}
+      <b class:long={name.length > 4 && !isNumbered}>
+        {isNumbered ? (/\d{1,3}$/.exec(name) ?? node + 1) : name}
       </b>
       {#if detail === 'all'}<small>{subtitle}</small>{/if}
       {#if leads && ROW[detail] === 0}<Icon name="crown" />{/if}
     </div>
+    {#if stats && state !== 'removed' && detail !== 'name' && detail !== 'number'}<Stats
+        {stats}
+        {detail}
+        {highestLoad} />{/if}
+    {#if detail === 'tile' && (badges.length > 0 || stats?.hints)}
+      <i class="flag" class:fault={badges.length > 0}>{badges.length > 0 ? '!' : 'h'}</i>
+    {/if}
     {#if ROW[detail] > 0 && hasDisk}
       <div class="disk">
-        {#each shown as { text, tone }, index (index + text)}<span class="chip {tone}">{text}</span>{/each}
+        {#each shown as { text, tone }, index (index + text)}<span class="chip {tone}">{prefix}{text}</span>{/each}
         {#if values.length > shown.length}<small>+{values.length - shown.length}</small>{/if}
       </div>
       {#if timer !== undefined}<i class="timer moving" style:scale="{timer / 1_000} 1"></i>{/if}
@@ -112,7 +152,7 @@
           {#if detail === 'all'}{slots.filled} of {slots.needed} {slots.goal}{/if}
         </small>
       {/if}
-      {#if note}<small>{note}</small>{/if}
+      {#if note}<small class:fault={detail !== 'all' && stats?.behind}>{note}</small>{/if}
       {#if badges.length > 0}<small class="fault">
           {badges.length > 1 ? `${badges.length} faults` : badges[0]}
         </small>{/if}
@@ -132,6 +172,65 @@
   }
   .shows-value {
     width: 5.6em;
+  }
+  .measured.shows-all {
+    width: 9.6em;
+  }
+  .measured.shows-value {
+    width: 5.9em;
+    .disk {
+      min-height: 1.55em;
+      padding: 0.1em 0.25em 0.15em;
+      font-size: var(--fine);
+    }
+    .head {
+      height: 1.45em;
+    }
+  }
+  .measured .disk {
+    font-size: max(11px, 0.92em);
+    flex-wrap: nowrap;
+  }
+  .shows-tile {
+    width: 2.75em;
+    .box,
+    .press {
+      min-height: 2.1em;
+      border-radius: 0.4em;
+    }
+    .box {
+      box-shadow: none;
+    }
+    .head {
+      justify-content: center;
+      height: 1.15em;
+      padding: 0;
+      border-radius: 0.2em 0.2em 0 0;
+      font-size: 0.95em;
+    }
+    b {
+      min-width: 0;
+    }
+  }
+  .owner .box {
+    outline: 0.16em solid var(--ink);
+  }
+  .outdated .box {
+    outline: 0.16em dashed var(--old);
+  }
+  .flag {
+    position: absolute;
+    top: -0.35em;
+    right: -0.35em;
+    width: 1.15em;
+    border-radius: 50%;
+    background: var(--card);
+    box-shadow: 0 0 0 1px;
+    color: var(--soft);
+    font-size: 0.85em;
+    font-style: normal;
+    line-height: 1.15;
+    text-align: center;
   }
   .box {
     position: relative;

@@ -5,7 +5,7 @@
   import Client from './Client.svelte';
   import Ground from './Ground.svelte';
   import Icon from './Icon.svelte';
-  import { castOf, islandsOf, SMALL } from './layout';
+  import { islandsOf, SMALL } from './layout';
   import Server from './Server.svelte';
 
   interface Props {
@@ -18,15 +18,24 @@
     marked?: Inspected | null;
     /** Whether the servers are only a row of switches, because a diagram needs the room. */
     isOutline?: boolean;
+    /** The key whose values the servers show. */
+    followed?: string | undefined;
   }
-  const { picture, hand, label = 'The cluster', value, marked = null, isOutline = false }: Props = $props();
+  const {
+    picture,
+    hand,
+    label = 'The cluster',
+    value,
+    marked = null,
+    isOutline = false,
+    followed = '',
+  }: Props = $props();
   const { servers, clients, figures } = $derived(picture);
-  const cast = $derived(isOutline ? [] : castOf(picture));
-  /** The servers outside the ring. Without a ring, they show the sides of a split. */
+  /** In outline, the servers are in one group for each side of a split. */
   const groups = $derived.by(() => {
-    const rest = [...servers.keys()].filter((node) => !cast.includes(node));
-    const islands = isOutline ? islandsOf(rest, picture.cuts) : rest.map(() => 0);
-    return [...new Set(islands)].map((island) => rest.filter((_, index) => islands[index] === island));
+    const all = [...servers.keys()];
+    const islands = islandsOf(all, picture.cuts);
+    return [...new Set(islands)].map((island) => all.filter((_, index) => islands[index] === island));
   });
   /** A client with a purpose shows the count itself. */
   const counts = $derived(
@@ -42,10 +51,10 @@
       {#each counts as { text, tone }, index (index)}<b class:harm={tone === 'old'}>{text}</b>{/each}
     </p>
   {/if}
-  {#if !isOutline}<Ground {picture} {hand} {value} {marked} />{/if}
-  {#if cast.length < servers.length}
+  {#if !isOutline}<Ground {picture} {hand} {value} {marked} {followed} />
+  {:else}
     <div class="crowd">
-      {#each isOutline ? clients : [] as client (client.name)}<Client {client} {hand} {value} shape="flat" />{/each}
+      {#each clients as client (client.name)}<Client {client} {hand} {value} shape="flat" />{/each}
       {#each groups as nodes, index (index)}
         {#if index > 0}<i class="gap" role="img" aria-label="cut off from"><Icon name="unplug" /></i>{/if}
         <div class="crowd">

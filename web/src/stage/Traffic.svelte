@@ -2,6 +2,7 @@
   // The messages that have no words, as dots. They move in every frame, so they are painted and not laid out.
   import type { Picture } from 'kv-wasm';
   import { between, type Form } from './layout';
+  import { DOTS, type Shape } from './dots';
   import type { Scenery } from './scenery';
 
   const { scenery, traffic }: { scenery: Scenery; traffic: Picture['traffic'] } = $props();
@@ -28,14 +29,27 @@
     const pen = canvas.getContext('2d')!;
     pen.setTransform(devicePixelRatio, 0, 0, devicePixelRatio, 0, 0);
     pen.clearRect(0, 0, width, height);
-    pen.fillStyle = '#8590a6';
-    for (const [from, to, progress] of traffic) {
+    pen.lineWidth = 1.5;
+    for (const { from, to, kind, progress } of traffic) {
       const { x, y } = between(scenery.place(form, from), scenery.place(form, to), progress / 1_000);
-      pen.beginPath();
-      pen.arc((x * width) / 100, (y * height) / 100, 2.5, 0, 2 * Math.PI);
-      pen.fill();
+      const { colour, shape, radius } = DOTS[kind];
+      pen.fillStyle = pen.strokeStyle = colour;
+      paint(pen, shape, (x * width) / 100, (y * height) / 100, radius);
     }
   });
+
+  function paint(pen: CanvasRenderingContext2D, shape: Shape, x: number, y: number, radius: number) {
+    if (shape === 'square') return pen.fillRect(x - radius, y - radius, 2 * radius, 2 * radius);
+    pen.beginPath();
+    if (shape === 'diamond') {
+      pen.moveTo(x - radius, y);
+      pen.lineTo(x, y - radius);
+      pen.lineTo(x + radius, y);
+      pen.lineTo(x, y + radius);
+    } else pen.arc(x, y, radius, 0, 2 * Math.PI);
+    if (shape === 'ring') pen.stroke();
+    else pen.fill();
+  }
 </script>
 
 <canvas bind:this={canvas}></canvas>

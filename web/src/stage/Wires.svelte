@@ -19,6 +19,12 @@
   const path = (...points: Point[]) => points.map(({ x, y }, index) => `${index ? 'L' : 'M'}${x} ${y}`).join('');
   const hull = (nodes: number[]) => path(...[...nodes, ...nodes.slice(0, 1)].map(place));
 
+  /** In a whole cluster, the cables of a server without power fade, because no dots flow there. */
+  const isOff = (node: number) => servers[node]?.stats !== undefined && !['up', 'frozen'].includes(servers[node].state);
+
+  const isGone = (node: number) => isOff(node) && servers[node]?.state === 'removed';
+  const cables = $derived(scenery.cables.filter((ends) => !ends.some(isGone)));
+
   /** A cut cable has a gap. */
   function cable(a: number, b: number): string {
     const [from, to, knob] = [place(a), place(b), scenery.knobOf(a, b)];
@@ -33,11 +39,17 @@
       d={hull(scenery.cast.filter((it) => servers[it]?.zone === region))} />{/each}
   {#if written.length > 0}<path class="hull written" d={hull(written)} />{/if}
   {#if read.length > 0}<path class="hull read" d={hull(read)} />{/if}
-  {#each cracks(plan, scenery.islands) as crack, index (index)}<path class="crack" d={path(...crack)} />{/each}
-  {#each scenery.cables as [a, b] (`${a}-${b}`)}
+  {#each scenery.islands.length > 0 ? cracks(plan, scenery.islands) : [] as crack, index (index)}<path
+      class="crack"
+      d={path(...crack)} />{/each}
+  {#each cables as [a, b] (`${a}-${b}`)}
     <!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions (its knob is a button) -->
     <path class="grip" d={path(place(a), place(b))} onclick={() => press(a, b)} />
-    <path class:cut={cuts.some(joins(a, b))} class:apart={scenery.areApart(a, b)} d={cable(a, b)} />
+    <path
+      class:idle={isOff(a) || isOff(b)}
+      class:cut={cuts.some(joins(a, b))}
+      class:apart={scenery.areApart(a, b) || scenery.joinsShards(a, b)}
+      d={cable(a, b)} />
   {/each}
   {#each clients as client, index (client.name)}<path
       class="own"
@@ -61,7 +73,8 @@
     stroke: var(--wire);
     stroke-dasharray: 2 5;
   }
-  .apart {
+  .apart,
+  .idle {
     opacity: 0.45;
   }
   .grip {

@@ -24,19 +24,11 @@ export interface Plan {
 export const FORMS = ['narrow', 'wide'] as const;
 export type Form = (typeof FORMS)[number];
 
-/** The most servers that are all in the ring, and the most that are drawn at full size. */
+/** The most servers that stand in a ring, and the most that are drawn at full size. */
 export const [SMALL, DETAILED] = [9, 5];
 /** In em: the room of a server with its note, that of a smaller one, and the gap between two. */
 const [BOX, SMALL_BOX, GAP] = [{ x: 8.6, y: 5 }, { x: 5.6, y: 4.4 }, 1.9];
 const WIDTHS = { narrow: 31.4, wide: 55 };
-
-/** The servers in the ring, ascending. Of a large cluster, these have a client or the key. */
-export function castOf({ servers, clients }: Picture): number[] {
-  const all = [...servers.keys()];
-  if (all.length <= SMALL) return all;
-  const chosen = new Set([...clients.map(({ node }) => node), ...all.filter((node) => servers[node]!.owns)]);
-  return [...chosen].slice(0, DETAILED).sort((a, b) => a - b);
-}
 
 /** For each server of the cast, the lowest one that it is connected to by any way. */
 export function islandsOf(cast: number[], cuts: Picture['cuts']): number[] {
@@ -51,25 +43,18 @@ export function islandsOf(cast: number[], cuts: Picture['cuts']): number[] {
   return islands;
 }
 
-/**
- * The cast in the order of the ring. Servers change places only to keep each island together, and to let those with
- * clients reach the bottom, where the ring begins and ends. `homes` has the servers of the clients.
- */
-export function ringOrder(cast: number[], islands: number[], homes: number[]): number[] {
-  const islandOf = (node: number) => islands[cast.indexOf(node)];
-  const borders = islands.filter((island, index) => island !== islands.at(index - 1)).length;
-  const isStranded = (home: number) => ![islands[0], islands.at(-1), undefined].includes(islandOf(home));
-  if (borders <= new Set(islands).size && !homes.some(isStranded)) return cast;
-  const last = homes.findLast((home) => cast.includes(home) && islandOf(home) !== islands[0]);
-  const rank = (node: number) =>
-    last !== undefined && islandOf(node) === islandOf(last) ? 1_000 + Number(node === last) : islandOf(node)!;
-  return cast.toSorted((a, b) => rank(a) - rank(b));
+/** Places on a ring that fills a box of 1 by 1. It begins at the bottom left. */
+export function ringOf(count: number): Point[] {
+  const angles = Array.from({ length: count }, (_, index) => Math.PI * (0.5 + (2 * index + 1) / count));
+  const xs = spread(angles.map(Math.cos));
+  const ys = spread(angles.map(Math.sin));
+  return xs.map((x, index) => ({ x, y: ys[index]! }));
 }
 
-/** `homes` has, for each client, the position of its server in the ring. The ring begins at the bottom left. */
-export function planOf(form: Form, count: number, homes: number[], isSplit = false): Plan {
-  const angles = Array.from({ length: count }, (_, index) => Math.PI * (0.5 + (2 * index + 1) / count));
-  const [xs, ys] = [spread(angles.map(Math.cos)), spread(angles.map(Math.sin))];
+/** `homes` has the server of each client. */
+export function planOf(form: Form, count: number, homes: number[]): Plan {
+  const xs = ringOf(count).map(({ x }) => x);
+  const ys = ringOf(count).map(({ y }) => y);
   const box = count > DETAILED ? SMALL_BOX : BOX;
   const width = count === 2 || count === 4 ? 17 : WIDTHS.narrow - box.x - 1.2;
   // Two servers that are not side by side need a row each.
@@ -90,7 +75,7 @@ export function planOf(form: Form, count: number, homes: number[], isSplit = fal
   const top = 3.7 + (form === 'wide' ? (size.y - ring) / 2 : 0);
   const places = xs.map((x, index) => ({ x: size.x / 2 + (x - 0.5) * width, y: top + ys[index]! * height }));
   const at = homes.map((home) => places[home] ?? { x: size.x / 2, y: size.y });
-  const seats = form === 'wide' ? beside(at, size) : below(at, size, card, isSplit);
+  const seats = form === 'wide' ? beside(at, size) : below(at, size, card);
   const inPercent = ({ x, y }: Point) => ({ x: round((100 * x) / size.x), y: round((100 * y) / size.y) });
   const left = at.filter(({ x }) => x < size.x / 2).length / homes.length;
   const passage = form === 'narrow' && homes.length > 1 ? inPercent({ x: left * size.x, y: ring - 0.4 }) : null;
@@ -111,35 +96,53 @@ function beside(homes: Point[], size: Point): Point[] {
   });
 }
 
-/** Clients keep their order when they turn to other servers, unless a split parts them. */
-function below(homes: Point[], size: Point, card: number, isSplit: boolean): Point[] {
-  const order = [...homes.keys()].sort((a, b) => (isSplit ? homes[a]!.x - homes[b]!.x : 0));
+/** Clients sit in the order of their servers, so that their cables do not cross. */
+function below(homes: Point[], size: Point, card: number): Point[] {
+  const order = [...homes.keys()].sort((a, b) => homes[a]!.x - homes[b]!.x);
   return homes.map((home, index) => ({
     x: homes.length > 1 ? (size.x * (order.indexOf(index) + 0.5)) / homes.length : clamp(home.x, 8, size.x - 8),
     y: size.y - card / 2 + 0.1,
   }));
 }
 
-/** The jagged lines that part the islands: from the middle of the ring, between two neighbours, to beyond the edge. */
-export function cracks({ places, size, passage }: Plan, islands: number[]): Point[][] {
-  const mean = (axis: keyof Point) => places.reduce((sum, place) => sum + place[axis], 0) / places.length;
-  const middle = { x: mean('x'), y: mean('y') };
-  return places.flatMap((place, index) => {
-    if (islands[index] === islands.at(index - 1)) return [];
-    const neighbour = places.at(index - 1)!;
-    const gap = between(place, neighbour, 0.5);
-    if (index === 0 && passage) {
-      const [turn, isAtEdge] = [{ x: gap.x, y: passage.y }, passage.x % 100 === 0];
-      const end = isAtEdge ? { x: 3 * passage.x - 100, y: passage.y } : { x: passage.x, y: 120 };
-      const way = [middle, gap, turn, passage, end];
-      return [[...way.slice(1).flatMap((to, leg) => jagged(way[leg]!, to, size)), end]];
-    }
-    const isStacked = (Math.abs(place.x - neighbour.x) * size.x) / 100 < (places.length > DETAILED ? 8 : 9);
-    const end = isStacked
-      ? { x: gap.x < middle.x ? -100 : 200, y: gap.y }
-      : { x: gap.x, y: place.x > neighbour.x ? -20 : 120 };
-    return [[...jagged(middle, gap, size), ...jagged(gap, end, size), end]];
+/**
+ * The jagged lines around each run of neighbours that is cut off from the largest island. Each line begins in front of
+ * that run, short of the cable between its two neighbours, and passes one of them to beyond the edge.
+ */
+export function cracks(plan: Plan, islands: number[]): Point[][] {
+  const { places } = plan;
+  const sizeOf = (island: number) => islands.filter((other) => other === island).length;
+  const mainland = islands.reduce((largest, island) => (sizeOf(island) > sizeOf(largest) ? island : largest));
+  const borders = [...islands.keys()].filter((index) => islands[index] !== islands.at(index - 1));
+
+  return borders.flatMap((first, index) => {
+    if (islands[first] === mainland) return [];
+    const next = borders[(index + 1) % borders.length]!;
+    const inside = between(places[first]!, places.at(next - 1)!, 0.5);
+    const outside = between(places.at(first - 1)!, places[next]!, 0.5);
+    const isAlone = (first + 1) % places.length === next && places.length > 2;
+    const middle = between(inside, outside, isAlone ? 0.72 : 0.5);
+    return [crack(plan, middle, first), crack(plan, middle, next)];
   });
+}
+
+/** The line from a point that passes between a place and the one before it. */
+function crack({ places, size, passage }: Plan, middle: Point, index: number): Point[] {
+  const place = places[index]!;
+  const neighbour = places.at(index - 1)!;
+  const gap = between(place, neighbour, 0.5);
+
+  if (index === 0 && passage) {
+    const turn = { x: gap.x, y: passage.y };
+    const isAtEdge = passage.x % 100 === 0;
+    const end = isAtEdge ? { x: 3 * passage.x - 100, y: passage.y } : { x: passage.x, y: 120 };
+    const way = [middle, gap, turn, passage, end];
+    return [...way.slice(1).flatMap((to, leg) => jagged(way[leg]!, to, size)), end];
+  }
+
+  const isStacked = (Math.abs(place.x - neighbour.x) * size.x) / 100 < (places.length > DETAILED ? 8 : 9);
+  const end = isStacked ? { x: gap.x < 50 ? -100 : 200, y: gap.y } : { x: gap.x, y: place.x > neighbour.x ? -20 : 120 };
+  return [...jagged(middle, gap, size), ...jagged(gap, end, size), end];
 }
 
 function jagged(from: Point, to: Point, size: Point): Point[] {
@@ -170,4 +173,4 @@ function spread(numbers: number[]): number[] {
 }
 
 const clamp = (value: number, least: number, most: number) => Math.min(Math.max(value, least), most);
-const round = (value: number) => Math.round(10 * value) / 10;
+export const round = (value: number) => Math.round(10 * value) / 10;

@@ -1,52 +1,97 @@
 /** The places of everything in a picture, in both forms of the stage. It changes far less often than the picture. */
 import type { Picture } from 'kv-wasm';
-import { between, castOf, FORMS, islandsOf, planOf, ringOrder, type Form, type Plan, type Point } from './layout';
+import { fittedPlan, type Box, type Detail } from './fitted-plan';
+import { between, DETAILED, FORMS, islandsOf, planOf, SMALL, type Form, type Plan, type Point } from './layout';
+
+/** All that the places depend on. */
+interface Outline {
+  count: number;
+  /** The server of each client. */
+  homes: number[];
+  cuts: Picture['cuts'];
+  shards: Picture['shards'];
+  /** The measured size of the stage in pixels, if the servers are fitted into it. */
+  room: Point | null;
+}
+
+/** The most cut cables that are drawn in a cluster whose other cables are not. */
+const CUTS_MAX = 10;
+
+/** Whether the servers of a picture are fitted into the measured room of the stage. */
+export function isFitted({ servers }: Picture): boolean {
+  return servers.length > SMALL || servers[0]?.stats !== undefined;
+}
 
 export class Scenery {
-  /** The servers in the ring, ascending, and each pair of them. */
+  /** All servers. Each keeps its place, whatever is cut or crashed. */
   readonly cast: number[];
   readonly cables: (readonly [number, number])[];
-  /** The island of each place in the ring. */
+  /** The island of each server, if they stand in one ring; otherwise empty. */
   readonly islands: number[];
   readonly plans: Record<Form, Plan>;
-  private readonly order: number[];
+  readonly detail: Detail;
+  /** The room of each shard. */
+  readonly panels: Box[];
+  private readonly shards: Picture['shards'];
 
   /** Two pictures with the same key have the same scenery. */
-  static keyOf(picture: Picture): string {
-    return JSON.stringify([castOf(picture), picture.clients.map(({ node }) => node), picture.cuts]);
+  static keyOf(picture: Picture, room: Point): string {
+    const { servers, clients, cuts, shards } = picture;
+    const homes = clients.map(({ node }) => node);
+    const outline: Outline = { count: servers.length, homes, cuts, shards, room: isFitted(picture) ? room : null };
+    return JSON.stringify(outline);
   }
 
   constructor(key: string) {
-    const [cast, homes, cuts]: [number[], number[], Picture['cuts']] = JSON.parse(key);
-    const islands = islandsOf(cast, cuts);
-    this.cast = cast;
-    this.cables = cast.flatMap((b, index) => cast.slice(0, index).map((a) => [a, b] as const));
-    this.order = ringOrder(cast, islands, homes);
-    this.islands = this.order.map((node) => islands[cast.indexOf(node)]!);
-    const places = homes.map((node) => this.order.indexOf(node));
-    const plan = (form: Form) => planOf(form, cast.length, places, new Set(islands).size > 1);
-    this.plans = { narrow: plan('narrow'), wide: plan('wide') };
+    const { count, homes, cuts, shards, room }: Outline = JSON.parse(key);
+    this.cast = Array.from({ length: count }, (_, node) => node);
+    this.shards = shards;
+
+    const unassigned = this.cast.filter((node) => !shards.some((shard) => shard.includes(node)));
+    const groups = [...shards, unassigned].filter((group) => group.length > 0);
+    const fitted = room && fittedPlan(room, groups, homes.length);
+    this.plans = {
+      narrow: fitted ?? planOf('narrow', count, homes),
+      wide: fitted ?? planOf('wide', count, homes),
+    };
+    this.detail = fitted?.detail ?? (count > DETAILED ? 'value' : 'all');
+    this.panels = fitted?.panels.slice(0, shards.length) ?? [];
+    this.islands = (fitted?.isRing ?? true) ? islandsOf(this.cast, cuts) : [];
+
+    const pairs = this.cast.flatMap((b) => this.cast.slice(0, b).map((a) => [a, b] as const));
+    const isDrawn = ([a, b]: readonly [number, number]) =>
+      (this.detail !== 'tile' && (count <= SMALL || this.shareSmallShard(a, b)))
+      || (cuts.length <= 2 * CUTS_MAX && cuts.some(joins(a, b)));
+    this.cables = pairs.filter(isDrawn);
   }
 
-  /** A server that is not in the ring is in the crowd below it. */
+  /** A message may name a server that the picture does not have. */
   place(form: Form, node: number): Point {
-    return this.plans[form].places[this.order.indexOf(node)] ?? { x: 50, y: 100 };
+    return this.plans[form].places[node] ?? { x: 50, y: 100 };
   }
 
   areApart(a: number, b: number): boolean {
-    return this.islands[this.order.indexOf(a)] !== this.islands[this.order.indexOf(b)];
+    return this.islands[a] !== this.islands[b];
+  }
+
+  /** Whether a cable leads from one shard to another, and so carries only forwarded requests and gossip. */
+  joinsShards(a: number, b: number): boolean {
+    return this.shards.length > 1 && !this.shards.some((shard) => shard.includes(a) && shard.includes(b));
   }
 
   /** Where a cable is cut. Those through the middle of the ring would all meet there. */
   knobOf(a: number, b: number): number {
-    const steps = Math.abs(this.order.indexOf(a) - this.order.indexOf(b));
-    return this.cast.length > 2 && 2 * steps === this.cast.length ? 0.39 : 0.5;
+    return this.islands.length > 2 && 2 * Math.abs(a - b) === this.cast.length ? 0.39 : 0.5;
+  }
+
+  private shareSmallShard(a: number, b: number): boolean {
+    return this.shards.some((shard) => shard.length <= DETAILED && shard.includes(a) && shard.includes(b));
   }
 
   /** How far, in em, a label steps aside from a side of a triangle, which is too short for it. */
   clearance(a: number, b: number): number {
     const offset = this.place('narrow', a).x + this.place('narrow', b).x - 100;
-    return this.cast.length === 3 && Math.abs(offset) > 1 ? 3.2 * Math.sign(offset) : 0;
+    return this.islands.length === 3 && Math.abs(offset) > 1 ? 3.2 * Math.sign(offset) : 0;
   }
 
   /** The style that puts something on the way from one server to another. */
@@ -96,3 +141,9 @@ export const joins = (a: number, b: number) => (link: readonly unknown[]) =>
 
 /** The class that gives something the colour of a term. Six colours take turns. */
 export const termClass = (term: number | undefined) => (term === undefined ? '' : `term-${term % 6}`);
+
+/** None of them is red or orange, which have meanings, and each is dark enough for white text. */
+const COLOURS = ['#2f68b8', '#75700f', '#7d4bb8', '#0b7580', '#3b7a2a', '#a33a94', '#52607a', '#76563c', '#3d3f9e'];
+
+/** The colour that a server has in a whole cluster, and in its views. */
+export const colourOf = (node: number) => COLOURS[node % COLOURS.length]!;

@@ -2,7 +2,9 @@
 import type { Picture, Server } from 'kv-wasm';
 import { render } from 'svelte/server';
 import { expect, test } from 'vitest';
-import { castOf, FORMS, islandsOf, planOf, ringOrder, sideOf } from './layout';
+import { fittedPlan, overlaps } from './fitted-plan';
+import { cracks, FORMS, islandsOf, planOf, sideOf, type Point } from './layout';
+import { Scenery } from './scenery';
 import Stage from './Stage.svelte';
 
 function pictureOf(...servers: Partial<Server>[]): Picture {
@@ -19,7 +21,7 @@ function pictureOf(...servers: Partial<Server>[]): Picture {
   };
   return {
     servers: servers.map((server, index) => ({ ...plain, name: `n${index + 1}`, ...server }) as Server),
-    ...{ clients: [], messages: [], traffic: [], cuts: [], tuned: [], written: [], read: [] },
+    ...{ clients: [], messages: [], traffic: [], shards: [], cuts: [], tuned: [], written: [], read: [] },
     ...{ has_keys: true, figures: [], distances: [] },
   };
 }
@@ -31,9 +33,43 @@ test('servers are drawn with their own names and zones', () => {
   expect(body).toContain('n2, crashed');
 });
 
-test('in a large cluster, the owners have full size ', () => {
-  const picture = pictureOf(...Array.from({ length: 100 }, (_, node) => ({ owns: node % 40 === 7 })));
-  expect(castOf(picture)).toEqual([7, 47, 87]);
+test('up to a hundred servers fit the stage of a phone and of a laptop, also in shards', () => {
+  for (const room of [
+    { x: 378, y: 220 },
+    { x: 720, y: 400 },
+  ])
+    for (let count = 1; count <= 100; count += 1) {
+      const all = Array.from({ length: count }, (_, node) => node);
+      const shards = all.filter((node) => node % 3 === 0).map((first) => all.slice(first, first + 3));
+      for (const groups of [[all], shards]) {
+        const plan = fittedPlan(room, groups, 0);
+        expect(plan.places).toHaveLength(count);
+        expect(overlaps(plan), `${count} servers in ${groups.length} groups`).toBe(false);
+      }
+    }
+});
+
+test('a split moves neither a server nor a client, and no crack crosses a cable that works', () => {
+  const turn = (a: Point, b: Point, c: Point) => Math.sign((b.x - a.x) * (c.y - a.y) - (b.y - a.y) * (c.x - a.x));
+  const cross = (a: Point, b: Point, c: Point, d: Point) =>
+    turn(a, b, c) !== turn(a, b, d) && turn(c, d, a) !== turn(c, d, b);
+  const sceneryOf = (picture: Picture) => new Scenery(Scenery.keyOf(picture, { x: 0, y: 0 }));
+  const whole = { ...pictureOf({}, {}, {}, {}, {}), clients: [{ node: 3 }, { node: 1 }] } as Picture;
+
+  for (const lone of whole.servers.keys()) {
+    const others = [...whole.servers.keys()].filter((node) => node !== lone);
+    const cuts = others.flatMap((node): Picture['cuts'] => [
+      [lone, node],
+      [node, lone],
+    ]);
+    const split = sceneryOf({ ...whole, cuts });
+    expect(split.plans).toEqual(sceneryOf(whole).plans);
+
+    const { places } = split.plans.wide;
+    for (const crack of cracks(split.plans.wide, split.islands))
+      for (const [a, b] of split.cables.filter((cable) => !cable.includes(lone)))
+        expect(crack.slice(1).some((to, leg) => cross(crack[leg]!, to, places[a]!, places[b]!))).toBe(false);
+  }
 });
 
 test('clients keep apart, however many share a server', () => {
@@ -45,7 +81,7 @@ test('clients keep apart, however many share a server', () => {
     }
 });
 
-test('servers are apart only if no way joins them, and each island stays together', () => {
+test('servers are apart only if no way joins them', () => {
   const cast = [0, 1, 2, 3];
   const cuts = (...pairs: [number, number][]) =>
     pairs.flatMap(([a, b]): Picture['cuts'] => [
@@ -54,12 +90,7 @@ test('servers are apart only if no way joins them, and each island stays togethe
     ]);
   expect(islandsOf(cast, cuts([0, 1], [0, 2]))).toEqual([0, 0, 0, 0]);
   expect(islandsOf(cast, [...cuts([0, 1], [0, 2]), [0, 3]])).toEqual([0, 0, 0, 0]);
-  const islands = islandsOf(cast, cuts([0, 1], [0, 3], [2, 1], [2, 3]));
-  expect([islands, ringOrder(cast, islands, [])]).toEqual([
-    [0, 1, 0, 1],
-    [0, 2, 1, 3],
-  ]);
-  expect([[], [1]].map((homes) => ringOrder(cast, [0, 1, 0, 0], homes))).toEqual([cast, [0, 2, 3, 1]]);
+  expect(islandsOf(cast, cuts([0, 1], [0, 3], [2, 1], [2, 3]))).toEqual([0, 1, 0, 1]);
 });
 
 test('a line splits off its smaller side, if it has two', () => {

@@ -1,6 +1,7 @@
 /** Tests the addresses of the page. */
 import { expect, test } from 'vitest';
 import { embedSnippet, isLocal, parseAddress } from './address';
+import { TABS } from './tabs';
 import { pack, unpack } from './link-encoding';
 
 test.each([
@@ -11,8 +12,13 @@ test.each([
   ['#learn/cut-off/2', { kind: 'figure', name: 'cut-off', step: 1, build: '', packed: '' }],
   ['#figure/ring/1/12-34.eJw', { kind: 'figure', name: 'ring', step: 0, build: '12-34', packed: 'eJw' }],
   ['#own=a-_b/3', { kind: 'own', packed: 'a-_b', step: 2 }],
-  ['#lab', { kind: 'lab', scene: '', seed: '' }],
-  ['#lab/9/5eed', { kind: 'lab', scene: '9', seed: '5eed' }],
+  ['#play', { kind: 'play', tab: TABS[0], servers: null, seed: '' }],
+  ['#lab', { kind: 'play', tab: TABS[0], servers: null, seed: '' }],
+  ['#play/raft/7/5eed', { kind: 'play', tab: TABS[2], servers: 7, seed: '5eed' }],
+  ['#play/nothing/5000', { kind: 'play', tab: TABS[0], servers: 100, seed: '' }],
+  ['#playground', { kind: 'text' }],
+  ['#scene/lock', { kind: 'scene', scene: 'lock', seed: '' }],
+  ['#lab/9/5eed', { kind: 'scene', scene: '9', seed: '5eed' }],
   ['#run=AQ&show=12-34.eJw', { kind: 'run', run: 'AQ', build: '12-34' }],
 ])('the fragment "%s" is understood', (fragment, address) => {
   expect(parseAddress(fragment)).toEqual(address);

@@ -1,5 +1,6 @@
 /** The addresses of the page. */
 import { fromBase64 } from './link-encoding';
+import { SERVERS_MAX, TABS, type Tab } from './tabs';
 
 /** Steps are counted from 0 here, and from 1 in the URL. */
 export type RunAddress =
@@ -10,8 +11,10 @@ export type RunAddress =
   | { kind: 'challenge'; name: string; packed: string }
   /** A challenge with the moves of a player, and the build in which they were made. */
   | { kind: 'solution'; build: string; packed: string }
-  /** The scene is a number of servers, or the name of a script. An empty seed means a random one. */
-  | { kind: 'lab'; scene: string; seed: string }
+  /** A tab of the playground. Without a number of servers, it has its usual one. An empty seed means a random one. */
+  | { kind: 'play'; tab: Tab; servers: number | null; seed: string }
+  /** Another scene in the playground: the name of a script, or the number of servers for a single key. */
+  | { kind: 'scene'; scene: string; seed: string }
   /** A run as `kv replay` reads it. */
   | { kind: 'run'; run: string; build: string };
 
@@ -35,8 +38,14 @@ export function parseAddress(fragment: string): Address {
     const [, run = '', build = ''] = /^([^&]*)(?:&show=([^.]*))?/.exec(value) ?? [];
     return { kind, run, build };
   }
+  // Until release 0.4, the playground was the Lab.
   if (kind === 'lab' && separator === '=') return { kind: 'figure', name: 'own', step: 0, build: '', packed: value };
-  if (kind === 'lab') return { kind, scene: value, seed: rest };
+  if ((kind === 'lab' || kind === 'scene') && value) return { kind: 'scene', scene: value, seed: rest };
+  if (kind === 'play' || kind === 'lab') {
+    const [servers = '', seed = ''] = rest.split('/');
+    const tab = TABS.find(({ name }) => name === value) ?? TABS[0]!;
+    return { kind: 'play', tab, servers: Math.min(parseInt(servers), SERVERS_MAX) || null, seed };
+  }
   if (kind === 'own') return { kind, packed: value, step };
   if (kind === 'write' || kind === 'grade') return { kind, packed: value };
   if (kind === 'challenge')

@@ -35,7 +35,7 @@ export const ENTRIES = scripts.map(([path, title, steps, term, others]): Entry =
 /** The name of the script of the home page. */
 export const HOME = 'home';
 export const CHALLENGES = ENTRIES.filter(({ kind }) => kind === 'challenge');
-/** The scripts from which the Lab can start. */
+/** The scripts that the playground offers besides its tabs. */
 export const SCENES = [entryNamed('playground'), ...ENTRIES.filter(({ path }) => path.includes('failures/'))];
 /** All figures, in the order of the book. */
 export const FIGURES = [HOME, ...CHAPTERS.flatMap(({ sections }) => sections)].flatMap((name) =>

@@ -3,13 +3,10 @@ import { expect, test } from 'vitest';
 import { captionAt, packDemo, unpackDemo, type Demo } from './demo';
 
 const demo = {
-  recording: { source: 'title Lab', length: 100 },
+  recording: { source: 'title Demo', length: 100 },
   title: 'A stale read',
   from: 10,
   view: 'log',
-
-  traffic: 'data',
-
   captions: [
     [20, 'first'],
     [50, 'second'],

@@ -1,5 +1,5 @@
 /** A demo: a recording with the way in which it is shown. It comes from a link, so nothing in it is trusted. */
-import type { Focus, Inspected, Recording, Traffic, View } from 'kv-wasm';
+import type { Focus, Inspected, Recording, View } from 'kv-wasm';
 import { FRAMES_PER_SECOND } from '../source/source';
 import { pack, unpack } from './link-encoding';
 
@@ -9,12 +9,12 @@ export interface Demo {
   /** The frame at which it opens, and the hash of the run up to there. */
   from: number;
   hash: string;
+  /** Whether it opens in the playground. Links of earlier releases have this name. */
   hasDrawer: boolean;
   inspected: Inspected | null;
   /** The diagram beside the stage, and the part of it that is shown. */
   view: View | null;
   part: Omit<Focus, 'view'>;
-  traffic: Traffic;
   /** Each with the frame at which it appears, in order. */
   captions: [number, string][];
 }
@@ -55,7 +55,7 @@ export async function unpackDemo(packed: string): Promise<Demo> {
 }
 
 /** The core checks the rest. */
-function isValid({ recording, title, from, view, traffic, captions }: Demo): boolean {
+function isValid({ recording, title, from, view, captions }: Demo): boolean {
   const isUpTo = (number: number, max: number) => Number.isInteger(number) && number >= 0 && number <= max;
   const isText = (text: string, max: number) => typeof text === 'string' && text.length <= max;
   return (
@@ -64,7 +64,6 @@ function isValid({ recording, title, from, view, traffic, captions }: Demo): boo
     && isText(title, TITLE_MAX)
     && isUpTo(from, recording.length)
     && (view === null || (typeof view === 'string' && Object.hasOwn(VIEWS, view)))
-    && ['hidden', 'data', 'all'].includes(traffic)
     && isUpTo(captions.length, CAPTIONS_MAX)
     && captions.every(([frame, caption]) => isUpTo(frame, recording.length) && isText(caption, CAPTION_MAX))
   );

@@ -52,3 +52,12 @@ export function messageOf(error: unknown): string {
 export function capitalized(text: string): string {
   return text.replace(/^[a-z](?![a-z]*[A-Z])/, (it) => it.toUpperCase());
 }
+
+/** A share such as "3.1 %". It is 0 or 100 only if that is exact. */
+export function percent(part: number, all: number): string {
+  const share = (100 * part) / all;
+  if (part === 0 || part === all) return `${share} %`;
+  if (share < 10) return `${Math.max(share, 0.1).toFixed(1)} %`;
+  if (share > 99) return `${Math.min(share, 99.9).toFixed(1)} %`;
+  return `${Math.round(share)} %`;
+}

@@ -139,8 +139,10 @@ const STAGE: [(&str, &[Level]); 5] = [
                 "slider_definitions",
                 "loader",
                 "pace",
+                "flow",
+                "experiments",
             ]),
-            Ordered(&["answer", "story", "keyspace"]),
+            Ordered(&["answer", "story", "keyspace", "inventory"]),
             Independent(&["clients", "faults", "members", "meter", "click_actions"]),
             Ordered(&[
                 "asking",
@@ -153,6 +155,7 @@ const STAGE: [(&str, &[Level]); 5] = [
                 "disks",
                 "promises",
                 "purposes",
+                "terminal",
                 "sight",
             ]),
         ],
@@ -160,6 +163,7 @@ const STAGE: [(&str, &[Level]); 5] = [
     (
         "crate::view",
         &[Ordered(&[
+            "cards",
             "details",
             "inspection",
             "diagram",

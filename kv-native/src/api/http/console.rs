@@ -1,7 +1,7 @@
 //! `/console`: the page that shows a real cluster.
 //!
 //! Any script on this origin has the rights of the user. So it gets only the console's own files, never those of the
-//! Lab, which opens other people's links. All addresses are relative, for reverse proxies that add a path.
+//! playground, which opens other people's links. All addresses are relative, for reverse proxies that add a path.
 
 use axum::Router;
 use axum::http::header::{ACCEPT, CONTENT_SECURITY_POLICY};

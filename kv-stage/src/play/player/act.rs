@@ -63,9 +63,10 @@ impl Player {
                 sequel = preparation(sight.cluster, node, fault, file, sight.loader.has_loaded())?;
             }
             Instruction::Provoke(node, fault) => sequel = self.stage.provoke(node, fault),
+            Instruction::Experiment(experiment) => sequel = experiment.commands(sight.cluster)?,
             Instruction::Stage(ref command) => self.stage.act(command)?,
         }
-        if self.phase == Phase::Free {
+        if self.phase == Phase::Free || self.sight().cluster.is_whole() {
             self.stage.steer_traffic()?;
         }
         Ok(Progress::Becomes(sequel))

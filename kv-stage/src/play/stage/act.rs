@@ -1,5 +1,6 @@
 //! Carries out a [`Command`]: turns it into actions of the simulator, and tells of them.
 
+use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused};
@@ -8,9 +9,11 @@ use super::{Role, Stage, Twin};
 use crate::claim::{Change, Claim};
 use crate::run::faults::faulty_nodes;
 use crate::run::rules::{self, Rule};
-use crate::run::{Checkers, Disks, Fault, Knob, Promises, click_actions, events};
+use crate::run::{
+    Checkers, Disks, Fault, Inventory, Knob, Loader, Promises, click_actions, events,
+};
 use crate::scene::State;
-use crate::script::command::Command;
+use crate::script::command::{Command, KEYS_MAX};
 use crate::view::measure::measure;
 
 impl Stage {
@@ -59,14 +62,9 @@ impl Stage {
             | Command::Twin(..)
             | Command::TwinWithRules
             | Command::Without(_) => unreachable!("these are not passed on to the twin"),
-            Command::Show(keyspace, ref keys) => {
-                (setup.keyspace, setup.keys) = (keyspace, keys.iter().take(4).cloned().collect());
-                // What was told about the previous keys disappears.
-                clients.forget_requests();
-                self.purposes.forget_ended();
-                self.story.forget_headline();
-                (self.disks, self.promises) = (Disks::default(), Promises::default());
-            }
+            Command::Show(keyspace, ref keys) => self.show(keyspace, keys),
+            Command::Typed(line) => self.terminal.enter(line)?,
+            Command::LoadAll => self.load_all()?,
             Command::With(ref extras) => setup.extras.clone_from(extras),
             Command::Sliders(ref names) => setup.sliders.clone_from(names),
             Command::View(view) => setup.view = view,
@@ -98,10 +96,7 @@ impl Stage {
             Command::Repair(node) => news = Some(self.repair(node)?),
             Command::RepairEverything => self.repair_everything()?,
             Command::Dismiss(node) => self.dismiss(node)?,
-            Command::Reshard(shards) => {
-                let node = members.operator(cluster)?;
-                self.perform(Action::Reshard { node, shards })?;
-            }
+            Command::Reshard(shards) => members.reshard(cluster, shards)?,
             Command::Action(line) | Command::OnMessage(line) => {
                 self.perform(Action::parse(self.world(), line)?)?
             }
@@ -109,9 +104,26 @@ impl Stage {
         Ok(news)
     }
 
+    /// Turns to other keys. What was told about the previous ones disappears.
+    pub(super) fn show(&mut self, keyspace: Keyspace, keys: &[String]) {
+        if self.cluster.setup.keyspace != keyspace {
+            self.inventory = Inventory::default();
+        }
+        self.cluster.setup.keyspace = keyspace;
+        self.cluster.setup.keys = keys.iter().take(4).cloned().collect();
+
+        self.clients.forget_requests();
+        self.purposes.forget_ended();
+        self.story.forget_headline();
+        self.disks = Disks::default();
+        self.promises = Promises::default();
+    }
+
     /// Carries out an action, and tells of it.
     fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         self.members.before(&self.cluster.world, &action);
+        self.cluster.before(&action);
+        self.inventory.before(&self.cluster, &action);
         self.disks.before(&self.cluster, &action);
         self.logs.remember(&self.cluster, &action);
         self.cluster.world.act(action.clone())?;
@@ -139,6 +151,22 @@ impl Stage {
         } else {
             Ok(())
         }
+    }
+
+    /// Writes each key of the generated clients, one per millisecond.
+    fn load_all(&mut self) -> Result<(), ActionRefused> {
+        let keys = self.world().workload().keys;
+        if keys > KEYS_MAX {
+            return refuse(format!("load writes at most {KEYS_MAX} keys"));
+        }
+
+        for number in 1..=keys {
+            let Some(write) = Loader::first_write(&self.cluster, number) else {
+                return refuse("no running node can take these keys");
+            };
+            self.send_unseen(write)?;
+        }
+        Ok(())
     }
 
     fn send_unseen(&mut self, request: Action) -> Result<(), ActionRefused> {
@@ -187,6 +215,7 @@ impl Stage {
         for node in faulty_nodes(&self.cluster) {
             self.faults.repair(&mut self.cluster.world, node)?;
             if self.world().failure(node).is_some() {
+                self.inventory.before(&self.cluster, &Action::Wipe { node });
                 self.cluster.world.act(Action::Wipe { node })?;
             }
             if !self.cluster.is_awake(node) {

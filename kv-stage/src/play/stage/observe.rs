@@ -4,29 +4,82 @@ use kv_sim::Action;
 
 use super::{Role, Stage};
 use crate::claim::{Change, Claim};
-use crate::run::{Checkers, rules};
+use crate::run::answer_anomalies::is_read;
+use crate::run::clients::Activity;
+use crate::run::{Checkers, Client, Interest, rules};
 use crate::view::diagram::ring::{Ring, ring};
 
 impl Stage {
     /// Takes note of what has happened. Returns whether a message has appeared that slows time down.
     pub(super) fn observe(&mut self) -> bool {
         self.purposes.pursue(&mut self.cluster, &mut self.clients);
-        self.story.follow(&self.cluster, self.pace.frame(), |node, kind| {
-            self.meter.count_event(node, kind)
+        self.story.follow(&self.cluster, self.pace.frame(), |entry| {
+            self.meter.count_event(&self.cluster, entry.node, entry.at, &entry.event.kind);
         });
         for index in 0..self.clients.len() {
-            let next = self.clients[index].after_waiting(&self.cluster, !self.role.is_twin());
-            if let Some(activity) = next {
-                self.clients.begin(index, activity);
-            }
+            self.follow_client(index);
         }
-        let has_appeared = self.messages.observe(&self.cluster, &self.clients);
-        (has_appeared && !self.cluster.shows_generated_key()) || self.clients.have_message()
+
+        let mut has_appeared = self.observe_messages();
+        if self.terminal.is_busy() {
+            has_appeared |= self.run_typed_commands();
+        }
+
+        let slows_down = self.cluster.is_whole() || !self.cluster.shows_generated_key();
+        (has_appeared && slows_down) || self.clients.have_message()
+    }
+
+    /// Looks at the new messages. Returns whether one of them is shown.
+    pub(super) fn observe_messages(&mut self) -> bool {
+        let interest = self.interest();
+        self.messages.observe(&self.cluster, interest)
+    }
+
+    fn interest(&self) -> Interest {
+        let typed = self.terminal.slow_operation(self.world());
+        let is_reading = |client: &Client| client.is_reading() && !client.is_repeating();
+
+        if typed.is_some_and(is_read) || self.clients.iter().any(is_reading) {
+            Interest::Reading
+        } else if self.clients.iter().any(Client::is_repeating) {
+            if self.cluster.is_whole() { Interest::Nothing } else { Interest::NoReads }
+        } else if typed.is_some()
+            || !self.cluster.is_whole()
+            || self.clients.iter().any(Client::is_busy)
+        {
+            Interest::Usual
+        } else {
+            Interest::Nothing
+        }
+    }
+
+    /// Lets a client go on whose operation has ended.
+    fn follow_client(&mut self, index: usize) {
+        match self.clients[index].after_waiting(&self.cluster, !self.role.is_twin()) {
+            Some(Activity::Receiving(answer)) if self.clients[index].knows(&answer) => {
+                self.clients.receive(index, &answer);
+                self.tell(Some(answer.claim.clone()));
+            }
+            Some(activity) => self.clients.begin(index, activity),
+            None => {}
+        }
     }
 
     pub(super) fn end_frame(&mut self) {
-        let (frame, sent) = (self.frame(), self.messages.counts().sent);
-        self.meter.sample(&self.cluster.world, frame, sent);
+        let frame = self.frame();
+        self.terminal.count_frame();
+        self.meter.follow(&self.cluster);
+        if self.meter.is_due(self.world().now()) {
+            let sent = self.messages.counts().sent;
+            self.meter.sample(
+                &self.cluster,
+                &mut self.inventory,
+                &mut self.messages.flow,
+                frame,
+                sent,
+            );
+        }
+
         self.observe_members();
         let commit = self.commits.follow(&self.cluster);
         self.tell(commit);
@@ -50,7 +103,7 @@ impl Stage {
         if self.members.operator(&self.cluster).is_err() {
             self.members.choose_operator(&self.cluster);
         }
-        for node in self.members.take_gone(&self.cluster.world) {
+        for node in self.members.take_gone(&mut self.cluster) {
             // The reader may have switched it off already.
             drop(self.cluster.world.act(Action::Crash { node }));
             let other = self.members.best_operator(&self.cluster, Some(node));
@@ -60,6 +113,7 @@ impl Stage {
         let failure = self.members.take_failure(&self.cluster.world);
         self.tell(failure);
         if self.members.follow_change(&self.cluster) {
+            self.inventory.renew(&self.cluster);
             let Ring { moved_keys, keys, .. } = ring(&self.sight());
             self.tell(Some(Claim::Moved { moved: moved_keys, keys }));
         }

@@ -6,26 +6,24 @@ use super::Tape;
 use crate::claim::Claim;
 use crate::play::player::Player;
 use crate::run::faults::FAULTS;
-use crate::run::meter::merged;
+use crate::run::meter::RECENT;
 use crate::run::rules;
-use crate::scene::{Overview, Phase, Scene, Traffic};
+use crate::scene::{Overview, Phase, Scene};
+use crate::view::cards::cards;
 use crate::view::details::{Check, Details};
 use crate::view::diagram::{Diagram, Focus};
 use crate::view::inspection::{Inspected, Inspection, inspect};
 use crate::view::picture::picture;
 use crate::view::twin::Twins;
 
-/// The most points of a chart.
-const SAMPLES_MAX: usize = 120;
-
 impl Tape {
     /// What the reader sees.
-    pub fn scene(&self, traffic: Traffic) -> Scene {
+    pub fn scene(&self) -> Scene {
         let sight = self.player.sight();
         Scene {
             text: self.player.text(),
-            picture: picture(&sight, traffic),
-            twin: self.twins().map(|it| it.comparison(traffic, &self.player.claims(&it.twin))),
+            picture: picture(&sight),
+            twin: self.twins().map(|it| it.comparison(&self.player.claims(&it.twin))),
             without: (!rules::missing(sight.world.bugs()).is_empty())
                 .then(|| rules::caption(sight.world)),
             sentence: self.claims().iter().map(Claim::sentence).collect(),
@@ -50,11 +48,15 @@ impl Tape {
         let (sight, latest) = (self.player.sight(), self.latest().stage());
         Overview {
             marks: latest.sight().story.marks().cloned().collect(),
-            samples: merged(latest.sight().meter.samples(), SAMPLES_MAX),
-            twin_samples: latest
-                .twins()
-                .map_or_else(Vec::new, |it| merged(it.twin.meter.samples(), SAMPLES_MAX)),
+            acts: latest.sight().story.timeline().cloned().collect(),
+            samples: latest.sight().meter.chart(),
+            recent: sight.meter.last(RECENT),
+            twin_samples: latest.twins().map_or_else(Vec::new, |twins| twins.twin.meter.chart()),
+            twin_recent: self.twins().map(|twins| twins.twin.meter.last(RECENT)),
             sliders: self.player.sliders(),
+            cards: cards(&sight),
+            printed: sight.terminal.lines().cloned().collect(),
+            is_command_running: sight.terminal.is_busy(),
             faults: FAULTS.iter().map(|it| [it.name, it.label, it.help]).collect(),
             keyspace: sight.cluster.setup.keyspace.name(),
             key: sight.cluster.setup.keys.first().cloned().unwrap_or_default(),

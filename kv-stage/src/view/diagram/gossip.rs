@@ -43,7 +43,5 @@ pub(super) fn gossip(cluster: &Cluster, chosen: u16) -> Gossip {
     };
     let observers =
         cluster.nodes().filter(|node| *node == chosen || cluster.world.nodes() <= SMALL);
-    Gossip {
-        tables: observers.filter(|node| !cluster.world.is_removed(*node)).map(table).collect(),
-    }
+    Gossip { tables: observers.filter(|node| !cluster.is_removed(*node)).map(table).collect() }
 }

@@ -20,7 +20,7 @@ pub struct Ring {
     pub position: u16,
     /// The number of keys.
     pub keys: u64,
-    /// How many of them have had other owners before the latest change of members or shards.
+    /// How many of them got a new owner by the latest change of members or shards.
     pub moved_keys: u64,
     /// The members, without those that are leaving.
     pub members: Vec<u16>,
@@ -43,12 +43,13 @@ pub struct RingArc {
 
 pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
     let Sight { cluster, world, .. } = *sight;
-    let Some(layout) = world.layout() else { return Ring::default() };
+    let Some(layout) = cluster.layout() else { return Ring::default() };
     let keyspace = cluster.setup.keyspace;
     let has_moved = |position: u16| {
-        let sorted = |layout: &Layout| cluster.indices(&owners(layout, keyspace, position));
-        let before = sight.members.earlier_layout().map(sorted);
-        before.is_some_and(|before| !before.is_empty() && before != sorted(layout))
+        let Some(earlier) = sight.members.earlier_layout() else { return false };
+        let before = cluster.indices(&owners(earlier, keyspace, position));
+        let now = cluster.indices(&owners(layout, keyspace, position));
+        !before.is_empty() && now.iter().any(|owner| !before.contains(owner))
     };
     let parts = match keyspace {
         Keyspace::Eventual => usize::from(layout.ring.partitions()),
@@ -58,6 +59,9 @@ pub(crate) fn ring(sight: &Sight<'_>) -> Ring {
     let bound = |part: usize| (part * usize::from(TURN)).div_ceil(parts) as u16;
     // The number of keys at some positions.
     let keys: Vec<(u16, u64)> = match keyspace {
+        _ if cluster.is_whole() => {
+            sight.inventory.keys().map(|key| (position(keyspace, key), 1)).collect()
+        }
         Keyspace::Eventual => {
             let most = |part: usize| {
                 cluster.nodes().map(|node| cluster.keys_in(node, PartitionId(part as u16))).max()

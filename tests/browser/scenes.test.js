@@ -1,4 +1,4 @@
-/** The Lab: scenes, requests, faults, sliders, rules, time and checks. */
+/** The playground with one key and named clients: scenes, requests, faults, sliders, rules, time and checks. */
 import {
   button,
   choose,
@@ -7,7 +7,7 @@ import {
   figure,
   find,
   finish,
-  LAB,
+  ONE_KEY,
   linkOf,
   live,
   pause,
@@ -15,32 +15,20 @@ import {
   save,
   screenOf,
   sentence,
+  showAll,
   shows,
   slider,
+  speed,
   test,
   timeline,
 } from './fixtures.js';
 
-test.beforeEach(({ open }) => open(LAB));
+test.beforeEach(({ open }) => open(ONE_KEY));
 
-const openChecks = (page) => page.getByText('Checks', { exact: true }).click();
-
-test('it opens with at most 15 controls, and the drawing has two thirds of the screen @quick', async ({ page }) => {
-  await page.setViewportSize({ width: 1366, height: 650 });
-  for (const [scene, control] of [
-    [null, 'replicas'],
-    ['playground', 'pre_vote'],
-    ['lock', 'fencing'],
-  ]) {
-    if (scene) await page.getByLabel('Scene').selectOption(scene);
-    await slider(page, control).waitFor();
-    expect(
-      await page.locator(':is(a, button, input, select, summary):not(.stage *):visible').count(),
-    ).toBeLessThanOrEqual(15);
-    const { width, height } = await run(page).locator('.pictures').boundingBox();
-    expect((width * height) / (1366 * 650)).toBeGreaterThanOrEqual(2 / 3);
-  }
-});
+async function openChecks(page) {
+  await showAll(page);
+  await page.getByText('Checks', { exact: true }).click();
+}
 
 test('a second press does not take the place of a write that is under way', async ({ page }) => {
   await pause(page);
@@ -53,6 +41,7 @@ test('a second press does not take the place of a write that is under way', asyn
 
 test('each step of a scene can be chosen, and both logs fit a low screen', async ({ page }) => {
   await page.setViewportSize({ width: 1366, height: 650 });
+  await showAll(page);
   await page.getByLabel('Scene').selectOption('overwritten');
   await page.getByLabel('Step', { exact: true }).selectOption({ index: 3 });
   await expect(button(page, /^\(d\)/)).toBeVisible();
@@ -60,7 +49,7 @@ test('each step of a scene can be chosen, and both logs fit a low screen', async
 });
 
 test('a click while a new twin catches up counts at the present moment', async ({ page }) => {
-  await choose(page, '64 ×');
+  await speed(page, 64);
   await page.waitForFunction(() => document.querySelector('.full').dataset.frame > 20_000);
   const frame = await pause(page);
   await find(page, 'rules siblings');
@@ -72,14 +61,11 @@ test('a click while a new twin catches up counts at the present moment', async (
   await expect(live(page)).toHaveAttribute('data-frame', frame);
 });
 
-for (const keyspace of ['Eventual', 'Causal', 'Strong']) {
-  test(`a value is saved at one node and read at another: ${keyspace}`, async ({ page }) => {
-    await choose(page, keyspace);
-    await choose(page, 'Connect', 'laptop', 'n5');
-    await save(page);
-    await expect(client(page, 'laptop').locator('li').last()).toHaveText(/eggs\s+read/);
-  });
-}
+test('a value is saved at one node and read at another', async ({ page }) => {
+  await choose(page, 'Connect', 'laptop', 'n5');
+  await save(page);
+  await expect(client(page, 'laptop').locator('li').last()).toHaveText(/eggs\s+read/);
+});
 
 test('a node that was down gets what it missed @quick', async ({ page }) => {
   await figure(page, 'n4').click();
@@ -102,13 +88,12 @@ test('a line across the stage splits the cluster', async ({ page }) => {
   await expect(button(page, /^Repair the cable/)).toHaveCount(0);
 });
 
-test('a slider gets an answer, and traffic and its chart come only on request @quick', async ({ page }) => {
+test('a slider gets an answer, and traffic and its charts come only on request', async ({ page }) => {
   await slider(page, 'read_quorum').press('End');
   await expect(sentence(page)).toContainText('R was set to 3. The laptop got “milk” after answers from n2, n3 and n4.');
-  await expect(page.getByLabel('Charts')).toHaveCount(0);
-  await find(page, 'traffic');
+  await expect(page.getByLabel('Requests that succeed')).toHaveCount(0);
   await slider(page, 'requests').fill('4');
-  await expect(page.getByLabel('Success')).toHaveText('100 %');
+  await expect(page.getByLabel('Requests that succeed')).toHaveText('100 %');
 });
 
 test('a reload and an example keep the run @quick', async ({ page }) => {
@@ -124,11 +109,9 @@ test('a reload and an example keep the run @quick', async ({ page }) => {
 });
 
 test('a handle opens the other faults, and breaks nothing', async ({ page }) => {
-  for (const names of [['Full disk'], ['Cable to n3…', 'Slow cable']]) {
-    await button(page, 'Inspect n1').click();
-    await page.getByText('Clock, disk and cables').click();
-    for (const name of names) await button(page, name).click();
-  }
+  for (const name of ['Inspect n1', 'Full disk', 'Inspect n1']) await button(page, name).click();
+  await page.getByText('Cables', { exact: true }).click();
+  for (const name of ['Cable to n3…', 'Slow cable']) await button(page, name).click();
   await shows(page, 'n1', 'full disk. Crash');
   await expect(run(page).locator('.ground > small')).toHaveText('500 ms');
   for (const name of [/200 kB to n1/, 'Repair all']) await button(page, name).click();
@@ -136,7 +119,7 @@ test('a handle opens the other faults, and breaks nothing', async ({ page }) => 
 });
 
 test('a command that is refused says why, until the next one', async ({ page, open }) => {
-  await choose(await open('#lab/1/5eed'), 'Remove');
+  await choose(await open('#scene/1/5eed'), 'Remove');
   await expect(sentence(page)).toContainText('No other node');
   await choose(page, 'Freeze');
   await expect(sentence(page)).toContainText('n1 froze.');
@@ -188,12 +171,4 @@ test('a thorough search finds a failing run, and plays it', async ({ page }) => 
   await page.getByRole('link', { name: 'Watch it' }).click();
   await expect(live(page)).toHaveAttribute('data-phase', 'done');
   await expect(page.getByRole('alert')).toHaveCount(0);
-});
-
-test('a cluster of a hundred nodes answers, and each can be crashed', async ({ page }) => {
-  await choose(page, '100 servers');
-  await figure(page, 'n100').click();
-  await shows(page, 'n100', 'crashed');
-  await save(page);
-  await expect(button(page, /has eggs/).first()).toBeVisible();
 });

@@ -16,7 +16,7 @@
   /** How many times faults are injected or repaired in each run of a search, and the most nodes that it has. */
   const [ROUNDS, NODES_MAX] = [20, 9];
   /** The topics whose sliders are not settings of the nodes. */
-  const NO_SETTINGS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants', 'Rules', 'Lesson'];
+  const NO_SETTINGS = ['Network', 'Regions', 'Clients', 'Other clients', 'Constants', 'Rules', 'Shards', 'Lesson'];
 
   let search: Search | null = null;
   let progress = $state.raw<Progress | null>(null);

@@ -9,20 +9,30 @@
 
   const { figure, scene }: { figure: Figure; scene: Scene } = $props();
   let query = $state('');
-  let showsAll = $state(false);
 
   // The servers change with every frame, but their names do not.
   const everybody = $derived(
     JSON.stringify([scene.picture.servers, scene.picture.clients].map((all) => all.map(({ name }) => name))),
   );
   const [servers, clients] = $derived<[string[], string[]]>(JSON.parse(everybody));
+  /** These do nothing to the keys of other keyspaces. */
+  const KEYSPACES: Record<string, string[]> = {
+    replicas: ['eventual', 'strong'],
+    read_quorum: ['eventual'],
+    write_quorum: ['eventual'],
+    sloppy_quorum: ['eventual'],
+    shards: ['causal'],
+  };
+  const { overview } = $derived(figure.run);
+  const sliders = $derived(
+    overview?.sliders.filter(({ name }) => KEYSPACES[name]?.includes(overview.keyspace) ?? true) ?? [],
+  );
   const found = $derived.by(() => {
     const words = query.toLowerCase().match(/[a-z\d]+/g) ?? [];
-    if (words.length === 0 && !showsAll) return [];
     const rows = Object.entries(rowsOf(figure, servers, clients)).flatMap(([topic, rows]) =>
       rows.map((it) => ({ ...it, topic })),
     );
-    const matches = [...(figure.run.overview?.sliders ?? []), ...rows].filter((it) => {
+    const matches = [...sliders, ...rows].filter((it) => {
       const text = `${it.topic} ${it.label} ${it.help ?? ''} ${'name' in it ? it.name : ''}`.toLowerCase();
       return words.every((word) => new RegExp(`(?<![a-z])${word}`).test(text));
     });
@@ -53,16 +63,11 @@
   </p>
 {/snippet}
 
-<div class="line">
-  <input
-    type="search"
-    aria-label="Find a setting, rule, fault or view"
-    placeholder="Setting, rule, fault, view"
-    bind:value={query} />
-  <button class="plain-button" aria-pressed={showsAll} onclick={() => ([showsAll, query] = [!showsAll, ''])}>
-    All
-  </button>
-</div>
+<input
+  type="search"
+  aria-label="Find a setting, rule, fault or view"
+  placeholder="Find a setting, rule, fault or view"
+  bind:value={query} />
 {#each found as [topic, rows] (topic)}
   <section aria-label={topic}>
     <h2>{topic}</h2>
@@ -84,15 +89,10 @@
     {/each}
   </section>
 {:else}
-  {#if query.trim()}<p class="hint" role="status">Nothing matches. All lists everything.</p>{/if}
+  <p class="hint" role="status">Nothing matches. Try fewer words.</p>
 {/each}
 
 <style>
-  .line {
-    display: grid;
-    grid-template-columns: minmax(0, 1fr) auto;
-    gap: 5px;
-  }
   section {
     display: flex;
     flex-wrap: wrap;

@@ -1,10 +1,9 @@
-/** Everything in the Lab's list that is not a slider: faults, clients, views and other clusters. */
+/** Everything in the playground's long list that is not a slider: faults, clients and views. */
 import type { Overview, View } from 'kv-wasm';
 import type { Figure } from '../figure/state.svelte';
 import { ACTS } from '../stage/acts';
-import { turnTo } from '../state/address';
 import { VIEWS } from '../state/demo';
-import { capitalized, quoted } from '../state/format';
+import { capitalized } from '../state/format';
 
 export interface Row {
   label: string;
@@ -24,6 +23,8 @@ const row = (on: Row['on'] & {}, label: string, help: string, ...commands: strin
 });
 const cable = (label: string, help: string, command: string) =>
   row(['server', 'server'], label, help, command.replace('@', '$1 $2'), command.replace('@', '$2 $1'));
+
+export const REMOVE = row(['server'], 'Remove', 'It hands its keys over first.', 'dismiss $1');
 
 export const CABLE_FAULTS = [
   row(['server', 'server'], 'Cut one way', 'No message gets from the first server to the second.', 'cut $1 $2'),
@@ -48,8 +49,15 @@ export function machineFaults(overview: Overview | null): Row[] {
   );
 }
 
+/** Shows a view, of a running server that has the key if there is one. */
+export function showView({ run }: Figure, view: View | null): void {
+  const owner = run.scene?.picture.servers.findIndex(({ owns, state }) => owns && state === 'up') ?? 0;
+  run.focus(view, { node: Math.max(owner, 0) });
+}
+
 /** The rows by their topics. */
-export function rowsOf({ run }: Figure, servers: string[], clients: string[]): Record<string, Row[]> {
+export function rowsOf(figure: Figure, servers: string[], clients: string[]): Record<string, Row[]> {
+  const { run } = figure;
   const stops = clients.map((name) => `${name}: stop`);
   const regions = (...names: string[]) =>
     names
@@ -58,27 +66,17 @@ export function rowsOf({ run }: Figure, servers: string[], clients: string[]): R
           `${name}=${servers.filter((_, node) => Math.floor((node * names.length) / servers.length) === at).join('-')}`,
       )
       .join(' ');
-  /** A view opens on a server that has the key. Gossip consists of heartbeats, which are hidden otherwise. */
-  const show = (view: View | null) => {
-    const owner = run.scene?.picture.servers.findIndex(({ owns, state }) => owns && state === 'up') ?? 0;
-    run.traffic = view === 'gossip' ? 'all' : 'hidden';
-    run.focus(view, { node: Math.max(owner, 0) });
-  };
   return {
     Views: [
-      ...Object.entries(VIEWS).map(([view, label]) => ({ label, press: () => show(view as View) })),
-      { label: 'No view', press: () => show(null) },
-      { label: 'Draw all messages', press: () => ((run.traffic = 'all'), run.update()) },
+      ...Object.entries(VIEWS).map(([view, label]) => ({ label, press: () => showView(figure, view as View) })),
+      { label: 'No view', press: () => showView(figure, null) },
     ],
     'Faults of servers': [
       ...[ACTS.freeze, ACTS.split, ACTS.wipe].map(({ label, command }) => row(['server'], label, '', command)),
       ...machineFaults(run.overview),
     ],
     'Faults of cables': CABLE_FAULTS,
-    Members: [
-      row([], 'Add a server', '', 'add'),
-      row(['server'], 'Remove', 'It hands its keys over first.', 'dismiss $1'),
-    ],
+    Members: [REMOVE],
     Clients:
       clients.length === 0
         ? [row(['server'], 'Add a phone', '', 'clients phone@$1')]
@@ -103,19 +101,11 @@ export function rowsOf({ run }: Figure, servers: string[], clients: string[]): R
             ),
             row([], 'Stop the clients', '', ...stops),
           ],
-    Keyspaces: [
-      ...['eventual', 'causal'].map((name) =>
-        row([], capitalized(name), '', `show ${name} ${quoted(run.overview?.key || 'cart')}`),
-      ),
-      { label: 'Strong', help: 'Opens the Raft playground.', press: () => turnTo('#lab/playground') },
-    ],
     Regions: [
       row([], 'Two regions', '', `regions ${regions('east', 'west')}`),
       row([], 'Three regions', '', `regions ${regions('east', 'west', 'south')}`),
       row([], 'Zones as regions', '', 'regions zones'),
       row([], 'No regions', '', 'regions'),
     ],
-    Speed: [0.25, 1, 4, 64].map((speed) => ({ label: `${speed} ×`, press: () => (run.speed = speed) })),
-    'New cluster': [3, 5, 9, 100].map((count) => ({ label: `${count} servers`, press: () => turnTo(`#lab/${count}`) })),
   };
 }

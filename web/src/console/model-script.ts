@@ -48,7 +48,7 @@ do ${outages.length > 0 ? 'Apply the outages' : 'Start some clients'}
 ${outages.join('\n')}
 workload per_second=10
 run 2s
-take Press Next to rehearse a change. In the Lab, Checks shows what the console would.
+take Press Next to rehearse a change. In the playground, Checks shows what the console would.
 
 sliders replicas read_quorum write_quorum latency loss
 lab

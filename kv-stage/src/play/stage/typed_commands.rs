@@ -1,0 +1,62 @@
+//! Runs the commands of the [`Terminal`](crate::run::Terminal), and lets the stage follow their keys.
+
+use kv_core::model::settings::Setting;
+use kv_sim::{ClientOperation, Verb};
+
+use super::Stage;
+use crate::run::Knob;
+use crate::run::terminal::Invocation;
+use crate::words::text;
+
+impl Stage {
+    /// Ends the running command if its answer has come, and starts the next. Returns whether a message has appeared.
+    pub(super) fn run_typed_commands(&mut self) -> bool {
+        let mut has_appeared = false;
+        self.terminal.follow(&mut self.cluster, &self.inventory);
+
+        while let Some(invocation) = self.terminal.take_next(self.cluster.setup.keyspace) {
+            let labels = labels_of(&invocation);
+            let operation = invocation.operation().cloned();
+            if !self.terminal.start(invocation, &mut self.cluster, &mut self.members) {
+                continue;
+            }
+
+            for label in labels {
+                self.story.add_act(label, self.pace.frame());
+            }
+            if let Some(operation) = operation {
+                self.follow_key(&operation);
+            }
+            has_appeared |= self.observe_messages();
+            self.terminal.follow(&mut self.cluster, &self.inventory);
+        }
+        has_appeared
+    }
+
+    fn follow_key(&mut self, operation: &ClientOperation) {
+        let keyspace = self.cluster.setup.keyspace;
+        let key = String::from_utf8_lossy(operation.key()).into_owned();
+        if operation.keyspace() != keyspace || key.is_empty() {
+            return;
+        }
+
+        self.story.forget_headline();
+        if self.cluster.key() != key.as_bytes() {
+            self.show(keyspace, &[key]);
+        }
+    }
+}
+
+/// How the charts mark a command. One that changes nothing has no mark.
+fn labels_of(invocation: &Invocation) -> Vec<String> {
+    let of_setting =
+        |(setting, value): &(Setting, u64)| Some(Knob::named(setting.spec().name).ok()?.at(*value));
+    let of_write = |operation: &ClientOperation| match operation.verb() {
+        Verb::Get => None,
+        Verb::Delete => Some(format!("delete {}", text(operation.key()))),
+        _ => Some(format!("put {}", text(operation.key()))),
+    };
+
+    let settings = invocation.changed_settings().iter().filter_map(of_setting);
+    settings.chain(invocation.operation().and_then(of_write)).collect()
+}

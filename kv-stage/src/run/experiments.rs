@@ -1,0 +1,139 @@
+//! The faults that the cards of the playground offer. Some settings matter only after one of them.
+
+use kv_core::model::settings::Setting;
+use kv_sim::ActionRefused;
+use kv_sim::config::refuse;
+
+use super::cluster::Cluster;
+use crate::scene::Offer;
+use crate::words::name;
+
+/// A fault, and its end if it has one.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Experiment {
+    Freeze,
+    LoseWrites,
+    ReplaceDisks,
+    CutReplica,
+    CrashLeader,
+    CutFollower,
+}
+
+impl Experiment {
+    const ALL: [Self; 6] = [
+        Self::Freeze,
+        Self::LoseWrites,
+        Self::ReplaceDisks,
+        Self::CutReplica,
+        Self::CrashLeader,
+        Self::CutFollower,
+    ];
+
+    pub(crate) fn named(name: &str) -> Result<Self, ActionRefused> {
+        let found = Self::ALL.into_iter().find(|experiment| experiment.name() == name);
+        found.ok_or_else(|| ActionRefused(format!("there is no experiment named {name}")))
+    }
+
+    pub(crate) fn offer(self) -> Offer {
+        let label = match self {
+            Self::Freeze => "Freeze a server",
+            Self::LoseWrites => "Miss writes",
+            Self::ReplaceDisks => "Replace disks",
+            Self::CutReplica => "Cut a cable",
+            Self::CrashLeader => "Crash the leader",
+            Self::CutFollower => "Cut off a follower",
+        };
+        let command = format!("experiment {}", self.name());
+        Offer { label: label.into(), help: self.help(), command }
+    }
+
+    /// The commands that carry it out now.
+    pub(crate) fn commands(self, cluster: &Cluster) -> Result<Vec<String>, ActionRefused> {
+        let leader = cluster.leader();
+        // The other clients write this key most often.
+        let mut owners = cluster.owners_of(b"k1");
+        owners.retain(|node| cluster.is_awake(*node) && Some(*node) != leader);
+        let owners: Vec<String> = owners.into_iter().map(name).collect();
+
+        Ok(match (self, owners.as_slice()) {
+            (Self::CrashLeader, _) => {
+                let Some(leader) = leader else {
+                    return refuse("nobody leads at the moment; wait for the election");
+                };
+                vec![format!("crash {}", name(leader))]
+            }
+            (Self::Freeze, [.., node]) => {
+                vec![format!("pause {node}"), "run 4s".into(), format!("resume {node}")]
+            }
+            // Hints would repair the copies before anti-entropy could.
+            (Self::LoseWrites, [_, .., node]) => {
+                let fault = vec![format!("partition {node}"), "run 3s".into(), "heal".into()];
+                with_setting(cluster, Setting::HintedHandoff, 0, fault)
+            }
+            // A pair is dropped only after anti-entropy has shown that all owners have its writes.
+            (Self::ReplaceDisks, [_, _, ..]) => {
+                let replace = |node: &String| {
+                    [format!("wipe {node}"), format!("restart {node}"), "run 4s".into()]
+                };
+                let fault =
+                    owners.iter().take(3).flat_map(replace).chain(["run 4s".into()]).collect();
+                with_setting(cluster, Setting::AntiEntropyIntervalMs, 200, fault)
+            }
+            (Self::CutReplica, [one, .., other]) => {
+                let toggle = format!("toggle {one} {other}");
+                vec![toggle.clone(), "run 5s".into(), toggle]
+            }
+            (Self::CutFollower, [.., node]) => {
+                vec![format!("partition {node}"), "run 5s".into(), "heal".into()]
+            }
+            _ => return refuse("too few servers are running for that; start one, or add one"),
+        })
+    }
+
+    fn help(self) -> &'static str {
+        match self {
+            Self::Freeze => "Stops a server for four seconds. See how soon the others suspect it.",
+            Self::LoseWrites => {
+                "Cuts a server off for three seconds, with hints switched off. Only anti-entropy and reads repair it."
+            }
+            Self::ReplaceDisks => {
+                "Gives three servers new disks, one after the other. Each then writes under a new name, so vector \
+                 clocks grow, until the threshold prunes them."
+            }
+            Self::CutReplica => "Cuts the cable between two replicas of a shard for five seconds.",
+            Self::CrashLeader => "Crashes the leader. See how long the others take to elect one.",
+            Self::CutFollower => {
+                "Cuts a follower off for five seconds. Without pre-vote, its term rises and deposes the leader."
+            }
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Freeze => "freeze",
+            Self::LoseWrites => "lose_writes",
+            Self::ReplaceDisks => "replace_disks",
+            Self::CutReplica => "cut_replica",
+            Self::CrashLeader => "crash_leader",
+            Self::CutFollower => "cut_follower",
+        }
+    }
+}
+
+/// Changes a setting for the time of some commands.
+fn with_setting(
+    cluster: &Cluster,
+    setting: Setting,
+    value: u64,
+    commands: Vec<String>,
+) -> Vec<String> {
+    let name = setting.spec().name;
+    let running = cluster.awake().find_map(|node| cluster.world.node(node));
+    let before =
+        running.map_or_else(|| setting.spec().default, |node| node.settings().get(setting));
+
+    // The change must be on the disks before a fault strikes.
+    let change = vec![format!("slide {name} {value}"), "run 200ms".into()];
+    let undo = vec![format!("slide {name} {before}")];
+    [change, commands, undo].concat()
+}

@@ -1,0 +1,249 @@
+//! All messages of the keyspace that is shown: how many there are, which servers they load, and a sample to draw.
+//!
+//! A message takes a frame or two, which nobody could follow. So each sampled one is drawn for [`TRAVEL`].
+
+use std::collections::{BTreeMap, VecDeque};
+
+use kv_core::model::Keyspace;
+use kv_core::model::message::Message;
+use kv_core::model::message::causal::CausalMessage;
+use kv_core::model::message::eventual::EventualMessage;
+use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
+use kv_core::model::message::raft::RaftBody;
+use kv_core::model::message::strong::StrongMessage;
+use kv_core::model::request::causal::{Access, CausalRequest};
+use kv_core::model::request::eventual::{EventualReply, EventualRequest};
+use kv_core::model::request::strong::{StrongReply, StrongRequest};
+use kv_core::model::time::{Micros, Mono};
+use kv_core::node::metadata::METADATA;
+use kv_core::primitives::hash;
+use kv_sim::{InFlight, World};
+
+use crate::scene::{Dot, DotKind};
+
+/// For how much simulated time a dot is on its way.
+const TRAVEL: Micros = Micros::from_millis(700);
+/// The most dots at a time.
+const DOTS_MAX: usize = 120;
+/// For how many seconds the load of each server is kept.
+const LOADS_MAX: usize = 8;
+
+#[derive(Clone, Default)]
+pub(crate) struct Flow {
+    sampled: VecDeque<Sampled>,
+    this_second: Tally,
+    /// The earlier seconds, oldest first.
+    past: VecDeque<Tally>,
+    /// The number of the first operation that has not been counted.
+    next_operation: u64,
+}
+
+#[derive(Clone)]
+struct Sampled {
+    from: u16,
+    to: u16,
+    kind: DotKind,
+    sent: Mono,
+}
+
+/// The messages of one second.
+#[derive(Clone, Default)]
+pub(crate) struct Tally {
+    pub(crate) lost: u64,
+    pub(crate) comparisons: u64,
+    pub(crate) keys_compared: u64,
+    kinds: BTreeMap<DotKind, u64>,
+    /// The requests that each server got.
+    loads: BTreeMap<u16, u32>,
+}
+
+/// What a message is for, and whether it asks its receiver for work on behalf of a client.
+#[derive(Clone, Copy)]
+struct Purpose {
+    kind: DotKind,
+    is_request: bool,
+}
+
+impl Tally {
+    pub(crate) fn of_kind(&self, kind: DotKind) -> u64 {
+        self.kinds.get(&kind).copied().unwrap_or(0)
+    }
+}
+
+impl Flow {
+    /// Counts a message that has just been sent. Only one that `may_be_drawn` can become a dot.
+    pub(crate) fn observe(
+        &mut self,
+        world: &World,
+        keyspace: Keyspace,
+        info: &InFlight,
+        message: &Message,
+        may_be_drawn: bool,
+    ) {
+        self.this_second.lost += u64::from(info.lost && world.is_up(info.to));
+        self.count_comparison(message);
+
+        let Some(Purpose { kind, is_request }) = purpose_of(keyspace, message) else { return };
+        *self.this_second.kinds.entry(kind).or_default() += 1;
+        if info.lost || !world.is_up(info.to) {
+            return;
+        }
+
+        if is_request {
+            *self.this_second.loads.entry(info.to).or_default() += 1;
+        }
+        if may_be_drawn {
+            self.sample(info, kind);
+        }
+    }
+
+    /// Forgets all but the last few seconds, so that the first writes of all keys do not dwarf the steady load.
+    pub(crate) fn begin_step(&mut self) {
+        self.past.drain(..self.past.len().saturating_sub(LOADS_MAX / 2));
+    }
+
+    /// Ends a second, and returns its messages.
+    pub(crate) fn end_second(&mut self, world: &World) -> Tally {
+        for record in world.operations_since(self.next_operation) {
+            *self.this_second.loads.entry(record.node).or_default() += 1;
+            self.next_operation = record.number + 1;
+        }
+
+        let tally = std::mem::take(&mut self.this_second);
+        self.past.push_back(tally.clone());
+        if self.past.len() > LOADS_MAX {
+            self.past.pop_front();
+        }
+        tally
+    }
+
+    /// The requests that a server got in each of the last seconds.
+    pub(crate) fn load(&self, node: u16) -> Vec<u32> {
+        self.past.iter().map(|second| second.loads.get(&node).copied().unwrap_or(0)).collect()
+    }
+
+    /// The dots under way. None travels on a cable that is cut by now, or to a server that is down.
+    pub(crate) fn dots(&self, world: &World) -> Vec<Dot> {
+        let dot = |&Sampled { from, to, kind, sent }: &Sampled| {
+            let progress = (world.now() - sent).0 * 1_000 / TRAVEL.0;
+            let arrives = world.is_up(to) && !world.is_cut(from, to);
+            (progress < 1_000 && arrives).then_some(Dot { from, to, kind, progress })
+        };
+        self.sampled.iter().filter_map(dot).collect()
+    }
+
+    fn count_comparison(&mut self, message: &Message) {
+        let Message::Eventual(EventualMessage::AntiEntropy(message)) = message else { return };
+        match message {
+            AntiEntropy::Roots(_) => self.this_second.comparisons += 1,
+            AntiEntropy::Versions(versions) => {
+                self.this_second.keys_compared += versions.objects.len() as u64;
+            }
+            _ => {}
+        }
+    }
+
+    /// Draws about three times the square root of a kind's rate, so that rare kinds show and more load still looks like more.
+    fn sample(&mut self, info: &InFlight, kind: DotKind) {
+        while self.sampled.front().is_some_and(|oldest| oldest.sent + TRAVEL <= info.sent) {
+            self.sampled.pop_front();
+        }
+
+        let last_rate = self.past.back().map_or(0, |second| second.of_kind(kind));
+        let rate = last_rate.max(self.this_second.of_kind(kind));
+        let is_chosen = hash::of_value(&info.number) % rate < 3 * rate.isqrt();
+        if is_chosen && self.sampled.len() < DOTS_MAX {
+            self.sampled.push_back(Sampled { from: info.from, to: info.to, kind, sent: info.sent });
+        }
+    }
+}
+
+fn request(kind: DotKind) -> Option<Purpose> {
+    Some(Purpose { kind, is_request: true })
+}
+
+fn other(kind: DotKind) -> Option<Purpose> {
+    Some(Purpose { kind, is_request: false })
+}
+
+fn read_or_write(is_read: bool) -> DotKind {
+    if is_read { DotKind::Read } else { DotKind::Write }
+}
+
+/// `None` for the messages of other keyspaces, and for housekeeping.
+fn purpose_of(keyspace: Keyspace, message: &Message) -> Option<Purpose> {
+    match (keyspace, message) {
+        (Keyspace::Eventual | Keyspace::Causal, Message::Gossip(_)) => other(DotKind::Heartbeat),
+        (Keyspace::Eventual, Message::Eventual(message)) => of_eventual(message),
+        (Keyspace::Causal, Message::Causal(message)) => of_causal(message),
+        (Keyspace::Strong, Message::Strong(messages)) => of_strong(messages.first()?),
+        (Keyspace::Strong, Message::Raft(messages)) => {
+            let of_shards = messages.iter().filter(|message| message.group != METADATA);
+            of_shards.filter_map(|message| of_raft(&message.body)).min_by_key(|found| found.kind)
+        }
+        _ => None,
+    }
+}
+
+fn of_eventual(message: &EventualMessage) -> Option<Purpose> {
+    use EventualMessage as Kind;
+    match message {
+        Kind::Store { .. } | Kind::StoreBatch { .. } => request(DotKind::Write),
+        Kind::Stored { .. } | Kind::StoredAll { .. } => other(DotKind::Write),
+        Kind::Fetch { .. } => request(DotKind::Read),
+        Kind::Fetched { .. } | Kind::FetchedEqual { .. } | Kind::Scanning(_) => {
+            other(DotKind::Read)
+        }
+        Kind::Forward { request: forwarded, .. } => {
+            request(read_or_write(matches!(**forwarded, EventualRequest::Get { .. })))
+        }
+        Kind::Forwarded { result, .. } => {
+            other(read_or_write(matches!(result.as_deref(), Ok(EventualReply::Read { .. }))))
+        }
+        Kind::HandOff { .. } | Kind::HandOffClock { .. } | Kind::HandedOff { .. } => {
+            other(DotKind::Move)
+        }
+        Kind::AntiEntropy(_) => other(DotKind::Repair),
+    }
+}
+
+fn of_causal(message: &CausalMessage) -> Option<Purpose> {
+    match message {
+        CausalMessage::Forward { request: forwarded, .. } => {
+            let CausalRequest::Key { access, .. } = &**forwarded else { return None };
+            request(read_or_write(*access == Access::Get))
+        }
+        CausalMessage::Updates(_) => request(DotKind::Write),
+        CausalMessage::Have(..) => other(DotKind::Heartbeat),
+        CausalMessage::Behind => other(DotKind::Repair),
+        CausalMessage::Copy { .. } | CausalMessage::Page { .. } => other(DotKind::Move),
+        _ => None,
+    }
+}
+
+fn of_strong(message: &StrongMessage) -> Option<Purpose> {
+    match message {
+        StrongMessage::Forward { request: forwarded, .. } => {
+            request(read_or_write(matches!(**forwarded, StrongRequest::Get { .. })))
+        }
+        StrongMessage::Answer { result, .. } => {
+            other(read_or_write(matches!(result.as_deref(), Ok(StrongReply::Value { .. }))))
+        }
+    }
+}
+
+fn of_raft(body: &RaftBody) -> Option<Purpose> {
+    match body {
+        RaftBody::Append { .. } => request(DotKind::Write),
+        RaftBody::AppendReply(_) => other(DotKind::Write),
+        RaftBody::Read { .. } => request(DotKind::Read),
+        RaftBody::ReadReply { .. } => other(DotKind::Read),
+        RaftBody::Heartbeat { .. } => other(DotKind::Heartbeat),
+        RaftBody::PreVote { .. }
+        | RaftBody::PreVoteReply { .. }
+        | RaftBody::Vote { .. }
+        | RaftBody::VoteReply { .. } => other(DotKind::Vote),
+        RaftBody::Offer(_) | RaftBody::Chunk { .. } => other(DotKind::Move),
+        _ => None,
+    }
+}

@@ -1,0 +1,313 @@
+//! Which server has which key of the whole keyspace, and which one lacks a write that a client saw confirmed.
+//!
+//! Reading all copies again and again would be too slow. So a copy is read only after its key was written or has got
+//! other owners, and only until it is up to date. A server without power keeps what it had.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use kv_core::model::Keyspace;
+use kv_core::model::id::{Epoch, PartitionId};
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::request::strong::StrongReply;
+use kv_core::model::time::{Micros, Mono};
+use kv_sim::{Action, OperationRecord, Verb, World};
+
+use super::answer_anomalies::missed_of;
+use super::cluster::Cluster;
+
+/// How much longer than the slowest message a write may take to reach an owner, before that owner is behind.
+const GRACE: Micros = Micros::from_millis(300);
+
+#[derive(Clone, Default)]
+pub(crate) struct Inventory {
+    entries: BTreeMap<Bytes, Rc<Entry>>,
+    /// The writes that were confirmed up to this time are in the entries.
+    until: Mono,
+    /// The epoch of the layout from which the entries have their owners.
+    epoch: Epoch,
+    servers: Vec<Stock>,
+}
+
+/// The keys of one server.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Stock {
+    pub(crate) keys: u64,
+    pub(crate) behind: u64,
+}
+
+/// The sums over all keys.
+#[derive(Default)]
+pub(crate) struct Summary {
+    pub(crate) keys: u64,
+    /// The keys for which some owner is behind.
+    pub(crate) short_keys: u64,
+    /// The age of the oldest write that an owner lacks.
+    pub(crate) lag: Micros,
+    pub(crate) keys_with_siblings: u64,
+    /// The most pairs in a version vector.
+    pub(crate) longest_vector: u64,
+}
+
+/// One key.
+#[derive(Clone)]
+struct Entry {
+    /// Its latest confirmed write.
+    latest: Rc<OperationRecord>,
+    owners: Vec<u16>,
+    lacks: Vec<Lack>,
+    /// The servers that have a value, which may be old.
+    stored_on: Vec<u16>,
+    /// The size of an eventual key, in the copy that was read last.
+    siblings: u64,
+    pairs: u64,
+}
+
+/// An owner that is not known to have the latest write of a key.
+#[derive(Clone)]
+struct Lack {
+    node: u16,
+    /// The first write that it may lack, and since when it should have had that.
+    write: Rc<OperationRecord>,
+    since: Mono,
+}
+
+impl Inventory {
+    /// Must be called before each action.
+    pub(crate) fn before(&mut self, cluster: &Cluster, action: &Action) {
+        if matches!(action, Action::Crash { .. } | Action::Kill { .. }) {
+            self.renew(cluster);
+        }
+        let Action::Wipe { node } = *action else { return };
+
+        for entry in self.entries.values_mut() {
+            Rc::make_mut(entry).wipe(node, cluster.world.now());
+        }
+        if let Some(stock) = self.servers.get_mut(usize::from(node)) {
+            stock.keys = 0;
+        }
+    }
+
+    /// Takes in the latest writes, and reads the copies that may have changed.
+    pub(crate) fn renew(&mut self, cluster: &Cluster) {
+        if !cluster.is_whole() {
+            return;
+        }
+        self.follow_layout(cluster);
+        self.follow_writes(cluster);
+
+        for (key, entry) in &mut self.entries {
+            if entry.may_change(&cluster.world) {
+                Rc::make_mut(entry).read_copies(&cluster.world, key);
+            }
+        }
+        self.count(cluster);
+    }
+
+    pub(crate) fn stock(&self, node: u16) -> Stock {
+        self.servers.get(usize::from(node)).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn summary(&self, world: &World) -> Summary {
+        let mut summary = Summary::default();
+        for entry in self.entries.values() {
+            summary.keys += u64::from(!entry.stored_on.is_empty());
+            summary.keys_with_siblings += u64::from(entry.siblings > 1);
+            summary.longest_vector = summary.longest_vector.max(entry.pairs);
+
+            if let Some(since) = entry.lacks.iter().map(|lack| lack.since).min() {
+                let lag = self.until - since;
+                summary.lag = summary.lag.max(lag);
+                summary.short_keys += u64::from(lag > patience(world));
+            }
+        }
+        summary
+    }
+
+    /// The keys that have a value on some server.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.entries.iter().filter(|(_, entry)| !entry.stored_on.is_empty()).map(|(key, _)| key)
+    }
+
+    /// Whether a read lacks the latest write that is known here, however long ago that was.
+    pub(crate) fn is_missed_by(&self, read: &OperationRecord) -> bool {
+        let entry = self.entries.get(read.operation.key());
+        entry.is_some_and(|entry| missed_of(read, &entry.latest).is_some())
+    }
+
+    fn follow_layout(&mut self, cluster: &Cluster) {
+        let Some(layout) = cluster.layout().filter(|layout| layout.epoch != self.epoch) else {
+            return;
+        };
+        self.epoch = layout.epoch;
+
+        for (key, entry) in &mut self.entries {
+            let owners = cluster.owners_of(key);
+            if owners != entry.owners {
+                Rc::make_mut(entry).change_owners(owners, cluster.world.now());
+            }
+        }
+    }
+
+    fn follow_writes(&mut self, cluster: &Cluster) {
+        let after = std::mem::replace(&mut self.until, cluster.world.now());
+        for record in cluster.world.operations() {
+            let Some(confirmed) = confirmation(record).filter(|time| *time > after) else {
+                continue;
+            };
+            if record.operation.keyspace() != cluster.setup.keyspace {
+                continue;
+            }
+
+            let key = record.operation.key();
+            let write = Rc::new(record.clone());
+            let new = || Rc::new(Entry::new(write.clone(), cluster.owners_of(key)));
+            let entry = self.entries.entry(key.clone()).or_insert_with(new);
+            Rc::make_mut(entry).add_write(write, confirmed);
+        }
+    }
+
+    fn count(&mut self, cluster: &Cluster) {
+        let mut servers = vec![Stock::default(); cluster.nodes().len()];
+        let patience = patience(&cluster.world);
+        for entry in self.entries.values() {
+            for node in &entry.stored_on {
+                servers[usize::from(*node)].keys += 1;
+            }
+            for lack in entry.lacks.iter().filter(|lack| self.until - lack.since > patience) {
+                servers[usize::from(lack.node)].behind += 1;
+            }
+        }
+
+        // Nodes count their eventual keys themselves, also those that they hold for others or have only begun to get.
+        if cluster.setup.keyspace == Keyspace::Eventual {
+            let partitions = (0..cluster.world.config().partitions).map(PartitionId);
+            for node in cluster.nodes() {
+                servers[usize::from(node)].keys = if cluster.world.is_up(node) {
+                    partitions.clone().map(|partition| cluster.keys_in(node, partition)).sum()
+                } else {
+                    self.stock(node).keys
+                };
+            }
+        }
+        self.servers = servers;
+    }
+}
+
+impl Entry {
+    fn new(latest: Rc<OperationRecord>, owners: Vec<u16>) -> Self {
+        Self { latest, owners, lacks: Vec::new(), stored_on: Vec::new(), siblings: 0, pairs: 0 }
+    }
+
+    fn add_write(&mut self, write: Rc<OperationRecord>, confirmed: Mono) {
+        self.latest = write;
+        for node in self.owners.clone() {
+            self.add_lack(node, confirmed);
+        }
+    }
+
+    fn add_lack(&mut self, node: u16, since: Mono) {
+        if self.lacks.iter().all(|lack| lack.node != node) {
+            self.lacks.push(Lack { node, write: self.latest.clone(), since });
+        }
+    }
+
+    fn change_owners(&mut self, owners: Vec<u16>, now: Mono) {
+        self.lacks.retain(|lack| owners.contains(&lack.node));
+        for node in &owners {
+            if !self.owners.contains(node) {
+                self.add_lack(*node, now);
+            }
+        }
+        self.owners = owners;
+    }
+
+    fn wipe(&mut self, node: u16, now: Mono) {
+        self.stored_on.retain(|other| *other != node);
+        if self.owners.contains(&node) {
+            self.add_lack(node, now);
+        }
+    }
+
+    /// The running servers whose copies may have changed: owners that lack a write, and former owners.
+    fn changing(&self, world: &World) -> impl Iterator<Item = u16> {
+        let lacking = self.lacks.iter().map(|lack| lack.node);
+        let former = self.stored_on.iter().copied().filter(|node| !self.owners.contains(node));
+        lacking.chain(former).filter(|node| world.is_up(*node))
+    }
+
+    fn may_change(&self, world: &World) -> bool {
+        self.changing(world).next().is_some()
+    }
+
+    fn read_copies(&mut self, world: &World, key: &[u8]) {
+        for node in self.changing(world).collect::<Vec<_>>() {
+            self.stored_on.retain(|other| *other != node);
+            if self.read_copy(world, node, key) {
+                self.stored_on.push(node);
+            }
+        }
+
+        let latest = &self.latest;
+        self.lacks.retain(|lack| !has_write(world, lack.node, latest));
+
+        // Under steady writes, an owner always lacks the very latest one. That is no lasting lag.
+        for lack in &mut self.lacks {
+            if !Rc::ptr_eq(&lack.write, latest) && has_write(world, lack.node, &lack.write) {
+                lack.write = latest.clone();
+                lack.since = confirmation(latest).unwrap_or(lack.since);
+            }
+        }
+    }
+
+    /// Returns whether the copy has a value.
+    fn read_copy(&mut self, world: &World, node: u16, key: &[u8]) -> bool {
+        match self.latest.operation.keyspace() {
+            Keyspace::Eventual => {
+                let Some(object) = world.object(node, key) else { return false };
+                self.siblings = object.live().count() as u64;
+                self.pairs = object.clock().entries().count() as u64;
+                object.is_live()
+            }
+            Keyspace::Causal => world.causal_value(node, key).is_some(),
+            Keyspace::Strong => world.strong_value(node, key).is_some(),
+        }
+    }
+}
+
+/// For how long an owner may lack a write without being behind.
+fn patience(world: &World) -> Micros {
+    Micros(world.network().latency_max.0 + GRACE.0)
+}
+
+/// When a write was confirmed. `None` for any other operation, and for values that expire by themselves.
+fn confirmation(record: &OperationRecord) -> Option<Mono> {
+    let Some((ended, Ok(reply))) = &record.outcome else { return None };
+    let is_write = matches!(record.operation.verb(), Verb::Put(_) | Verb::PutIf(..) | Verb::Delete);
+    let is_unmet = matches!(reply, Reply::Strong(StrongReply::Unmet { .. }));
+    (is_write && !is_unmet).then_some(*ended)
+}
+
+/// Whether a node runs, and has a confirmed write or a later one.
+fn has_write(world: &World, node: u16, write: &OperationRecord) -> bool {
+    let Some((running, disk)) = world.node(node).zip(world.disk(node)) else { return false };
+    let key = write.operation.key();
+    // Nothing may be left of a delete.
+    let is_delete = *write.operation.verb() == Verb::Delete;
+
+    match &write.outcome {
+        Some((_, Ok(Reply::Eventual(EventualReply::Written { dot, .. })))) => {
+            disk.inspect(|disk| running.inspect().has_seen(key, *dot, disk))
+                || (is_delete && world.object(node, key).is_none())
+        }
+        Some((_, Ok(Reply::Strong(StrongReply::Written { revision, .. })))) => {
+            world.strong_value(node, key).map_or(is_delete, |(own, _)| own >= *revision)
+        }
+        _ => {
+            let rank = write.causal_version().map(|(version, _)| version.rank());
+            world.causal_version(node, key).map_or(is_delete, |own| Some(own.rank()) >= rank)
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! The command line of the playground: one command after the other, each as requests to the simulated cluster.
+//!
+//! A wrong command is no refusal of the stage. It is printed with its error, and so becomes a part of the recording.
+
+mod parse;
+mod screen;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use kv_core::model::Keyspace;
+use kv_core::model::request::Reply;
+use kv_core::model::request::eventual::EventualReply;
+use kv_core::model::settings::Setting;
+use kv_core::model::time::{Micros, Mono};
+use kv_core::model::version::Context;
+use kv_sim::config::refuse;
+use kv_sim::{Action, ActionRefused, Choices, OperationRecord, Scan, ScanRecord, Verb, World};
+
+pub(crate) use self::parse::Invocation;
+use self::parse::{HELP, KeyTask, ScanTask, Task, parse};
+use self::screen::Screen;
+use super::answer_anomalies::is_read;
+use super::cluster::Cluster;
+use super::inventory::Inventory;
+use super::members::Members;
+use crate::scene::{Printed, State};
+use crate::words::name;
+
+/// The most bytes of a line, and the most lines that wait for their turn.
+const LINE_MAX: usize = 4_096;
+const WAITING_MAX: usize = 20;
+/// The most files of `--context`.
+const FILES_MAX: usize = 100;
+/// The number of the client that stands for the first of these files. It is above those of all other clients.
+const FIRST_CLIENT: u16 = 3_000;
+/// For how many frames a request may slow time down.
+const SLOW_FRAMES_MAX: u32 = 300;
+/// When a command gives up on a server that is silent, as the real one does.
+const PATIENCE: Micros = Micros::from_millis(8_000);
+
+#[derive(Clone, Default)]
+pub(crate) struct Terminal {
+    screen: Screen,
+    waiting: VecDeque<String>,
+    running: Option<Running>,
+    /// The files of `--context`, by their names.
+    files: BTreeMap<String, ContextFile>,
+}
+
+/// A command that waits for the cluster.
+#[derive(Clone)]
+struct Running {
+    node: u16,
+    /// When it sent its latest request, and how many frames have passed since it began.
+    sent: Mono,
+    frames: u32,
+    awaited: Awaited,
+}
+
+#[derive(Clone)]
+enum Awaited {
+    Operation {
+        number: u64,
+        file: Option<String>,
+    },
+    Page {
+        task: ScanTask,
+        scan: Scan,
+        records: Vec<ScanRecord>,
+    },
+    /// `errors` is how many errors the operator had got before.
+    Settings {
+        changed: Vec<Setting>,
+        errors: usize,
+    },
+}
+
+#[derive(Clone)]
+struct ContextFile {
+    /// In `causal`, the simulator keeps the context for the client with this number.
+    client: u16,
+    eventual: Context,
+}
+
+impl Terminal {
+    /// Takes the words after `kv`.
+    pub(crate) fn enter(&mut self, line: &str) -> Result<(), ActionRefused> {
+        if line.len() > LINE_MAX {
+            return refuse(format!("a command can have at most {LINE_MAX} bytes here"));
+        }
+        if self.waiting.len() == WAITING_MAX {
+            return refuse("too many commands are waiting; let the cluster answer them first");
+        }
+        self.waiting.push_back(line.into());
+        Ok(())
+    }
+
+    pub(crate) fn lines(&self) -> impl Iterator<Item = &Printed> {
+        self.screen.lines()
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        self.running.is_some() || !self.waiting.is_empty()
+    }
+
+    /// The read or write that plays slowly now. It stops doing so if it takes long, or the next command is waiting.
+    pub(crate) fn slow_operation<'a>(&self, world: &'a World) -> Option<&'a OperationRecord> {
+        let running = self.running.as_ref()?;
+        let Awaited::Operation { number, .. } = running.awaited else { return None };
+        let is_slow = self.waiting.is_empty() && running.frames < SLOW_FRAMES_MAX;
+        is_slow.then(|| operation(world, number))?
+    }
+
+    pub(crate) fn count_frame(&mut self) {
+        if let Some(running) = &mut self.running {
+            running.frames += 1;
+        }
+    }
+
+    /// The next valid command, if it is its turn. Pass it to [`Self::start`].
+    pub(crate) fn take_next(&mut self, keyspace: Keyspace) -> Option<Invocation> {
+        while self.running.is_none() {
+            let line = self.waiting.pop_front()?;
+            self.screen.echo(&line);
+            match parse(&line, keyspace) {
+                Ok(invocation) => return Some(invocation),
+                Err(message) => self.screen.error(&message),
+            }
+        }
+        None
+    }
+
+    /// Returns whether the command could begin.
+    pub(crate) fn start(
+        &mut self,
+        invocation: Invocation,
+        cluster: &mut Cluster,
+        members: &mut Members,
+    ) -> bool {
+        let result = self.try_start(invocation, cluster, members);
+        if let Err(ActionRefused(message)) = &result {
+            self.screen.error(message);
+        }
+        result.is_ok()
+    }
+
+    /// Prints the result of the running command, if that has come, or lets it send its next request.
+    pub(crate) fn follow(&mut self, cluster: &mut Cluster, inventory: &Inventory) {
+        let Some(mut running) = self.running.take() else { return };
+        let has_ended = match &mut running.awaited {
+            Awaited::Operation { number, file } => {
+                self.follow_operation(cluster, inventory, *number, file.as_deref())
+            }
+            Awaited::Page { .. } => self.follow_scan(&mut cluster.world, &mut running),
+            Awaited::Settings { changed, errors } => {
+                self.follow_settings(&cluster.world, running.node, changed, *errors)
+            }
+        };
+        if has_ended {
+            return;
+        }
+
+        // The simulator ends an operation by itself, after a time that depends on the settings.
+        let has_timeout = matches!(running.awaited, Awaited::Operation { .. });
+        if has_timeout || cluster.world.now() < running.sent + PATIENCE {
+            self.running = Some(running);
+        } else if matches!(running.awaited, Awaited::Settings { .. }) {
+            self.screen.remark("the change is not complete yet; kv status tells more".into());
+        } else {
+            self.screen.error(&format!(
+                "{} does not answer; choose another with --addr",
+                name(running.node)
+            ));
+        }
+    }
+
+    fn try_start(
+        &mut self,
+        Invocation { node, task }: Invocation,
+        cluster: &mut Cluster,
+        members: &mut Members,
+    ) -> Result<(), ActionRefused> {
+        if matches!(task, Task::Help) {
+            self.screen.output(HELP);
+            return Ok(());
+        }
+
+        let node = choose_node(cluster, node, matches!(task, Task::Key(_) | Task::Scan(_)))?;
+        let awaited = match task {
+            Task::Key(task) => Some(self.send_operation(&mut cluster.world, node, task)?),
+            Task::Scan(task) => {
+                let prefix = task.prefix.clone().into();
+                let scan = Scan { keyspace: task.keyspace, prefix, part: 0, key: "".into() };
+                cluster.world.act(Action::Scan { node, scan: scan.clone() })?;
+                Some(Awaited::Page { task, scan, records: Vec::new() })
+            }
+            Task::ChangeSettings(changes) => {
+                let errors = cluster.world.operator_errors().len();
+                let changed = changes.iter().map(|(setting, _)| *setting).collect();
+                members.set(cluster, changes)?;
+                Some(Awaited::Settings { changed, errors })
+            }
+            Task::ShowSettings(wanted) => {
+                self.show_settings(&cluster.world, node, wanted);
+                None
+            }
+            Task::Status => {
+                self.screen.status(cluster, node);
+                None
+            }
+            Task::Help => None,
+        };
+
+        let sent = cluster.world.now();
+        self.running = awaited.map(|awaited| Running { node, sent, frames: 0, awaited });
+        Ok(())
+    }
+
+    fn send_operation(
+        &mut self,
+        world: &mut World,
+        node: u16,
+        KeyTask { operation, quorum, file }: KeyTask,
+    ) -> Result<Awaited, ActionRefused> {
+        let mut choices = Choices { quorum, context: None };
+        let mut client = None;
+        if let Some(name) = &file {
+            let file = self.open_file(name)?;
+            if operation.keyspace() == Keyspace::Causal {
+                client = Some(file.client);
+            } else if *operation.verb() != Verb::Get {
+                // A client that has seen nothing replaces nothing.
+                choices.context = Some(file.eventual.to_text());
+            }
+        }
+
+        world.act(Action::ClientWith { client, node, operation, choices })?;
+        let number = world.operations().last().map_or(0, |record| record.number);
+        Ok(Awaited::Operation { number, file })
+    }
+
+    fn open_file(&mut self, name: &str) -> Result<&ContextFile, ActionRefused> {
+        let count = self.files.len();
+        if count == FILES_MAX && !self.files.contains_key(name) {
+            return refuse(format!(
+                "there is room for {FILES_MAX} context files; use one of them again"
+            ));
+        }
+        let new =
+            || ContextFile { client: FIRST_CLIENT + count as u16, eventual: Context::default() };
+        Ok(self.files.entry(name.into()).or_insert_with(new))
+    }
+
+    fn show_settings(&mut self, world: &World, node: u16, wanted: Option<Setting>) {
+        let Some(running) = world.node(node) else { return };
+        self.screen
+            .settings(running.settings(), |setting| wanted.is_none_or(|only| only == setting));
+        if let Some(setting) = wanted {
+            self.screen.output(&format!("  {}", setting.spec().meaning));
+        }
+    }
+
+    /// Returns whether the command has ended, as do the next two.
+    fn follow_operation(
+        &mut self,
+        cluster: &Cluster,
+        inventory: &Inventory,
+        number: u64,
+        file: Option<&str>,
+    ) -> bool {
+        let Some(record) = operation(&cluster.world, number) else {
+            self.screen.error("no answer came; a write may have taken effect");
+            return true;
+        };
+        let Some((_, outcome)) = &record.outcome else { return false };
+
+        if let Ok(Reply::Eventual(reply)) = outcome
+            && let EventualReply::Read { context, .. } | EventualReply::Written { context, .. } =
+                reply
+            && let Some(file) = file.and_then(|name| self.files.get_mut(name))
+        {
+            file.eventual = context.clone();
+        }
+        self.screen.outcome(cluster, record, is_read(record) && inventory.is_missed_by(record));
+        true
+    }
+
+    fn follow_scan(&mut self, world: &mut World, running: &mut Running) -> bool {
+        let Awaited::Page { task, scan, records } = &mut running.awaited else { return true };
+        let page = match world.scanned(scan) {
+            None => return false,
+            Some(Ok(page)) => page,
+            Some(Err(error)) => {
+                self.screen.error(&error.to_string());
+                return true;
+            }
+        };
+
+        let limit = task.limit.map_or(usize::MAX, |limit| limit as usize);
+        records.extend(page.records);
+        records.truncate(limit);
+        let Some(next) = page.next.filter(|_| records.len() < limit) else {
+            self.screen.scanned(task, records);
+            return true;
+        };
+
+        *scan = next.clone();
+        running.sent = world.now();
+        let result = world.act(Action::Scan { node: running.node, scan: next });
+        if let Err(ActionRefused(message)) = &result {
+            self.screen.error(message);
+        }
+        result.is_err()
+    }
+
+    fn follow_settings(
+        &mut self,
+        world: &World,
+        node: u16,
+        changed: &[Setting],
+        errors: usize,
+    ) -> bool {
+        if let Some(error) = world.operator_errors().get(errors) {
+            self.screen.error(&error.to_string());
+            return true;
+        }
+        let Some(running) = world.node(node).filter(|_| !world.awaits_settings()) else {
+            return false;
+        };
+        self.screen.settings(running.settings(), |setting| changed.contains(&setting));
+        true
+    }
+}
+
+fn operation(world: &World, number: u64) -> Option<&OperationRecord> {
+    world.operations_since(number).next().filter(|record| record.number == number)
+}
+
+/// The server of `--addr`, or else the first member that runs. Only a command that `can_wait` may ask a frozen one.
+fn choose_node(
+    cluster: &Cluster,
+    named: Option<u16>,
+    can_wait: bool,
+) -> Result<u16, ActionRefused> {
+    let Some(node) = named else {
+        let is_member =
+            |node: &u16| cluster.world.node(*node).is_some_and(|it| it.layout().is_some());
+        let first = cluster.awake().find(is_member);
+        return first
+            .ok_or_else(|| ActionRefused("no server is running; click one to start it".into()));
+    };
+
+    if node >= cluster.world.nodes() {
+        return refuse(format!("there is no server {}", name(node)));
+    }
+    match cluster.state(node) {
+        State::Up => Ok(node),
+        State::Frozen if can_wait => Ok(node),
+        _ => refuse(format!(
+            "{} is not running; nothing was sent. Choose another with --addr",
+            name(node)
+        )),
+    }
+}

@@ -1,0 +1,188 @@
+//! The cards of the playground: the sliders that matter most to a keyspace, each group with a measured effect.
+
+use kv_core::model::Keyspace;
+use kv_core::model::time::Micros;
+
+use crate::run::meter::{RECENT, Suspicion};
+use crate::run::{Experiment, Sight};
+use crate::scene::{Card, Sample, Tone, View, Word};
+use crate::words::{count, name, span};
+
+/// For how long a card tells of a suspicion.
+const SUSPICION_SHOWN: Micros = Micros::from_millis(12_000);
+/// Over how many seconds the work of anti-entropy is summed up. By default, each node has one round in that time.
+const COMPARISON_SECONDS: usize = 10;
+
+pub(crate) fn cards(sight: &Sight<'_>) -> Vec<Card> {
+    let recent = sight.meter.last(RECENT);
+    let mut cards = match sight.cluster.setup.keyspace {
+        Keyspace::Eventual => {
+            vec![quorum(&recent), gossip(sight, &recent), anti_entropy(sight), clocks(sight)]
+        }
+        Keyspace::Causal => vec![shards(sight), replication(&recent), gossip(sight, &recent)],
+        Keyspace::Strong => {
+            vec![replicas(&recent), elections(sight), heartbeats(&recent), pre_vote(&recent)]
+        }
+    };
+    cards.extend([network(&recent), load(&recent)]);
+
+    // The figures of the book have neither the traffic nor the meters for these.
+    if !sight.cluster.is_whole() {
+        for card in &mut cards {
+            card.effect.text.clear();
+            card.offer = None;
+        }
+    }
+    cards
+}
+
+fn card(title: &'static str, sliders: &[&'static str], effect: String) -> Card {
+    Card {
+        title,
+        sliders: sliders.into(),
+        effect: Tone::Plain.word(effect),
+        view: None,
+        offer: None,
+    }
+}
+
+impl Card {
+    fn showing(self, view: View) -> Self {
+        Self { view: Some(view), ..self }
+    }
+
+    fn offering(self, experiment: Experiment) -> Self {
+        Self { offer: Some(experiment.offer()), ..self }
+    }
+}
+
+fn latencies(recent: &Sample) -> String {
+    if recent.answered == 0 {
+        return "No request has succeeded lately.".into();
+    }
+
+    let time = |answers: u64, millis: u64| match answers {
+        0 => "–".into(),
+        _ => format!("{millis} ms"),
+    };
+    let reads = time(recent.reads, recent.read_ms);
+    let writes = time(recent.answered - recent.reads, recent.write_ms);
+    format!("Reads take {reads}, writes {writes}.")
+}
+
+fn quorum(recent: &Sample) -> Card {
+    let mut card = card("Quorum", &["replicas", "write_quorum", "read_quorum"], latencies(recent));
+    if recent.stale > 0 {
+        card.effect = stale_reads(recent);
+    }
+    card.showing(View::Ring)
+}
+
+fn stale_reads(recent: &Sample) -> Word {
+    let verb = if recent.stale == 1 { "was" } else { "were" };
+    Tone::Old.word(format!("{} of the last {} reads {verb} stale.", recent.stale, recent.reads))
+}
+
+fn gossip(sight: &Sight<'_>, recent: &Sample) -> Card {
+    let messages = count(recent.per_second(recent.heartbeats), "message");
+    let sliders = ["gossip_interval_ms", "gossip_allowed_ms"];
+    let mut card = card("Gossip", &sliders, format!("{messages} per second."));
+
+    let is_recent = |suspicion: &Suspicion| sight.world.now() - suspicion.at < SUSPICION_SHOWN;
+    if let Some(suspicion) = sight.meter.latest_suspicion().filter(is_recent) {
+        let suspect = sight.cluster.name_of(suspicion.suspect);
+        let text = format!("{suspect} was suspected after {}.", span(suspicion.silence));
+        card.effect = if suspicion.is_false {
+            Tone::Old.word(format!("Healthy {text}"))
+        } else {
+            Tone::Plain.word(text)
+        };
+    }
+    card.showing(View::Gossip).offering(Experiment::Freeze)
+}
+
+fn anti_entropy(sight: &Sight<'_>) -> Card {
+    let Sample { comparisons, keys_compared, span_ms, .. } = sight.meter.last(COMPARISON_SECONDS);
+    let effect = format!(
+        "In {} s, {} compared {}.",
+        span_ms / 1_000,
+        count(comparisons, "round"),
+        count(keys_compared, "key")
+    );
+    card("Anti-entropy", &["anti_entropy_interval_ms", "merkle_buckets"], effect)
+        .showing(View::Merkle)
+        .offering(Experiment::LoseWrites)
+}
+
+fn clocks(sight: &Sight<'_>) -> Card {
+    let copies = sight.inventory.summary(sight.world);
+    let effect = format!(
+        "Longest: {}. Siblings in {}.",
+        count(copies.longest_vector, "pair"),
+        count(copies.keys_with_siblings, "key")
+    );
+    card("Vector clocks", &["clock_threshold"], effect)
+        .showing(View::Versions)
+        .offering(Experiment::ReplaceDisks)
+}
+
+fn shards(sight: &Sight<'_>) -> Card {
+    let keys = sight.cluster.awake().map(|node| sight.inventory.stock(node).keys);
+    let effect = if sight.members.is_busy(sight.cluster) {
+        "Keys are moving to their shards.".into()
+    } else {
+        format!("A server stores up to {}.", count(keys.max().unwrap_or(0), "key"))
+    };
+    card("Shards", &["shards"], effect).showing(View::Ring)
+}
+
+fn replication(recent: &Sample) -> Card {
+    let effect = match recent.held {
+        0 => "No write is held back.".into(),
+        held => format!("Up to {} held back at once.", count(held, "write")),
+    };
+    card("Replication", &["reordering"], effect)
+        .showing(View::Versions)
+        .offering(Experiment::CutReplica)
+}
+
+fn replicas(recent: &Sample) -> Card {
+    card("Replicas", &["replicas"], latencies(recent)).showing(View::Log)
+}
+
+fn elections(sight: &Sight<'_>) -> Card {
+    let leader = sight.cluster.leader().filter(|_| sight.cluster.has_working_leader());
+    let effect = match (leader, sight.meter.last_gap()) {
+        (None, _) => "Nobody leads a majority.".into(),
+        (Some(leader), None) => format!("{} has led all the time.", name(leader)),
+        (Some(leader), Some(gap)) => {
+            format!("{} leads, after {} without.", name(leader), span(gap))
+        }
+    };
+    card("Elections", &["election_timeout_ms"], effect)
+        .showing(View::Log)
+        .offering(Experiment::CrashLeader)
+}
+
+fn heartbeats(recent: &Sample) -> Card {
+    let effect =
+        format!("{} per second.", count(recent.per_second(recent.heartbeats), "heartbeat"));
+    card("Heartbeats", &["raft_heartbeat_ms"], effect).showing(View::Log)
+}
+
+fn pre_vote(recent: &Sample) -> Card {
+    card("Rules", &["pre_vote"], format!("The highest term is {}.", recent.term))
+        .showing(View::Log)
+        .offering(Experiment::CutFollower)
+}
+
+fn network(recent: &Sample) -> Card {
+    let sent = count(recent.per_second(recent.messages), "message");
+    let effect = format!("{sent} per second, {} lost.", recent.per_second(recent.lost));
+    card("Network", &["latency", "loss"], effect)
+}
+
+fn load(recent: &Sample) -> Card {
+    let effect = format!("{} per second.", count(recent.per_second(recent.answered), "answer"));
+    card("Load", &["requests"], effect)
+}

@@ -1,0 +1,26 @@
+/** Measures whether a machine keeps up with the speed that the reader has chosen. */
+import { FRAMES_PER_SECOND } from '../source/source';
+
+/** For how long frames are counted. */
+const WINDOW_MS = 2_000;
+/** After a longer time without a call, the run was paused or out of sight. */
+const PAUSE_MS = 500;
+
+export class Speedometer {
+  private start = { ms: 0, frame: 0, speed: 0 };
+  private lastMs = 0;
+  private share = 1;
+
+  /** Takes the frame that is shown now. Returns the share of the speed that was reached in the last full window. */
+  measure(nowMs: number, frame: number, speed: number): number {
+    const { start } = this;
+    const wasInterrupted = nowMs - this.lastMs > PAUSE_MS || frame < start.frame || speed !== start.speed;
+    this.lastMs = nowMs;
+    if (!wasInterrupted && nowMs - start.ms < WINDOW_MS) return this.share;
+
+    const wanted = ((nowMs - start.ms) / 1_000) * FRAMES_PER_SECOND * speed;
+    this.share = wasInterrupted ? 1 : Math.min((frame - start.frame) / wanted, 1);
+    this.start = { ms: nowMs, frame, speed };
+    return this.share;
+  }
+}

@@ -1,0 +1,98 @@
+<script lang="ts">
+  // The sliders that matter most, in cards. Each ends with what its settings do now, and touching it shows its view.
+  import type { Card, Overview } from 'kv-wasm';
+  import Slider from '../figure/Slider.svelte';
+  import type { Figure } from '../figure/state.svelte';
+  import { showView } from './rows';
+
+  interface Props {
+    figure: Figure;
+    overview: Overview;
+    /** The names of the sliders that are shown elsewhere. */
+    taken: string[];
+  }
+  const { figure, overview, taken }: Props = $props();
+  let touched = $state('');
+
+  function slidersOf(card: Card) {
+    const names = card.sliders.filter((name) => !taken.includes(name));
+    return names.flatMap((name) => overview.sliders.find((slider) => slider.name === name) ?? []);
+  }
+
+  function touch({ title, view }: Card) {
+    touched = title;
+    if (view && figure.isWhole && view !== figure.run.view) showView(figure, view);
+  }
+</script>
+
+{#each overview.cards as card (card.title)}
+  {@const sliders = slidersOf(card)}
+  {#if sliders.length > 0}
+    <section
+      class:touched={touched === card.title}
+      aria-label={card.title}
+      onpointerdown={() => touch(card)}
+      onfocusin={() => touch(card)}>
+      <header>
+        <h2>{card.title}</h2>
+        {#if card.offer}
+          {@const { label, help, command } = card.offer}
+          <button title={help} onclick={() => figure.give(command)}>{label}</button>
+        {/if}
+      </header>
+      {#each sliders as slider (slider.name)}<Slider {figure} {slider} isRow />{/each}
+      {#if card.effect.text}<p class:harm={card.effect.tone === 'old'}>{card.effect.text}</p>{/if}
+    </section>
+  {/if}
+{/each}
+
+<style>
+  section {
+    display: grid;
+    grid-template-columns: minmax(0, 1fr);
+    gap: var(--air);
+    padding: calc(2px + 2 * var(--air)) 11px;
+    border: 1px solid var(--line);
+    border-radius: 11px;
+    line-height: 1.25;
+    :global([type='range']) {
+      height: var(--row);
+    }
+  }
+  .touched {
+    border-color: var(--new);
+    box-shadow: 0 0 0 0.5px var(--new);
+  }
+  header {
+    display: flex;
+    align-items: baseline;
+    justify-content: space-between;
+  }
+  h2 {
+    font-size: 13.5px;
+  }
+  button {
+    margin: -4px -6px;
+    padding: 4px 6px;
+    color: var(--new);
+    font-size: 12px;
+    font-weight: 600;
+    white-space: nowrap;
+  }
+  button:hover {
+    text-decoration: underline;
+  }
+  p {
+    overflow: hidden;
+    color: var(--muted);
+    font-size: 12px;
+    font-variant-numeric: tabular-nums;
+    letter-spacing: -0.01em;
+    text-overflow: ellipsis;
+    white-space: nowrap;
+  }
+  p.harm {
+    color: var(--harm);
+    font-weight: 600;
+  }
+</style>

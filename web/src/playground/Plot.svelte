@@ -1,0 +1,83 @@
+<script lang="ts">
+  // The lines of one chart, with a mark at each act. A twin is dashed.
+  import type { Sample } from 'kv-wasm';
+  import { pathsOf, roundUp, type Chart, type Span } from './charts';
+
+  interface Props {
+    chart: Chart;
+    samples: Sample[];
+    twinSamples: Sample[];
+    span: Span;
+    /** The path of the marks. */
+    marks: string;
+  }
+  const { chart, samples, twinSamples, span, marks }: Props = $props();
+
+  const values = $derived(
+    [...samples, ...twinSamples].flatMap((sample) => chart.lines.map((line) => line(sample) ?? 0)),
+  );
+  const top = $derived(roundUp(Math.max(chart.top, ...values)));
+  const paths = $derived(chart.lines.map((line) => pathsOf(samples, line, span, top)));
+</script>
+
+<div class="plot" style:--colour="var(--{chart.colour})" aria-hidden="true">
+  <svg viewBox="0 0 1 1" preserveAspectRatio="none">
+    <path class="base" d="M0 1H1" />
+    <path class="area" d={paths.at(-1)!.area} />
+    <path class="marks" d={marks} />
+    {#each paths as { line }, index (index)}<path class:faint={index > 0} d={line} />{/each}
+    <path class="twin" d={pathsOf(twinSamples, chart.lines[0]!, span, top).line} />
+  </svg>
+  <small>{top.toLocaleString('en')} {chart.unit}</small>
+</div>
+
+<style>
+  .plot {
+    position: relative;
+    min-width: 0;
+  }
+  svg {
+    position: absolute;
+    width: 100%;
+    height: 100%;
+    overflow: visible;
+  }
+  path {
+    fill: none;
+    stroke: var(--colour);
+    stroke-width: 1.8;
+    stroke-linejoin: round;
+    vector-effect: non-scaling-stroke;
+  }
+  .base {
+    stroke: var(--line);
+    stroke-width: 1;
+  }
+  .area {
+    fill: var(--colour);
+    fill-opacity: 0.12;
+    stroke: none;
+  }
+  .faint {
+    stroke-width: 1;
+  }
+  .marks,
+  .twin {
+    stroke: var(--wire);
+    stroke-width: 1;
+    stroke-dasharray: 3 3;
+  }
+  .twin {
+    stroke: var(--ink);
+    stroke-width: 1.5;
+  }
+  small {
+    position: absolute;
+    top: -0.15em;
+    left: calc(100% + 9px);
+    display: var(--scale, block);
+    color: var(--muted);
+    font-size: 11px;
+    white-space: nowrap;
+  }
+</style>

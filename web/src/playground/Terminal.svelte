@@ -1,0 +1,171 @@
+<script lang="ts">
+  // The command line. The stage reads and answers the commands, so that they are a part of the run.
+  import type { Overview } from 'kv-wasm';
+  import type { Figure } from '../figure/state.svelte';
+  import { examplesOf } from './examples';
+
+  const { figure, overview }: { figure: Figure; overview: Overview } = $props();
+
+  /** The stage takes no longer line. */
+  const LINE_MAX = 4_000;
+  let line = $state('');
+  let input: HTMLInputElement;
+  let screen: HTMLElement;
+  /** What was entered, and which of that is in the input. */
+  const history: string[] = [];
+  let recalled = 0;
+
+  const { printed } = $derived(overview);
+  const examples = $derived(examplesOf(overview));
+
+  // An unchanged list keeps its identity, so the reader can scroll back while the run goes on.
+  // A long output is shown from its beginning.
+  $effect(() => {
+    if (printed.length === 0) return;
+    const command = [...screen.querySelectorAll<HTMLElement>('.command')].at(-1);
+    screen.scrollTop = command?.offsetTop ?? screen.scrollHeight;
+  });
+
+  function onsubmit(event: SubmitEvent) {
+    event.preventDefault();
+    const words = line.trim().replace(/^(\$\s*)?kv(\s+|$)/, '');
+    if (line.trim() === '') return;
+
+    recalled = history.push(line);
+    line = '';
+    // The button that may have the focus disappears.
+    input.focus();
+    figure.run.resume();
+    figure.give(`kv ${words}`);
+  }
+
+  function onkeydown(event: KeyboardEvent) {
+    const step = { ArrowUp: -1, ArrowDown: 1 }[event.key];
+    if (step === undefined) return;
+    event.preventDefault();
+    recalled = Math.min(Math.max(recalled + step, 0), history.length);
+    line = history[recalled] ?? '';
+  }
+
+  function fill(example: string) {
+    line = example;
+    input.focus();
+  }
+</script>
+
+<section aria-label="Command line">
+  <!-- svelte-ignore a11y_no_noninteractive_tabindex (it scrolls) -->
+  <div class="screen" role="log" aria-label="Output" tabindex="0" bind:this={screen}>
+    {#each printed as { kind, text }, index (index)}<p class={kind}>{text}</p>{/each}
+    {#if overview.is_command_running}<p class="remark" aria-hidden="true">waiting…</p>{/if}
+  </div>
+  <form {onsubmit}>
+    <span aria-hidden="true">$</span>
+    <input
+      aria-label="Command"
+      placeholder="kv put KEY VALUE"
+      maxlength={LINE_MAX}
+      autocomplete="off"
+      autocapitalize="off"
+      spellcheck="false"
+      enterkeyhint="send"
+      bind:this={input}
+      bind:value={line}
+      {onkeydown} />
+    {#if line}<button>Run</button>{/if}
+  </form>
+  <div class="examples" role="group" aria-label="Examples">
+    {#each examples as { label, command } (label)}<button title={command} onclick={() => fill(command)}>
+        {label}
+      </button>{/each}
+  </div>
+</section>
+
+<style>
+  section {
+    display: flex;
+    flex: 1;
+    flex-direction: column;
+    min-height: 0;
+    padding: 8px 6px 8px 12px;
+    border-radius: 12px;
+    background: light-dark(#1b2030, #1d232d);
+    color: #eef0f3;
+    font: 12.5px/1.45 var(--mono);
+    color-scheme: dark;
+  }
+  .screen {
+    position: relative;
+    flex: 0 1 auto;
+    min-height: 0;
+    overflow-y: auto;
+    overflow-wrap: anywhere;
+    scrollbar-width: thin;
+    white-space: pre-wrap;
+  }
+  .command::before {
+    content: '$ ';
+  }
+  .output {
+    color: #8fe0b8;
+  }
+  .error {
+    color: #ffc08a;
+  }
+  .remark {
+    color: #a3adc2;
+    font-style: italic;
+  }
+  .remark::before {
+    content: '# ';
+  }
+  form {
+    display: flex;
+    flex: 1 0 auto;
+    align-items: baseline;
+    align-content: start;
+    gap: 1ch;
+    padding-right: 6px;
+  }
+  form input[aria-label] {
+    flex: 1;
+    padding: 3px 0;
+    border: 0;
+    border-radius: 0;
+    outline: none;
+    background: none;
+    box-shadow: 0 1px #3a435c;
+    color: inherit;
+  }
+  form input[aria-label]:focus {
+    box-shadow: 0 2px #8db4ff;
+  }
+  input::placeholder {
+    color: #8f9ab3;
+  }
+  .examples {
+    display: flex;
+    flex: none;
+    flex-wrap: wrap;
+    gap: 3px;
+    margin-top: 7px;
+  }
+  button {
+    flex: none;
+    padding: 3px 7px;
+    border-radius: 1em;
+    background: #39425c;
+    font:
+      600 11.5px/18px Inter,
+      sans-serif;
+  }
+  button:hover {
+    background: #4d5878;
+  }
+  /* A phone would zoom in on smaller text. */
+  @media (pointer: coarse) {
+    input {
+      font-size: 16px;
+    }
+  }
+</style>

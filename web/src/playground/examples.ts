@@ -1,0 +1,37 @@
+/** The commands that the buttons of the command line fill in. They are about the key that is followed. */
+import type { Overview } from 'kv-wasm';
+
+export interface Example {
+  label: string;
+  command: string;
+}
+
+const VALUES = ['green', 'black', 'mint', 'chai', 'rooibos', 'oolong'];
+
+export function examplesOf({ key, keyspace, printed }: Pick<Overview, 'key' | 'keyspace' | 'printed'>): Example[] {
+  const word = asWord(key || 'tea');
+  const puts = printed.filter(({ kind, text }) => kind === 'command' && text.startsWith('kv put')).length;
+  const value = VALUES[puts % VALUES.length]!;
+
+  // A context file that has seen nothing replaces nothing, so each sibling gets a new one.
+  const special = {
+    eventual: { label: 'sibling', command: `kv put ${word} ${value} --context client${puts}` },
+    causal: { label: 'context', command: `kv get ${word} --context ann --addr n2` },
+    strong: { label: 'if absent', command: `kv put ${word} ${value} --if-absent` },
+  }[keyspace];
+
+  return [
+    { label: 'put', command: `kv put ${word} ${value}` },
+    { label: 'get', command: `kv get ${word}` },
+    { label: 'delete', command: `kv delete ${word}` },
+    { label: 'scan', command: 'kv scan k10' },
+    special,
+    { label: 'status', command: 'kv status' },
+    { label: 'help', command: 'kv help' },
+  ];
+}
+
+/** A text as one word of a shell. */
+function asWord(text: string): string {
+  return /^[^\s'"\\#]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}

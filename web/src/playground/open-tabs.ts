@@ -1,0 +1,31 @@
+/** Keeps the run of each tab while the reader looks at another. A run stands still while it is out of sight. */
+import { open } from '../figure/open';
+import type { Figure } from '../figure/state.svelte';
+import type { RunAddress } from '../state/address';
+import { tabOf, type Tab } from '../state/tabs';
+
+export class OpenTabs {
+  private readonly runs = new Map<Tab, Figure>();
+
+  /** The run for an address. `left` is the one that was shown so far. */
+  turnTo(address: RunAddress & { kind: 'play' }, left: Figure | null): Figure {
+    const keyspace = left?.run.overview?.keyspace;
+    if (left?.isWhole && keyspace && !left.run.failure) this.runs.set(tabOf(keyspace), left);
+
+    const kept = this.runs.get(address.tab);
+    this.runs.delete(address.tab);
+    if (kept && address.servers === null) return kept;
+
+    kept?.run.attach(null);
+    return open(address);
+  }
+
+  has(figure: Figure): boolean {
+    return [...this.runs.values()].includes(figure);
+  }
+
+  close(): void {
+    for (const figure of this.runs.values()) figure.run.attach(null);
+    this.runs.clear();
+  }
+}

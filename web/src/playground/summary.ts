@@ -1,0 +1,25 @@
+/** Says in a sentence what the clients of a whole cluster have got lately. */
+import type { Overview } from 'kv-wasm';
+import { percent, unbroken } from '../state/format';
+
+export interface Summary {
+  text: string;
+  /** What follows the text in red; may be empty. */
+  harm: string;
+}
+
+export function summaryOf({ recent, keyspace, sliders }: Pick<Overview, 'recent' | 'keyspace' | 'sliders'>): Summary {
+  const { answered, failed, reads, stale } = recent;
+  // `causal` promises no client the latest writes of others.
+  const harm = stale > 0 && keyspace !== 'causal' ? unbroken(`${percent(stale, reads)} of reads are stale.`) : '';
+
+  if (answered + failed === 0) {
+    const hasLoad = sliders.some(({ name, position }) => name === 'requests' && position > 0);
+    return { text: hasLoad ? 'No request gets an answer.' : '', harm };
+  }
+  if (answered === 0) return { text: 'Every request fails.', harm };
+
+  const service =
+    failed === 0 ? 'Every request succeeds' : unbroken(`${percent(failed, answered + failed)} of requests fail`);
+  return { text: harm ? `${service}, ${failed === 0 ? 'but' : 'and'}` : `${service}.`, harm };
+}

@@ -1,0 +1,67 @@
+<script lang="ts">
+  // What a server of a whole cluster stores and does: its keys, and its load or how far it is behind.
+  import type { Stats } from 'kv-wasm';
+  import type { Detail } from './fitted-plan';
+
+  interface Props {
+    stats: Stats;
+    detail: Detail;
+    /** The load at which a bar has its full height. */
+    highestLoad: number;
+  }
+  const { stats, detail, highestLoad }: Props = $props();
+
+  const BARS = { all: 8, value: 3, tile: 1 };
+  const HEIGHT = 10;
+  const count = $derived(BARS[detail]);
+  const bars = $derived(stats.load.slice(-count).map((load) => Math.max(0.6, (HEIGHT * load) / highestLoad)));
+  const path = $derived(bars.map((height, index) => `M${index + 0.5} ${HEIGHT}v${-height.toFixed(1)}`).join(''));
+</script>
+
+<div class="stats {detail}">
+  {#if detail === 'tile' && stats.behind > 0}<b class="behind">−{stats.behind}</b>
+  {:else}<span><b>{stats.keys}</b>{detail === 'tile' ? '' : stats.keys === 1 ? ' key' : ' keys'}</span>{/if}
+  {#if detail === 'all' && stats.behind > 0}<b class="behind">{stats.behind} behind</b>
+  {:else}<svg viewBox="0 0 {count} {HEIGHT}" preserveAspectRatio="none" style:width="{0.38 * count}em">
+      <path d={path} />
+    </svg>{/if}
+</div>
+
+<style>
+  .stats {
+    display: flex;
+    align-items: center;
+    justify-content: space-between;
+    padding: 0.35em 0.45em 0;
+    color: var(--soft);
+    font-size: var(--fine);
+    font-variant-numeric: tabular-nums;
+    white-space: nowrap;
+  }
+  .value {
+    padding-inline: 0.3em;
+  }
+  .all,
+  .value {
+    font-size: max(11px, 0.8em);
+    letter-spacing: -0.02em;
+  }
+  .tile {
+    padding: 0.1em 0.15em;
+    font-size: 0.9em;
+    letter-spacing: -0.03em;
+  }
+  b {
+    color: var(--ink);
+    font-weight: 600;
+  }
+  .behind {
+    color: var(--old);
+  }
+  svg {
+    flex: none;
+    height: 1.1em;
+    stroke: var(--wire);
+    stroke-width: 0.7;
+  }
+</style>
