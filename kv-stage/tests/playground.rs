@@ -415,3 +415,14 @@ fn a_frozen_server_is_not_called_healthy() {
     tape.give("pause n4", 4_000);
     assert!(effect(&tape, "Gossip").starts_with("n4 was suspected after"));
 }
+
+#[test]
+#[ignore = "slow"]
+fn the_clients_reach_the_highest_load() {
+    for keyspace in TABS {
+        let mut tape = tab(keyspace, 1);
+        tape.give("slide requests 200", 10_000);
+        let recent = tape.overview().recent;
+        assert!(1_000 * recent.answered / recent.span_ms > 180, "{keyspace:?}: {recent:?}");
+    }
+}

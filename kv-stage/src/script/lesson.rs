@@ -34,8 +34,10 @@ pub fn playground(keyspace: Keyspace, nodes: u16, seed: u64) -> String {
     let replicas = nodes.min(if is_raft { 5 } else { 3 });
     let quorum = replicas / 2 + 1;
     let partitions = (2 * nodes.min(1_000)).next_power_of_two().max(32);
-    // Each client of Raft opens a session first, which is an entry of the log.
-    let (clients, per_second) = if is_raft { (50, 20) } else { (100, 50) };
+    // A client waits for each answer, and those of Raft take longest.
+    let (clients, per_second) = if is_raft { (200, 20) } else { (100, 50) };
+    // Each client of Raft opens a session first. Those entries should have left the view of the log when it appears.
+    let sessions = if is_raft { "workload per_second=200\nrun 2s\n" } else { "" };
     let sharding = match (keyspace, nodes / 3) {
         (Keyspace::Causal, shards @ 2..) => format!("slide shards {shards}\nhurry until settled\n"),
         _ => String::new(),
@@ -51,7 +53,7 @@ view {view}
 {sharding}load all
 hurry until loaded
 mix hot=2 share=0.5 removes=0
-workload per_second={per_second}
+{sessions}workload per_second={per_second}
 kv put tea green
 run 5s
 lab
