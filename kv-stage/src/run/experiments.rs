@@ -132,7 +132,7 @@ fn with_setting(
     let before =
         running.map_or_else(|| setting.spec().default, |node| node.settings().get(setting));
 
-    // The change must be on the disks before a fault strikes.
+    // The change must be on the disks before the fault begins.
     let change = vec![format!("slide {name} {value}"), "run 200ms".into()];
     let undo = vec![format!("slide {name} {before}")];
     [change, commands, undo].concat()
