@@ -12,10 +12,20 @@ use crate::testbed::config::Workload;
 use crate::world::World;
 
 impl World {
-    /// Estimates how much memory a clone takes, in multiples of what one node takes. Clients take next to none.
+    /// Estimates how much memory a clone takes, in multiples of what one node takes.
     #[must_use]
     pub fn weight(&self) -> usize {
-        self.testbed.weight()
+        /// The number of recent operations whose records, events and files take as much memory as a node.
+        const RECENT: usize = 32;
+        /// The same for older ones. Nodes keep writes for watches and repairs, until their buffers are full.
+        const EARLIER: u64 = 2_000;
+        /// What those buffers take when they are full.
+        const BUFFERS_MAX: u64 = 150;
+
+        let recent = self.operations().count() / RECENT;
+        let all = self.operations().last().map_or(0, |record| record.number);
+        let buffers = (all / EARLIER).min(BUFFERS_MAX);
+        self.testbed.weight() + recent + buffers as usize
     }
 
     /// The current workload of the generated clients.
