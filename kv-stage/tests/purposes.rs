@@ -77,7 +77,7 @@ fn transfers_keep_the_total_only_with_conditional_writes() {
 
 #[test]
 #[ignore = "slow"]
-fn a_frozen_holder_writes_in_the_lab_unless_it_is_fenced() {
+fn a_frozen_holder_writes_in_the_playground_unless_it_is_fenced() {
     for (fencing, result) in [(0, "1 stale write accepted"), (1, "1 stale write refused")] {
         let mut tape = one_key(5);
         tape.give(&format!("slide fencing {fencing}; show strong lock file"), 0);
@@ -152,7 +152,7 @@ fn regions_slow_down_only_the_links_between_them() {
 
 #[test]
 #[ignore = "slow"]
-fn no_sequence_of_orders_stops_the_lab() {
+fn no_sequence_of_orders_stops_the_playground() {
     let commands = "phone: count; laptop: count 3; phone: shop; laptop: transfer; phone: lock; laptop: lock 2; \
         laptop: watch; phone: freeze; phone: wake; laptop: cut; laptop: reconnect; phone: stop; phone: save x; \
         phone: count 0; nobody: lock; show strong a b; show causal a b; show a a; show; power n1; power n2; \

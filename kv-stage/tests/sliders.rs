@@ -152,7 +152,7 @@ fn copies_and_quorums_shrink_with_the_cluster_and_clients_leave_removed_nodes() 
 }
 
 #[test]
-fn a_change_in_the_lab_gets_an_answer() {
+fn a_change_in_the_playground_gets_an_answer() {
     assert_has(
         &said(&one_key(3).give("slide read_quorum 3", 2_000)),
         "R was set to 3. The laptop got … n1, n2 and n3.",

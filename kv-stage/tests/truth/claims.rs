@@ -196,7 +196,14 @@ impl<'a> Moment<'a> {
                 matches!(*action, Action::Remove { node: it, .. } if it == node)
             }
             Change::Left => false,
-        }) || (change == Change::Left && self.world.is_removed(node))
+        }) || (change == Change::Left && self.has_left(node))
+    }
+
+    /// The layout may drop a node before the operator has been told so.
+    fn has_left(&self, node: u16) -> bool {
+        let id = self.world.node_id(node);
+        self.world.is_removed(node)
+            || self.world.layout().is_some_and(|layout| !layout.members.contains_key(&id))
     }
 
     fn was_told(&self, record: &OperationRecord, told: &Told) -> bool {

@@ -8,7 +8,7 @@ use super::watcher::Watcher;
 use crate::{Reader, assert_has, one_key, pick, script, scripts, test_or_soak};
 
 #[test]
-fn the_sentences_of_the_lab_are_true_whatever_is_clicked() {
+fn the_sentences_of_the_playground_are_true_whatever_is_clicked() {
     let mut watcher = Watcher::default();
     for seed in 0..test_or_soak(6, 60) {
         let (mut tape, mut rng) = (one_key(3), Rng::new(seed));
@@ -25,7 +25,7 @@ fn the_sentences_of_the_lab_are_true_whatever_is_clicked() {
 
 #[test]
 #[ignore = "slow"]
-fn the_sentences_on_the_rows_of_the_lab_are_true() {
+fn the_sentences_on_the_rows_of_the_playground_are_true() {
     let mut watcher = Watcher::default();
     for commands in [
         "fault n1 ahead; repair n1; fault n2 full; provoke n2 full; repair n2; wipe n3; power n3",
