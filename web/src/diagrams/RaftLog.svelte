@@ -211,6 +211,7 @@
   }
   .unseen {
     position: absolute;
+    left: 0;
     clip-path: inset(50%);
   }
   i {
