@@ -211,7 +211,7 @@ pub struct Act {
 /// Some sliders that belong together, with what they do now.
 #[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Card {
-    /// Its heading.
+    /// The heading of the card.
     pub title: &'static str,
     /// The names of its sliders.
     pub sliders: Vec<&'static str>,
@@ -226,9 +226,9 @@ pub struct Card {
 /// A line of the command line.
 #[derive(Clone, Debug, PartialEq, Serialize, Tsify)]
 pub struct Printed {
-    /// Who it is from.
+    /// Who has printed the line.
     pub kind: PrintedKind,
-    /// Its text, which may come from a reader or a link.
+    /// The text of the line, which may come from a reader or a link.
     pub text: String,
 }
 

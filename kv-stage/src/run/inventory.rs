@@ -54,7 +54,7 @@ pub(crate) struct Summary {
 /// One key.
 #[derive(Clone)]
 struct Entry {
-    /// Its latest confirmed write.
+    /// The latest confirmed write of the key.
     latest: Rc<OperationRecord>,
     owners: Vec<u16>,
     lacks: Vec<Lack>,

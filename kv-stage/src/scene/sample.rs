@@ -8,7 +8,7 @@ use tsify::Tsify;
 pub struct Sample {
     /// The frame at which the period ended.
     pub frame: u32,
-    /// Its length in simulated milliseconds.
+    /// The length of the period in simulated milliseconds.
     pub span_ms: u64,
 
     /// The number of requests that succeeded.
@@ -21,7 +21,7 @@ pub struct Sample {
     pub stale: u64,
     /// The median latency of successful requests, in milliseconds.
     pub median_ms: u64,
-    /// Its 99th percentile.
+    /// The 99th percentile of that latency, in milliseconds.
     pub p99_ms: u64,
     /// The mean latency of successful reads, in milliseconds.
     pub read_ms: u64,
