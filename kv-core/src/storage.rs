@@ -137,3 +137,6 @@ pub use sweep::Sweep;
 pub use table::reader::{TableEnd, Unreadable};
 #[cfg_attr(all(doc, not(internals)), doc(hidden))]
 pub use table::{Properties, TableMeta};
+
+/// A reader sees the changes up to some serial number. With this one, it sees all of them.
+const ANY_SERIAL: u64 = u64::MAX;

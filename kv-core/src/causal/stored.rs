@@ -163,7 +163,7 @@ pub(super) fn walk(
             Step::Found(item) => item,
             // The scan has used up its budget on removed keys, and only says which key it has reached. The walk ends
             // as soon as that key is in another partition.
-            Step::Passed(key) => match parse_key(key) {
+            Step::Paused(key) => match parse_key(key) {
                 Some((partition, _)) if partition != current_partition => {
                     return Ok(Cursor::at(partition));
                 }

@@ -134,7 +134,7 @@ impl<'a> Objects<'a> {
     /// Like [`Self::next`], but pauses in a long run of removed keys, so that one call never takes long.
     ///
     /// Each entry of the store that it skips is subtracted from `scan_budget`. When the budget is used up, it returns
-    /// `Step::Passed` with the key that it has reached.
+    /// `Step::Paused` with the key that it has reached.
     pub(super) fn step(
         &mut self,
         disk: &dyn Disk,
@@ -142,7 +142,7 @@ impl<'a> Objects<'a> {
     ) -> Result<Option<Step<'_, StoredObject<'_>>>, ReadFault> {
         Ok(match self.scan.step(disk, scan_budget)? {
             Some(Step::Found(item)) => Some(Step::Found(StoredObject::of(item, self.on_damage)?)),
-            Some(Step::Passed(key)) => Some(Step::Passed(key)),
+            Some(Step::Paused(key)) => Some(Step::Paused(key)),
             None => None,
         })
     }

@@ -126,7 +126,7 @@ impl NextObjects {
         while let Some(step) = objects.step(disk, &mut scan_budget)? {
             let stored = match step {
                 Step::Found(stored) => stored,
-                Step::Passed(key) => {
+                Step::Paused(key) => {
                     // The scan has used up its budget on removed keys. A zero byte makes the next possible key.
                     let next = [key, &[0]].concat();
                     return Ok(Self { next: Some(next), ..read });

@@ -19,7 +19,7 @@
 //! A stopped replica serves no request and sends no snapshot. Unless its entries differ, it still votes and stores
 //! entries. Checks add nothing to a log, so they do not wake a group that sleeps.
 //!
-//! This file handles the messages, and a replica's work for a check, which is a `Task`. The state belongs to the code
+//! This file handles the messages, and [`tasks`] does a replica's work for a check. The state belongs to the code
 //! that applies the entries. That code asks [`Checks::wanted_at`] which entry a check waits for, and calls
 //! [`Checks::digest_range`] or [`Checks::digest_value`] right after applying it. It also rebuilds the replicas that
 //! [`Checks::differing`] lists.
@@ -28,16 +28,18 @@ mod compare_digests;
 mod digest;
 mod rounds;
 mod stopped_replicas;
+mod tasks;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use self::digest::{Hashing, PartDigest};
-use self::rounds::{ANSWER_TIMEOUT, Addressed, PART_BYTES, Rounds};
+use self::rounds::{Addressed, PART_BYTES, Rounds};
 use self::stopped_replicas::Stops;
+use self::tasks::{AnsweredCheck, Hashed, Stage, Task, Tasks};
 use crate::format::check::{StopReason, StoppedReplica};
 use crate::io::outbox::Outbox;
 use crate::model::event::EventKind;
@@ -47,14 +49,11 @@ use crate::model::message::Message;
 use crate::model::message::check::{Check, CheckBody, CheckMessage, Digests, Verdict};
 use crate::model::settings::Settings;
 use crate::model::status::Agreement;
-use crate::model::time::{Micros, Mono};
+use crate::model::time::Mono;
 use crate::raft::groups::Groups;
 use crate::raft::{Group, OpenError};
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, RETRY_WHILE_READING, Store};
-
-/// A part is hashed in short steps. This is the time between two steps, for all groups together.
-const STEP_PAUSE: Micros = Micros::from_millis(10);
+use crate::storage::{Batch, Store};
 
 /// The parts of the node that the checks use during a call.
 #[allow(missing_docs, reason = "the other fields are described by their types")]
@@ -78,41 +77,10 @@ pub struct Checks {
     rounds: Rounds,
     /// The replicas on this node that must not serve.
     stops: Stops,
-    /// The latest check of each group, from the leader's request to its verdict.
-    tasks: BTreeMap<GroupId, Task>,
+    /// The work that the replicas on this node do for checks.
+    tasks: Tasks,
     /// The replicas that were just read from the disk or rebuilt. Each of them will ask its leader for a check.
     unchecked: BTreeSet<GroupId>,
-    /// The earliest time for the next step of hashing.
-    step_at: Mono,
-}
-
-/// What a leader has asked of this node.
-#[derive(Clone, Debug)]
-struct Task {
-    leader: NodeId,
-    /// The era in which the leader has asked. A group begins a new *era* when it is recovered from a lost majority.
-    era: Era,
-    check: Check,
-    asked_at: Mono,
-    /// The digest of the latest entries of the log, once the entry that the check names is applied.
-    log: Option<u64>,
-    stage: DigestState,
-}
-
-/// How far a task has come.
-#[derive(Clone, Debug)]
-enum DigestState {
-    /// The entry is not applied yet.
-    Waiting,
-    /// The state is being hashed, step by step.
-    Hashing(Hashing),
-    /// The answer is ready to be sent. `None` if this replica cannot take part.
-    Hashed(Option<PartDigest>),
-    /// The answer was sent, and the task waits for the leader's verdict.
-    Answered {
-        /// Whether the answer said that an operator has chosen this replica.
-        as_trusted: bool,
-    },
 }
 
 /// The stopped replicas: reading them from the store, looking them up, and letting them go on.
@@ -123,9 +91,8 @@ impl Checks {
         Self {
             rounds: Rounds::new(last_id),
             stops: Stops::default(),
-            tasks: BTreeMap::new(),
+            tasks: Tasks::new(),
             unchecked: BTreeSet::new(),
-            step_at: Mono(0),
         }
     }
 
@@ -146,11 +113,11 @@ impl Checks {
         self.stops.forget_old(now, groups);
 
         // Raft itself does not store that a replica has a conflict.
-        for (id, reason) in self.stops.iter() {
-            if let Some(group) = groups.touch(id)
+        for (group, reason) in self.stops.iter() {
+            if let Some(replica) = groups.touch(group)
                 && let StopReason::Conflicts { at } = reason
             {
-                group.stop_for_conflict(now, *at);
+                replica.stop_for_conflict(now, *at);
             }
         }
         Ok(())
@@ -182,26 +149,28 @@ impl Checks {
     /// Chooses the next leader for a group whose leader, on this node, must be rebuilt: only a follower can receive a
     /// snapshot. If possible, the choice is a replica that is known to have the right state.
     #[must_use]
-    pub fn successor(&self, group: &Group, reachable: &BTreeSet<NodeId>) -> Option<Replica> {
-        if let Some(StopReason::Differs { source }) = self.stops.reason(group.id())
+    pub fn successor(&self, replica: &Group, reachable: &BTreeSet<NodeId>) -> Option<Replica> {
+        if let Some(StopReason::Differs { source }) = self.stops.reason(replica.id())
             && reachable.contains(source)
-            && let Some(right) = group.successor(|node| node == *source)
+            && let Some(right) = replica.successor(|node| node == *source)
         {
             return Some(right);
         }
 
         // Otherwise, it is one of the reachable voters that have most of the log.
-        let most_advanced = group.successor(|node| reachable.contains(&node))?;
-        let most_matched = group.matched(most_advanced);
-        let me = group.me();
+        let most_advanced = replica.successor(|node| reachable.contains(&node))?;
+        let most_matched = replica.matched(most_advanced);
+        let me = replica.me();
         let is_suitable = |voter: &Replica| {
-            *voter != me && reachable.contains(&voter.node) && group.matched(*voter) == most_matched
+            *voter != me
+                && reachable.contains(&voter.node)
+                && replica.matched(*voter) == most_matched
         };
 
         // These voters may be damaged too. So each leader takes the next voter after itself, and wraps around to the
         // first one at the end. That way the leadership reaches an intact replica, instead of going back and forth
         // between two damaged ones.
-        let suitable = group.membership().voters.iter().copied().filter(is_suitable);
+        let suitable = replica.membership().voters.iter().copied().filter(is_suitable);
         suitable.min_by_key(|voter| {
             let needs_wrapping = *voter < me; // `false` sorts first.
             (needs_wrapping, *voter)
@@ -218,8 +187,8 @@ impl Checks {
     }
 
     /// Reports that Raft has stopped a replica, because its committed entries up to `at` differ from those of others.
-    pub fn on_conflict(&mut self, group: &Group, at: Index) {
-        self.stops.stop(group, StopReason::Conflicts { at });
+    pub fn on_conflict(&mut self, replica: &Group, at: Index) {
+        self.stops.stop(replica, StopReason::Conflicts { at });
     }
 
     /// Carries out an operator's choice: a group in which no majority agrees goes on with this node's state.
@@ -257,96 +226,54 @@ impl Checks {
 impl Checks {
     /// The groups with a check that waits for an entry to be applied.
     pub fn waiting(&self) -> impl Iterator<Item = GroupId> {
-        self.tasks.keys().copied().filter(|group| self.wanted_at(*group).is_some())
+        self.tasks.groups().filter(|group| self.wanted_at(*group).is_some())
     }
 
     /// The entry after which a check wants the digest of a group's state.
     #[must_use]
     pub fn wanted_at(&self, group: GroupId) -> Option<Index> {
-        let task = self.tasks.get(&group)?;
-        matches!(task.stage, DigestState::Waiting).then_some(task.check.at)
+        self.tasks.wanted_at(group)
     }
 
     /// Begins the digest of a state that consists of the store's keys from `start` up to but not including `end`.
-    pub fn digest_range(&mut self, group: &Group, start: &[u8], end: &[u8], store: &mut Store) {
-        self.on_wanted_entry_applied(group, |check| {
-            DigestState::Hashing(Hashing::begin(check, start, end, store))
+    pub fn digest_range(&mut self, replica: &Group, start: &[u8], end: &[u8], store: &mut Store) {
+        self.tasks.on_wanted_entry_applied(replica, |check| {
+            Stage::Hashing(Hashing::begin(check, start, end, store))
         });
     }
 
     /// Sets the digest of a small state, which the caller has hashed as a whole. `None` if this replica does not have
     /// the state after the wanted entry.
-    pub fn digest_value(&mut self, group: &Group, digest: Option<u64>) {
+    pub fn digest_value(&mut self, replica: &Group, digest: Option<u64>) {
         // The digest covers the whole state, so no key is left at which a next part would begin.
         let part = digest.map(|digest| PartDigest { digest, next: Bytes::new() });
-        self.on_wanted_entry_applied(group, |_| DigestState::Hashed(part));
-    }
-
-    /// Continues a task whose entry is now applied. Hashes the log, and gets the task's next stage from `next_stage`.
-    fn on_wanted_entry_applied(
-        &mut self,
-        group: &Group,
-        next_stage: impl FnOnce(&Check) -> DigestState,
-    ) {
-        let Some(task) = self.tasks.get_mut(&group.id()) else { return };
-        if !matches!(task.stage, DigestState::Waiting) {
-            return;
-        }
-
-        task.log = digest::of_log(group.log(), &task.check);
-
-        // If the group was recovered since the request, the replicas have nothing to compare.
-        let is_same_era = task.era == group.era();
-        task.stage = if is_same_era { next_stage(&task.check) } else { DigestState::Hashed(None) };
+        self.tasks.on_wanted_entry_applied(replica, |_| Stage::Hashed(part));
     }
 
     /// When [`Self::on_timer`] must be called next, if at all.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        self.tasks.values().any(Task::has_work).then_some(self.step_at)
+        self.tasks.next_deadline()
     }
 
     /// Hashes one step of the oldest check that has work, and answers if that was the last one.
     pub fn on_timer(&mut self, env: &mut Env<'_>) {
-        if env.now < self.step_at {
-            return;
+        if let Some(hashed) = self.tasks.step(env.now, env.settings, env.store, &*env.disk) {
+            self.answer(env, hashed);
         }
-        let tasks = self.tasks.iter_mut().filter(|(_, task)| task.has_work());
-        let Some((&group, task)) = tasks.min_by_key(|(_, task)| task.asked_at) else { return };
-        self.step_at = env.now + STEP_PAUSE;
-
-        let part = match &mut task.stage {
-            DigestState::Hashing(hashing) => {
-                match hashing.step(env.settings, env.store, &*env.disk) {
-                    Ok(Some(part)) => Some(part),
-                    Ok(None) if hashing.awaits_disk() => {
-                        self.step_at = env.now + RETRY_WHILE_READING;
-                        return;
-                    }
-                    // More of the part is left for the next step.
-                    Ok(None) => return,
-                    // The part is unreadable, so this replica sends no digests. Checksums have revealed that damage,
-                    // and it is repaired when it is read or scrubbed.
-                    Err(_) => None,
-                }
-            }
-            DigestState::Hashed(part) => part.take(),
-            DigestState::Waiting | DigestState::Answered { .. } => return,
-        };
-        self.answer(env, group, part);
     }
 
-    /// Sends the digests of a group's task to its leader. Without `part`, this replica does not take part in the check.
-    fn answer(&mut self, env: &mut Env<'_>, group: GroupId, part: Option<PartDigest>) {
-        let Some(task) = self.tasks.get_mut(&group) else { return };
+    /// Sends the digests of a task to its leader.
+    fn answer(&mut self, env: &mut Env<'_>, Hashed { group, part }: Hashed) {
         let is_trusted = self.stops.is_trusted(group);
-        let finished =
-            core::mem::replace(&mut task.stage, DigestState::Answered { as_trusted: is_trusted });
-        finished.release(env.store);
+        let Some(task) = self.tasks.mark_answered(group, is_trusted, env.store) else { return };
 
         let id = task.check.id;
-        let digests =
-            part.as_ref().map(|part| Digests { state: part.digest, log: task.log, is_trusted });
+        let digests = part.as_ref().map(|part| Digests {
+            state: part.digest,
+            log: task.log_digest,
+            is_trusted,
+        });
 
         // The leader's own part decides where the next check begins.
         let to = task.leader;
@@ -369,32 +296,28 @@ impl Checks {
     pub fn review(&mut self, env: &mut Env<'_>) {
         self.stops.write(env.store, env.disk);
 
-        // A task is dropped after twice the time that its leader waits for answers. No verdict will come any more, and
-        // the task may still hold a snapshot of the store.
-        let now = env.now;
-        let is_overdue = |task: &Task| task.asked_at + ANSWER_TIMEOUT + ANSWER_TIMEOUT <= now;
-        let overdue = self.tasks.extract_if(.., |_, task| is_overdue(task));
-        for (_, task) in overdue {
-            task.stage.release(env.store);
-        }
+        self.tasks.drop_overdue(env.now, env.store);
 
-        let verdicts = self.rounds.end_if_over(now, env.settings);
+        let verdicts = self.rounds.end_if_over(env.now, env.settings);
         self.send(env, verdicts);
 
         let requests = self.take_requests(env.groups);
         self.send(env, requests);
 
-        let asks = self.rounds.begin(now, env.groups, env.reachable, env.settings);
+        let asks = self.rounds.begin(env.now, env.groups, env.reachable, env.settings);
         self.send(env, asks);
     }
 
     /// The messages with which the replicas on this node ask their leaders for a check.
     fn take_requests(&mut self, groups: &Groups) -> Vec<Addressed> {
-        // `from` is the first key of the part to compare. Without it, the leader chooses.
-        let request = |group: GroupId, from| {
+        // Without a first key, the leader chooses the part to compare.
+        let request = |group: GroupId, first_key| {
             let replica = groups.get(group)?;
-            let message =
-                CheckMessage { group, era: replica.era(), body: CheckBody::Request { from } };
+            let message = CheckMessage {
+                group,
+                era: replica.era(),
+                body: CheckBody::Request { from: first_key },
+            };
             Some(Addressed { to: replica.leader()?.node, message })
         };
 
@@ -421,7 +344,7 @@ impl Checks {
     pub fn on_message(
         &mut self,
         env: &mut Env<'_>,
-        from: Replica,
+        sender: Replica,
         CheckMessage { group, era, body }: CheckMessage,
     ) {
         // The era changes when a group is recovered from a lost majority. Replicas of different eras compare nothing.
@@ -432,11 +355,11 @@ impl Checks {
                 let can_take_part =
                     has_replica && !self.agreement(group).is_wrong() && has_allowed_size;
                 if can_take_part {
-                    self.begin_task(env, from, group, era, check);
+                    self.begin_task(env, sender, group, era, check);
                 } else {
                     let body = CheckBody::Answer { id: check.id, digests: None };
                     let message = CheckMessage { group, era, body };
-                    self.send(env, [Addressed { to: from.node, message }].into());
+                    self.send(env, [Addressed { to: sender.node, message }].into());
                 }
             }
             // Only an `Ask` is answered without a replica, so that the leader need not wait for this node.
@@ -445,19 +368,13 @@ impl Checks {
                 self.rounds.on_request(env.now, group, first_key);
             }
             CheckBody::Answer { id, digests } => {
-                self.rounds.on_answer(from, id, digests);
+                self.rounds.on_answer(sender, id, digests);
                 let verdicts = self.rounds.end_if_over(env.now, env.settings);
                 self.send(env, verdicts);
             }
             CheckBody::Verdict { id, verdict } => {
-                // A verdict counts only for the check that this replica has answered last.
-                if let Some(task) = self.tasks.get(&group)
-                    && let DigestState::Answered { as_trusted } = task.stage
-                    && task.leader == from.node
-                    && task.check.id == id
-                    && let Some(task) = self.tasks.remove(&group)
-                {
-                    self.on_verdict(env, group, task.check, verdict, as_trusted);
+                if let Some(answered) = self.tasks.take_answered(group, sender.node, id) {
+                    self.on_verdict(env, group, answered, verdict);
                     self.stops.write(env.store, env.disk);
                 }
             }
@@ -478,28 +395,16 @@ impl Checks {
             self.rounds.note_foreign_check(env.now, group, &check, env.settings);
         }
 
-        let task = Task {
-            leader: leader.node,
-            era,
-            check,
-            asked_at: env.now,
-            log: None,
-            stage: DigestState::Waiting,
-        };
-        if let Some(earlier) = self.tasks.insert(group, task) {
-            earlier.stage.release(env.store);
-        }
+        self.tasks.begin(group, Task::new(leader.node, era, check, env.now), env.store);
     }
 
-    /// Stops or resumes a replica, as its leader has decided. `as_trusted` says whether the replica had answered as the
-    /// one that an operator has chosen.
+    /// Stops or resumes a replica, as its leader has decided.
     fn on_verdict(
         &mut self,
         env: &mut Env<'_>,
         group: GroupId,
-        Check { at, from, .. }: Check,
+        AnsweredCheck { check, as_trusted }: AnsweredCheck,
         verdict: Verdict,
-        as_trusted: bool,
     ) {
         // No verdict helps a replica whose state or entries are already known to differ. A disputed one goes on below.
         if self.agreement(group).is_wrong() {
@@ -507,7 +412,8 @@ impl Checks {
         }
         let Some(replica) = env.groups.get(group) else { return };
 
-        let disputed = StopReason::Disputed { from };
+        let at = check.at;
+        let disputed = StopReason::Disputed { from: check.from };
         let event = match verdict {
             // A dispute ends only when the replicas agree on the very part that they had disagreed on.
             Verdict::Agrees if self.stops.reason(group) == Some(&disputed) => {
@@ -549,22 +455,6 @@ impl Checks {
             } else {
                 env.out.send_unordered(to, LogPosition::START, Message::Check(Box::new(message)));
             }
-        }
-    }
-}
-
-impl Task {
-    /// Whether the task has a step to hash or an answer to send.
-    fn has_work(&self) -> bool {
-        matches!(self.stage, DigestState::Hashing(_) | DigestState::Hashed(_))
-    }
-}
-
-impl DigestState {
-    /// Lets the store drop what only an unfinished digest needed.
-    fn release(self, store: &mut Store) {
-        if let Self::Hashing(hashing) = self {
-            hashing.release(store);
         }
     }
 }

@@ -40,6 +40,7 @@ use super::table::iterator::Extent;
 use super::table::reader::{Table, Unreadable};
 use super::table::writer::TableWriter;
 use crate::model::id::FileId;
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::{DiskError, JobDisk};
 
 /// A table may end early at a boundary, but only once it has reached its usual size divided by this.
@@ -188,7 +189,7 @@ impl Compaction {
 
     /// The serial number up to which every reader sees the changes: that of the oldest snapshot, if there is one.
     fn seen_by_all(&self) -> u64 {
-        self.snapshots.first().copied().unwrap_or(u64::MAX)
+        self.snapshots.first().copied().unwrap_or(ANY_SERIAL)
     }
 
     /// Writes the versions that must be kept to `outputs`. Returns the keys that were lost in unreadable blocks.

@@ -21,6 +21,7 @@ pub(super) use super::table::KeyRange;
 use super::table::Properties;
 use super::table::iterator::{Extent, Position, TableWalk};
 use super::table::reader::{Table, Unreadable};
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
 
 /// The direction of a scan.
@@ -204,8 +205,8 @@ impl Source {
     pub(super) fn memory(table: Arc<Memtable>, bounds: &Bounds, direction: Direction) -> Self {
         // Seeking with the highest serial number puts the cursor before all versions of the key.
         let at = match (direction, &bounds.end) {
-            (Direction::Forward, _) => table.seek(&bounds.start, u64::MAX),
-            (Direction::Backward, Some(end)) => table.seek(end, u64::MAX),
+            (Direction::Forward, _) => table.seek(&bounds.start, ANY_SERIAL),
+            (Direction::Backward, Some(end)) => table.seek(end, ANY_SERIAL),
             (Direction::Backward, None) => table.end(),
         };
         Self::Memory { table, at: Some(at), direction, entered: false }

@@ -189,7 +189,7 @@ impl Pin {
                         }
                     }
                     // Too many deleted keys were skipped, so the page ends here, even if it is empty.
-                    Step::Passed(key) => next = Some(successor(key)),
+                    Step::Paused(key) => next = Some(successor(key)),
                 }
             }
         }

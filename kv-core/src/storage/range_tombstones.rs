@@ -13,6 +13,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::ANY_SERIAL;
+
 /// Removed ranges, split into pieces that do not overlap, in ascending order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ranges {
@@ -42,15 +44,19 @@ impl Ranges {
         is_sorted && self.pieces.iter().all(Piece::is_valid)
     }
 
-    /// The newest serial number, at most `upto`, at which a removal covered the key; 0 if there is none.
-    pub(super) fn covering(&self, key: &[u8], upto: u64) -> u64 {
-        let Some(piece) = self.piece_containing(key) else { return 0 };
-        piece.serials.iter().copied().find(|serial| *serial <= upto).unwrap_or(0)
+    /// The newest serial number, at most `upto`, at which a removal covered the key.
+    pub(super) fn newest_removal(&self, key: &[u8], upto: u64) -> Option<u64> {
+        self.piece_containing(key)?.serials.iter().copied().find(|serial| *serial <= upto)
     }
 
     /// Whether removals at `serial` or later cover every key from `start` up to but not including `end`.
     pub(super) fn cover(&self, start: &[u8], end: &[u8], serial: u64) -> bool {
-        cover([self], start, end, serial, u64::MAX)
+        cover([self], start, end, serial, ANY_SERIAL)
+    }
+
+    /// Whether a removal at `upto` or earlier hides the version of a key that has this serial number.
+    pub(super) fn hides(&self, key: &[u8], serial: u64, upto: u64) -> bool {
+        self.newest_removal(key, upto).is_some_and(|removal| serial < removal)
     }
 
     /// If a removal with a number from `serial` to `upto` covers the key, returns the end of the key's piece.
@@ -295,7 +301,7 @@ mod tests {
                         .filter(|(keys, serial)| keys.contains(&at) && *serial <= upto)
                         .map(|(_, serial)| *serial)
                         .max();
-                    assert_eq!(ranges.covering(&[at], upto), expected.unwrap_or(0));
+                    assert_eq!(ranges.newest_removal(&[at], upto), expected);
                 }
             }
         }
@@ -310,6 +316,7 @@ mod tests {
         assert_eq!(ranges.pieces().len(), 1);
         assert!(ranges.cover(&key(0), &key(199), 199) && !ranges.cover(&key(0), &key(200), 1));
         let middle = ranges.within(&key(5), Some(&key(7)));
-        assert_eq!((middle.covering(&key(4), 999), middle.covering(&key(5), 999)), (0, 199));
+        assert_eq!(middle.newest_removal(&key(4), 999), None);
+        assert_eq!(middle.newest_removal(&key(5), 999), Some(199));
     }
 }

@@ -17,6 +17,7 @@ mod empty_ranges;
 mod offline;
 mod opening;
 mod orphan_files;
+mod range_queries;
 mod read;
 mod scan;
 mod scheduler;
@@ -42,6 +43,7 @@ pub(crate) use self::opening::Opening;
 use self::read::{Counts, Tables};
 use self::scheduler::Work;
 use self::sweep_schedule::Reclaim;
+use super::ANY_SERIAL;
 use super::batch::{Batch, Change, Key};
 use super::cache::Cache;
 use super::log_recovery::{OpenError, Recovery};
@@ -499,7 +501,7 @@ impl Store {
         let Self { active, frozen, tables, serial, snapshots, empty_ranges, .. } = self;
         // The memtable asks this for a removal: without an older version to hide, it need not keep the removal.
         let may_be_older = |key: &[u8]| {
-            frozen.iter().any(|frozen| frozen.memtable.get(key, u64::MAX).is_some())
+            frozen.iter().any(|frozen| frozen.memtable.get(key, ANY_SERIAL).is_some())
                 || tables.may_contain(key)
         };
         Arc::make_mut(active).apply(batch.changes(), serial, snapshots, may_be_older);

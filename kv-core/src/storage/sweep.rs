@@ -39,8 +39,8 @@ pub struct Sweep {
     pub(super) newer: Vec<TableMeta>,
     /// The tables that overlap it and hold older versions. A removal is needed while one of them may have its key.
     pub(super) older: Vec<TableMeta>,
-    /// The serial number of the oldest snapshot, or `u64::MAX`. Every reader sees the changes up to here, so only these
-    /// make older versions dead. If a key has the versions 9, 5 and 2, and a snapshot is at 7, then only 2 is dead: the
+    /// The serial number of the oldest snapshot, or `ANY_SERIAL`. Every reader sees the changes up to here, so only
+    /// these make older versions dead. If a key has the versions 9, 5 and 2, and a snapshot is at 7, then only 2 is dead: the
     /// snapshot still reads 5.
     pub(super) seen_by_all: u64,
     /// Whether all removals must stay, because the store has lost data to damage and is not repaired yet.
@@ -119,9 +119,8 @@ impl Sweep {
         while let Some(Version { key, serial, value }) = versions.current() {
             let hash = bloom_filter::hash(key);
             // A version may be hidden by the one before it, by a range that this table removes, or by a newer table.
-            // `covering` is the serial number of the newest such range that all readers see, or 0 if there is none.
             let is_hidden = hidden_key.as_deref() == Some(key)
-                || serial < table.ranges()?.covering(key, self.seen_by_all)
+                || table.ranges()?.hides(key, serial, self.seen_by_all)
                 || self.is_hidden_by(&newer, key, hash, &mut cache, disk)?;
 
             let is_seen_by_all = serial <= self.seen_by_all;
@@ -154,7 +153,8 @@ impl Sweep {
         disk: &dyn Disk,
     ) -> Result<bool, Unreadable> {
         for table in newer.iter().filter(|table| table.meta.properties.spans(key)) {
-            let is_in_removed_range = table.ranges()?.covering(key, self.seen_by_all) > 0;
+            let is_in_removed_range =
+                table.ranges()?.newest_removal(key, self.seen_by_all).is_some();
             if is_in_removed_range {
                 return Ok(true);
             }

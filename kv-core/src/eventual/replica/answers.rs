@@ -276,7 +276,7 @@ impl Replica {
             while let Some(step) = objects.step(disk, &mut scan_budget)? {
                 let stored = match step {
                     Step::Found(stored) => stored,
-                    Step::Passed(key) => {
+                    Step::Paused(key) => {
                         // The scan has used up its budget on removed keys, and `key` is the last one that it passed.
                         // The next part begins right after it: appending a zero byte gives the next possible key.
                         let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;

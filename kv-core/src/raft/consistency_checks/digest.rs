@@ -152,7 +152,7 @@ impl Hashing {
                     item.key
                 }
                 // The scan has used up its skips, and has found nothing more up to this key.
-                Step::Passed(key) => key,
+                Step::Paused(key) => key,
             };
 
             // Appending a zero byte gives the smallest key after the last one. The next step begins there.

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::super::memtable::Version;
 use super::super::range_tombstones::Ranges;
+use crate::storage::ANY_SERIAL;
 
 /// Examines versions in order, and keeps those that the latest state or a snapshot shows.
 pub(super) struct Retain {
@@ -44,10 +45,9 @@ impl Retain {
 
         // The oldest reader that sees this version is the snapshot that ends its stripe, or else the latest state. If a
         // removed range hides the version from that reader, it also hides it from all later ones.
-        let read_at = self.snapshots.get(stripe).copied().unwrap_or(u64::MAX);
-        if !self.ranges.is_empty() && version.serial < self.ranges.covering(version.key, read_at) {
-            // `covering` gives the serial number of the newest removed range over this key that the reader sees. That
-            // removal is newer than the version. The range itself is kept as long as it is needed.
+        let read_at = self.snapshots.get(stripe).copied().unwrap_or(ANY_SERIAL);
+        if !self.ranges.is_empty() && self.ranges.hides(version.key, version.serial, read_at) {
+            // The removed range itself is kept as long as it is needed.
             return None;
         }
 

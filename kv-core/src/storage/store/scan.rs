@@ -1,4 +1,4 @@
-//! Scans, which read a range of keys in order, and checks of such a range that need no disk.
+//! Scans, which read a range of keys in order.
 //!
 //! A `Merge` yields the *versions* of all memtables and tables in order: every value or removal that a key has had,
 //! each with a serial number that says how new it is. For each key, a scan takes the newest version that it may see. It
@@ -9,19 +9,22 @@
 //! - A scan fails at an unreadable block, and at *suspect* keys, which are known to have been in such a block. Neither
 //!   matters if a range with all these keys has been removed since.
 
+mod damage;
+
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::super::merge::{Bounds, Direction, KeyRange, Merge, Source};
-use super::super::range_tombstones::{self, Ranges};
+use super::super::range_tombstones::Ranges;
 use super::super::table::iterator::Extent;
 use super::super::table::reader::{Table, Unreadable};
 use super::empty_ranges::RemovedRun;
 use super::{Snapshot, Store};
-use crate::model::id::{FileId, LogPosition};
+use crate::model::id::LogPosition;
 use crate::model::limit::Limit;
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
 
 /// A scan over a range of keys. It shows the store as it was when the scan began.
@@ -34,13 +37,13 @@ pub struct Scan<'a> {
     /// The newest serial number that the scan sees.
     upto: u64,
     /// The removed ranges of all memtables and tables that have any.
-    ranges: Vec<&'a Ranges>,
+    removed_ranges: Vec<&'a Ranges>,
     /// The last key that was examined.
-    key: Vec<u8>,
+    last_key: Vec<u8>,
     /// Whether to leave out damaged blocks and suspect keys, instead of failing at them.
     skips_damage: bool,
-    /// When scanning backward, the value of `key`. It is saved here, because the merge has already moved past the key.
-    value: Option<Bytes>,
+    /// When scanning backward, the value of `last_key`. It is saved here, because the merge has already left the key.
+    saved_value: Option<Bytes>,
     /// The removed keys since the last key that exists. `None` if the scan neither uses nor adds empty ranges.
     removed_run: Option<RemovedRun>,
     state: State,
@@ -50,7 +53,7 @@ pub struct Scan<'a> {
 enum State {
     /// Nothing was examined yet.
     Fresh,
-    /// All keys up to `key` were examined.
+    /// All keys up to `last_key` were examined.
     Started,
     Done,
 }
@@ -61,6 +64,12 @@ enum Reached {
     Found(u64),
     /// The budget has run out among removed keys.
     Pause,
+}
+
+/// A version that a scan may see, and that is no removal.
+struct VisibleValue {
+    serial: u64,
+    value: Bytes,
 }
 
 /// A key that exists, with its value.
@@ -84,7 +93,7 @@ pub enum Step<'a, T = Item<'a>> {
     /// The scan has reached a key that exists.
     Found(T),
     /// The scan has paused at this key, because its budget is used up. It has found nothing since its previous step.
-    Passed(&'a [u8]),
+    Paused(&'a [u8]),
 }
 
 impl Store {
@@ -92,7 +101,7 @@ impl Store {
     /// key.
     #[must_use]
     pub fn scan(&self, start: &[u8], end: Option<&[u8]>, direction: Direction) -> Scan<'_> {
-        self.scan_upto(u64::MAX, start, end, direction)
+        self.scan_upto(ANY_SERIAL, start, end, direction)
     }
 
     /// Scans the keys that begin with `prefix` and are not less than `start`, in ascending order.
@@ -114,50 +123,12 @@ impl Store {
         self.scan_upto(snapshot.0, start, end, direction)
     }
 
-    /// Whether reads of the keys from `start` up to but not including `end` may need this table. They do not if the
-    /// table has no keys there, or if ranges that were removed later cover all of those keys.
-    #[must_use]
-    pub fn uses_file(&self, file: FileId, start: &[u8], end: &[u8]) -> bool {
-        let Some(table) = self.open_tables().find(|table| table.meta.file == file) else {
-            return false;
-        };
-
-        let properties = &table.meta.properties;
-        let from = start.max(&properties.first);
-        let to = end.min(&properties.end);
-        properties.overlaps(start, end) && !self.is_removed_since(from, to, properties.newest + 1)
-    }
-
-    /// About how many bytes the keys from `start` up to but not including `end` take in tables. Reads no blocks.
-    #[must_use]
-    pub fn table_bytes_in(&self, start: &[u8], end: &[u8]) -> u64 {
-        let indexes = self.open_tables().filter_map(|table| table.index().ok());
-        indexes.map(|index| index.offset_of(end).saturating_sub(index.offset_of(start))).sum()
-    }
-
-    /// Whether changes of the keys from `start` up to but not including `end` may be lost: some of the keys
-    /// are suspect, and newer removals do not hide them.
-    #[must_use]
-    pub fn has_suspects(&self, start: &[u8], end: &[u8]) -> bool {
-        self.tables.manifest.suspects.iter().any(|suspect| {
-            let from = start.max(&suspect.start);
-            let to = end.min(&suspect.end);
-            from < to && !self.is_removed_since(from, to, suspect.serial.saturating_add(1))
-        })
-    }
-
-    /// Whether ranges that were removed at `serial` or later cover all keys from `start` up to but not including `end`.
-    fn is_removed_since(&self, start: &[u8], end: &[u8], serial: u64) -> bool {
-        let removed: Vec<&Ranges> = self.removed_ranges().collect();
-        range_tombstones::cover(removed, start, end, serial, u64::MAX)
-    }
-
-    fn open_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
+    pub(super) fn open_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         self.tables.levels.iter().flat_map(|level| level.iter())
     }
 
     /// The removed ranges of all memtables and tables that have any.
-    fn removed_ranges(&self) -> impl Iterator<Item = &Ranges> {
+    pub(super) fn removed_ranges(&self) -> impl Iterator<Item = &Ranges> {
         let frozen = self.frozen.iter().rev().map(|frozen| &frozen.memtable);
         core::iter::once(&self.active)
             .chain(frozen)
@@ -180,20 +151,20 @@ impl Store {
         // that uses them also adds to them, and so changes the store. An observer, such as a test, must change nothing.
         // So only the node's own scans use them. These run inside `Store::attempt`, the node's way to read without
         // blocking on the disk, which sets `is_in_attempt`.
-        let reads_current_state = upto == u64::MAX;
+        let reads_current_state = upto == ANY_SERIAL;
         let uses_empty_ranges =
             self.is_in_attempt && reads_current_state && self.tables.manifest.suspects.is_empty();
 
         Scan {
             store: self,
-            merge: merge(self, &bounds, direction),
+            merge: new_merge(self, &bounds, direction),
             direction,
             bounds,
             upto,
-            ranges: self.removed_ranges().collect(),
-            key: Vec::new(),
+            removed_ranges: self.removed_ranges().collect(),
+            last_key: Vec::new(),
             skips_damage: false,
-            value: None,
+            saved_value: None,
             removed_run: uses_empty_ranges.then(RemovedRun::default),
             state: State::Fresh,
         }
@@ -222,7 +193,7 @@ impl Scan<'_> {
         Ok(match self.step(disk, &mut scan_budget)? {
             Some(Step::Found(item)) => Some(item),
             // With an unlimited budget, the scan never pauses.
-            Some(Step::Passed(_)) | None => None,
+            Some(Step::Paused(_)) | None => None,
         })
     }
 
@@ -258,16 +229,16 @@ impl Scan<'_> {
 
         let serial = match reached {
             Some(Reached::Found(serial)) => serial,
-            Some(Reached::Pause) => return Ok(Some(Step::Passed(&self.key))),
+            Some(Reached::Pause) => return Ok(Some(Step::Paused(&self.last_key))),
             None => return Ok(None),
         };
         // Going backward, the merge has already left the key, so its value was saved. Going forward, it is still there.
-        let value = match &self.value {
+        let value = match &self.saved_value {
             Some(value) => Some(value.as_ref()),
             None => self.merge.current().and_then(|version| version.value),
         };
         let at = self.store.log.position_to_await(serial);
-        Ok(value.map(|value| Step::Found(Item { key: &self.key, value, at })))
+        Ok(value.map(|value| Step::Found(Item { key: &self.last_key, value, at })))
     }
 
     /// Moves to the next key that exists. Returns `None` at the end of the range.
@@ -293,8 +264,8 @@ impl Scan<'_> {
     ) -> Result<Option<Reached>, Unreadable> {
         // The merge is not at any version yet, or still at the one where the previous call has stopped.
         match self.state {
-            State::Fresh => self.move_merge(disk, Merge::settle)?,
-            _ => self.move_merge(disk, Merge::step)?,
+            State::Fresh => self.start_merge(disk)?,
+            _ => self.advance_merge(disk)?,
         }
 
         while let Some(version) = self.merge.current() {
@@ -303,10 +274,10 @@ impl Scan<'_> {
             }
 
             // Once a version has decided whether a key exists, its older versions are passed.
-            let is_decided = self.state == State::Started && self.key == version.key;
+            let is_decided = self.state == State::Started && self.last_key == version.key;
             if version.serial <= self.upto && !is_decided {
-                self.key.clear();
-                self.key.extend_from_slice(version.key);
+                self.last_key.clear();
+                self.last_key.extend_from_slice(version.key);
                 self.state = State::Started;
 
                 let serial = version.serial;
@@ -322,7 +293,7 @@ impl Scan<'_> {
             }
 
             *scan_budget = scan_budget.saturating_sub(1);
-            self.move_merge(disk, Merge::step)?;
+            self.advance_merge(disk)?;
         }
         Ok(None)
     }
@@ -335,7 +306,7 @@ impl Scan<'_> {
         scan_budget: &mut usize,
     ) -> Result<bool, Unreadable> {
         let Some(removed_run) = &mut self.removed_run else { return Ok(false) };
-        let empty_range = removed_run.add(&self.key, &self.store.empty_ranges.borrow());
+        let empty_range = removed_run.add(&self.last_key, &self.store.empty_ranges.borrow());
         let Some(KeyRange { start, end }) = empty_range else { return Ok(false) };
 
         let rest = match self.direction {
@@ -343,50 +314,20 @@ impl Scan<'_> {
             Direction::Backward => Bounds { start: self.bounds.start.clone(), end: Some(start) },
         };
         // A jump begins a new merge, which costs as much as passing `jump_keys` keys.
-        self.merge = merge(self.store, &rest, self.direction);
+        self.merge = new_merge(self.store, &rest, self.direction);
         *scan_budget = scan_budget.saturating_sub(self.store.options.jump_keys as usize);
-        self.move_merge(disk, Merge::settle)?;
+        self.start_merge(disk)?;
         Ok(true)
     }
 
-    /// Moves the merge with `step`: `Merge::settle` for its first version, or `Merge::step` for the next. Skips
-    /// unreadable blocks if newer removals hide everything in them.
-    fn move_merge(
-        &mut self,
-        disk: &dyn Disk,
-        step: impl FnOnce(&mut Merge, &dyn Disk) -> Result<(), Unreadable>,
-    ) -> Result<(), Unreadable> {
-        let mut moved = step(&mut self.merge, disk);
-        while let Err(unreadable) = moved {
-            // This is no damage: the read would have to wait, or a resource is lacking.
-            if unreadable.is_transient() {
-                self.merge.give_up(disk);
-                return Err(unreadable);
-            }
-
-            // Skip the damaged block. No key is missing if all that it may have held was removed later.
-            let table = self.store.open_tables().find(|table| table.meta.file == unreadable.file);
-            let is_hidden = match (self.merge.skip(), table) {
-                (Some(lost), Some(table)) => {
-                    self.is_hidden_by_removals(&lost.start, &lost.end, table.meta.properties.newest)
-                }
-                _ => false,
-            };
-            if !is_hidden && !self.skips_damage {
-                return Err(unreadable);
-            }
-            moved = self.merge.settle(disk);
-        }
-        Ok(())
+    /// Moves a new merge to its first version.
+    fn start_merge(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
+        self.merge.settle(disk).or_else(|unreadable| self.skip_unreadable(disk, unreadable))
     }
 
-    /// Whether ranges that were removed after `serial` cover all keys from `start` up to but not including `end`. Only
-    /// keys within the bounds of the scan matter.
-    fn is_hidden_by_removals(&self, start: &Bytes, end: &Bytes, serial: u64) -> bool {
-        let start = start.max(&self.bounds.start);
-        let end = self.bounds.end.as_ref().map_or(end, |bound| bound.min(end));
-        let removed = self.ranges.iter().copied();
-        range_tombstones::cover(removed, start, end, serial.saturating_add(1), self.upto)
+    /// Moves the merge to its next version.
+    fn advance_merge(&mut self, disk: &dyn Disk) -> Result<(), Unreadable> {
+        self.merge.step(disk).or_else(|unreadable| self.skip_unreadable(disk, unreadable))
     }
 
     /// Finds the next smaller key. Its versions come oldest first, so the last one that is visible at `upto` decides.
@@ -396,7 +337,7 @@ impl Scan<'_> {
         scan_budget: &mut usize,
     ) -> Result<Option<Reached>, Unreadable> {
         if self.state == State::Fresh {
-            self.move_merge(disk, Merge::settle)?;
+            self.start_merge(disk)?;
             self.state = State::Started;
         }
 
@@ -404,24 +345,13 @@ impl Scan<'_> {
             if version.key < self.bounds.start.as_ref() {
                 break;
             }
-            self.key.clear();
-            self.key.extend_from_slice(version.key);
+            self.last_key.clear();
+            self.last_key.extend_from_slice(version.key);
 
-            // Pass all versions of the key. `newest` ends up as the serial and the value of the last visible one, where
-            // no value means a removal.
-            let mut newest = None;
-            while let Some(version) = self.merge.current()
-                && version.key == self.key
-            {
-                if version.serial <= self.upto {
-                    newest = Some((version.serial, self.merge.value()));
-                }
-                self.move_merge(disk, Merge::step)?;
-            }
-            if let Some((serial, Some(value))) = newest
+            if let Some(VisibleValue { serial, value }) = self.pass_versions_backward(disk)?
                 && !self.is_removed(serial)
             {
-                self.value = Some(value);
+                self.saved_value = Some(value);
                 return Ok(Some(Reached::Found(serial)));
             }
 
@@ -434,43 +364,32 @@ impl Scan<'_> {
         Ok(None)
     }
 
-    /// Whether a newer removal of a range hides the version of `self.key` that has this serial.
-    fn is_removed(&self, serial: u64) -> bool {
-        let is_removed_later = |ranges: &&Ranges| {
-            let newest_removal = ranges.covering(&self.key, self.upto);
-            serial < newest_removal
-        };
-        !self.ranges.is_empty() && self.ranges.iter().any(is_removed_later)
+    /// Passes all versions of `last_key`, and returns the newest visible one unless that is a removal.
+    fn pass_versions_backward(
+        &mut self,
+        disk: &dyn Disk,
+    ) -> Result<Option<VisibleValue>, Unreadable> {
+        let mut newest = None;
+        while let Some(version) = self.merge.current()
+            && version.key == self.last_key
+        {
+            let serial = version.serial;
+            if serial <= self.upto {
+                newest = self.merge.value().map(|value| VisibleValue { serial, value });
+            }
+            self.advance_merge(disk)?;
+        }
+        Ok(newest)
     }
 
-    /// Fails if the scan has reached suspect keys. A scan that `has_ended` has reached all keys within its bounds.
-    fn check_suspects(&self, has_ended: bool) -> Result<(), Unreadable> {
-        if self.store.tables.manifest.suspects.is_empty() || self.skips_damage {
-            return Ok(());
-        }
-
-        let Bounds { start, end } = &self.bounds;
-        for suspect in &self.store.tables.manifest.suspects {
-            let is_within_bounds =
-                *start < suspect.end && end.as_ref().is_none_or(|end| suspect.start < *end);
-            let is_reached = has_ended
-                || match self.direction {
-                    Direction::Forward => suspect.start.as_ref() <= &self.key[..],
-                    Direction::Backward => &self.key[..] < suspect.end.as_ref(),
-                };
-            if is_within_bounds
-                && is_reached
-                && !self.is_hidden_by_removals(&suspect.start, &suspect.end, suspect.serial)
-            {
-                return Err(suspect.fault());
-            }
-        }
-        Ok(())
+    /// Whether a newer removal of a range hides the version of `self.last_key` that has this serial.
+    fn is_removed(&self, serial: u64) -> bool {
+        self.removed_ranges.iter().any(|ranges| ranges.hides(&self.last_key, serial, self.upto))
     }
 }
 
 /// All versions in memtables and tables, beginning at one of the bounds.
-fn merge(store: &Store, bounds: &Bounds, direction: Direction) -> Merge {
+fn new_merge(store: &Store, bounds: &Bounds, direction: Direction) -> Merge {
     let frozen = store.frozen.iter().rev().map(|frozen| &frozen.memtable);
     let mut sources: Vec<Source> = core::iter::once(&store.active)
         .chain(frozen)

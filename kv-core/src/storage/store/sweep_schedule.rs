@@ -18,6 +18,7 @@ use super::super::table::TableMeta;
 use super::{LEVEL_0_MAX, Store};
 use crate::model::id::FileId;
 use crate::primitives::injected_bugs::{Bug, is_injected};
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
 
 /// An ordinary pass leaves a table alone unless more than this percentage of it is dead.
@@ -252,7 +253,7 @@ impl Store {
                 table: table.clone(),
                 level: level as u64,
                 // Every snapshot sees the changes up to the oldest one.
-                seen_by_all: self.snapshots.first().copied().unwrap_or(u64::MAX),
+                seen_by_all: self.snapshots.first().copied().unwrap_or(ANY_SERIAL),
                 // A suspect is a range of keys that may have lost changes to a damaged table, and is not repaired yet.
                 keeps_removals: !manifest.suspects.is_empty(),
                 dead_percent: pass.dead_percent,

@@ -13,10 +13,8 @@ use super::super::table::reader::{Found, Table, Unreadable};
 use super::Store;
 use crate::model::id::{FileId, LogPosition};
 use crate::model::status::{CacheStatus, FilterStatus, MemtableStatus, Quotient, WrittenBytes};
+use crate::storage::ANY_SERIAL;
 use crate::storage::disk::Disk;
-
-/// A lookup sees the versions up to some serial number. With this one, it sees all of them.
-const ANY_SERIAL: u64 = u64::MAX;
 
 /// Statistics of a store.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -147,7 +145,7 @@ impl Store {
         let spared = self.counts.filtered;
         let false_positives = self.counts.false_positives;
         let frozen_entries: u64 = frozen().map(|memtable| memtable.entries()).sum();
-        let open_tables = self.tables.levels.iter().flat_map(|level| level.iter());
+        let open_tables = self.open_tables();
 
         StoreView {
             versions: memtable.versions

@@ -25,6 +25,7 @@ use bytes::Bytes;
 use super::super::memtable::Version;
 use super::super::varint;
 use super::section::TRAILER;
+use crate::storage::ANY_SERIAL;
 
 /// The number of versions from one restart to the next.
 const RESTART_INTERVAL: u64 = 8;
@@ -147,7 +148,7 @@ impl Block {
 
     /// Whether the block has any version of a key.
     pub(in super::super) fn contains(&self, key: &[u8]) -> bool {
-        matches!(self.find(key, u64::MAX), Search::Found(..))
+        matches!(self.find(key, ANY_SERIAL), Search::Found(..))
     }
 
     /// Finds the newest version of a key whose serial number is at most `upto`.

@@ -93,7 +93,7 @@ impl PausedScans {
             self.steps += 1;
             let item = match step {
                 Step::Found(item) => item,
-                Step::Passed(key) => {
+                Step::Paused(key) => {
                     // The budget has run out at this removed key.
                     *last = Some(Bytes::copy_from_slice(key));
                     return Err(Failure::Paused);

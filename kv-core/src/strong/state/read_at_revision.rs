@@ -218,7 +218,7 @@ impl View<'_> {
         let mut last_key = Vec::new();
         let mut goes_on = true;
         loop {
-            // Step to the next current record. If the budget for this step runs out, `Passed` names the tombstone that
+            // Step to the next current record. If the budget for this step runs out, `Paused` names the tombstone that
             // the scan has reached.
             let step_budget = if is_past { AHEAD_MAX.min(*scan_budget) } else { *scan_budget };
             let mut unspent = step_budget;
@@ -226,7 +226,7 @@ impl View<'_> {
             *scan_budget -= step_budget - unspent;
             let (next_key, current) = match step {
                 Some(Step::Found(item)) => (item.key.get(KIND_BYTES..), Some(item.value)),
-                Some(Step::Passed(key)) => (key.get(KIND_BYTES..), None),
+                Some(Step::Paused(key)) => (key.get(KIND_BYTES..), None),
                 None => (None, None),
             };
 

@@ -113,7 +113,7 @@ impl<'a> Replaced<'a> {
         let (store_key, value) = match scan.step(self.disk, &mut budget)? {
             Some(Step::Found(item)) => (item.key, Some(item.value)),
             // The budget has run out among removed entries, at this key.
-            Some(Step::Passed(key)) => (key, None),
+            Some(Step::Paused(key)) => (key, None),
             None => return Ok(()),
         };
 
