@@ -14,6 +14,7 @@ mod advice;
 mod agreement;
 mod backup;
 mod bad_member;
+mod calls;
 mod catch_up;
 mod cleanup;
 mod cluster;
@@ -22,8 +23,10 @@ mod folder_backup;
 mod healthy;
 mod keyspace;
 mod ledger;
+mod link_cuts;
 mod long_history;
 mod long_range;
+mod lost_folders;
 mod namesake;
 mod open_watch;
 mod progress;
@@ -34,10 +37,15 @@ mod rights;
 mod rollback;
 mod safe_to_stop;
 mod sequential_model;
+mod setup;
 mod status;
+mod stray_copy;
 mod succession;
 mod time;
+mod timed_load;
+mod true_health;
 mod upgrade;
+mod watch_backlog;
 mod watches;
 
 use alloc::format;
@@ -45,7 +53,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use bad_member::Flaw;
-use cluster::{Cluster, Setup};
+use cluster::Cluster;
+use setup::Setup;
 
 use crate::check::consistency::{Guarantee, Violation};
 use crate::testbed::TraceEntry;
@@ -78,7 +87,7 @@ pub const DRILLS: &[Drill] = &[
     drill("watches", "watch that is partly cut", watches::partly_cut),
     drill("watches", "watch with a bad disk", watches::bad_disk),
     drill("watches", "watch over slow links", watches::slow_links),
-    drill("watches", "watch with a backlog", watches::backlog),
+    drill("watches", "watch with a backlog", watch_backlog::at_slow_node),
     drill("watches", "watch at a removed node", watches::removed),
     drill("watches", "watch across elections", watches::elections),
     drill("progress", "hung disk", progress::hung_disk),
@@ -128,11 +137,11 @@ pub const DRILLS: &[Drill] = &[
     drill("copies", "bulk load", copies::bulk_load),
     drill("copies", "rollback among witnesses", rollback::among_witnesses),
     drill("copies", "rollback without a witness", rollback::without_witness),
-    drill("repair", "any folders lost", repair::any_folders),
+    drill("repair", "any folders lost", lost_folders::any_folders),
     drill("repair", "lagging witness", repair::lagging_witness),
     drill("repair", "slow causal copy", repair::slow_causal_copy),
     drill("repair", "survivor lost", repair::survivor_lost),
-    drill("repair", "stray copy", repair::stray_copy),
+    drill("repair", "stray copy", stray_copy::in_place_of_original),
     drill("repair", "two histories", repair::two_histories),
     drill("repair", "two recoveries", repair::two_recoveries),
     drill("repair", "second cluster", repair::second_cluster),

@@ -17,7 +17,8 @@ use kv_core::model::request::strong::{LeaseAction, Scope, StrongRequest};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 
-use super::cluster::{Cluster, FIRST_NODE, describe_failure};
+use super::calls::describe_failure;
+use super::cluster::{Cluster, FIRST_NODE};
 use super::keyspace::{KEYSPACES, get, key, put, replicas, strong};
 use super::{Verdict, require};
 use crate::clients::history::Exchange;

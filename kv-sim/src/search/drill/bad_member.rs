@@ -9,12 +9,9 @@
 //! latency of a message, which the seed chooses. The *victim* is the member that gets the flaw.
 
 use alloc::collections::BTreeSet;
-use alloc::format;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use kv_core::cluster::health::Problem;
-use kv_core::model::Keyspace;
 use kv_core::model::id::{GroupId, ShardId, Term};
 use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
@@ -22,8 +19,8 @@ use kv_core::node::NodeView;
 use kv_core::node::metadata::METADATA;
 use kv_core::primitives::rng::Ratio;
 
-use super::cluster::{Cluster, FIRST_NODE, describe_failure};
-use super::keyspace::{KEYSPACES, get, key, put, replicas, stores};
+use super::cluster::{Cluster, FIRST_NODE};
+use super::timed_load::{Load, Slowest, VALUE_BYTES};
 use super::{Verdict, require};
 use crate::testbed::action::Action;
 use crate::testbed::config::LinkConfig;
@@ -36,8 +33,6 @@ const HEALTHY_STEPS: u64 = 40;
 
 /// For how many steps requests are timed after the others have had time to take over.
 const CHECKED_STEPS: u64 = 120;
-
-const VALUE_BYTES: usize = 400;
 
 /// The ways in which a member can be bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,35 +70,13 @@ impl Flaw {
         let needs_load = matches!(self, Self::StutteringDisk | Self::NarrowLinks | Self::NoFiles);
         let is_busy = needs_load || cluster.rng.below(3) > 0;
 
-        // First, the usual times of requests are measured.
-        let mut healthy_load = Load::avoiding(victim);
-        for _ in 0..HEALTHY_STEPS {
-            healthy_load.send(cluster);
-            pass_step(cluster);
-        }
-        let usual_times = healthy_load.slowest_requests(cluster)?;
-
-        // The flaw begins, and the others get time to take over. These requests may be slow or fail.
-        let mut unchecked_load = Load::avoiding(victim);
-        let mut grace = GracePeriod::new(victim);
-        let mut step = 0;
-        loop {
-            grace.note_split_votes(cluster);
-            if step >= grace.length_in_steps(cluster) {
-                break;
-            }
-            self.set_active(cluster, victim, self.is_active_at(cluster, step * STEP_MS))?;
-            if is_busy {
-                unchecked_load.send(cluster);
-            }
-            pass_step(cluster);
-            step += 1;
-        }
+        let usual_times = measure_usual_times(cluster, victim)?;
+        let grace_steps = self.run_grace_period(cluster, victim, is_busy)?;
         let leaders_after_grace = leaders(cluster)?;
 
         // The flaw goes on, and these requests are timed.
         let mut checked_load = Load::avoiding(victim);
-        for step in step..step + CHECKED_STEPS {
+        for step in grace_steps..grace_steps + CHECKED_STEPS {
             self.set_active(cluster, victim, self.is_active_at(cluster, step * STEP_MS))?;
             checked_load.send(cluster);
             pass_step(cluster);
@@ -133,6 +106,26 @@ impl Flaw {
             "the leaders change from {leaders_after_grace:?} to {leaders_at_end:?}"
         );
         checked_load.require_copies(cluster)
+    }
+
+    /// Begins the flaw, and gives the others time to take over. Requests may be slow or fail meanwhile. Returns the
+    /// number of steps that have passed.
+    fn run_grace_period(self, cluster: &mut Cluster, victim: u16, is_busy: bool) -> Verdict<u64> {
+        let mut load = Load::avoiding(victim);
+        let mut grace = GracePeriod::new(victim);
+        let mut step = 0;
+        loop {
+            grace.note_split_votes(cluster);
+            if step >= grace.length_in_steps(cluster) {
+                return Ok(step);
+            }
+            self.set_active(cluster, victim, self.is_active_at(cluster, step * STEP_MS))?;
+            if is_busy {
+                load.send(cluster);
+            }
+            pass_step(cluster);
+            step += 1;
+        }
     }
 
     /// Whether the flaw is on this many milliseconds after its start. Some flaws come and go: `millis % 2_000 < 300`
@@ -185,6 +178,16 @@ impl Flaw {
     fn end(self, cluster: &mut Cluster, node: u16) -> Verdict {
         self.set_active(cluster, node, false)
     }
+}
+
+/// The slowest requests at the other members, while the victim is still healthy.
+fn measure_usual_times(cluster: &mut Cluster, victim: u16) -> Verdict<Vec<Slowest>> {
+    let mut load = Load::avoiding(victim);
+    for _ in 0..HEALTHY_STEPS {
+        load.send(cluster);
+        pass_step(cluster);
+    }
+    load.slowest_requests(cluster)
 }
 
 /// The time that the others get to take over from a bad member: about ten seconds, and more after split votes.
@@ -266,7 +269,7 @@ enum Slowdown {
 /// All members become slow, distant or noisy at once. None is worse than the others, so no leader may change.
 pub(super) fn all_alike(cluster: &mut Cluster) -> Verdict {
     wait_for_preferred_leaders(cluster);
-    let first = leaders(cluster)?;
+    let at_start = leaders(cluster)?;
     let is_busy = cluster.rng.below(2) == 0;
     let slowdown =
         [Slowdown::Disks, Slowdown::Links, Slowdown::Noise][cluster.rng.below(3) as usize];
@@ -294,8 +297,8 @@ pub(super) fn all_alike(cluster: &mut Cluster) -> Verdict {
         if step % 20 == 19 {
             let now = leaders(cluster)?;
             require!(
-                now == first,
-                "the leaders change from {first:?} to {now:?} in way {}",
+                now == at_start,
+                "the leaders change from {at_start:?} to {now:?} in way {}",
                 slowdown as u8
             );
         }
@@ -422,89 +425,4 @@ fn narrow_links(cluster: &mut Cluster, node: u16) {
 fn widen_links(cluster: &mut Cluster, node: u16) {
     const UNLIMITED: u32 = 0;
     cluster.world.testbed_mut().links_mut().limit_bandwidth_of(node, UNLIMITED, UNLIMITED);
-}
-
-/// Clients that write new keys in all keyspaces, and read earlier ones.
-#[derive(Default)]
-struct Load {
-    /// A node that gets no requests.
-    avoided: Option<u16>,
-    /// The requests in each of the [`KEYSPACES`].
-    sent: [Sent; 3],
-    /// The keys that were written, oldest first.
-    keys: Vec<Bytes>,
-}
-
-/// The requests in one keyspace, each as the number by which the cluster gives its outcome.
-#[derive(Default)]
-struct Sent {
-    writes: Vec<u64>,
-    reads: Vec<u64>,
-}
-
-/// The time of the slowest write or read in one keyspace.
-struct Slowest {
-    keyspace: Keyspace,
-    verb: &'static str,
-    took: Micros,
-}
-
-impl Load {
-    fn avoiding(node: u16) -> Self {
-        Self { avoided: Some(node), ..Self::default() }
-    }
-
-    /// Sends a write and a read in each keyspace, without waiting. The nodes take turns.
-    fn send(&mut self, cluster: &mut Cluster) {
-        let mut nodes = cluster.running();
-        nodes.retain(|node| Some(*node) != self.avoided);
-        let node = nodes[self.keys.len() % nodes.len()];
-
-        let new_key = key(cluster.rng.any());
-        // The read is for a key from the middle of those written so far.
-        let old_key = self.keys.get(self.keys.len() / 2).unwrap_or(&new_key);
-        for (keyspace, sent) in KEYSPACES.into_iter().zip(&mut self.sent) {
-            let value = cluster.random_value(VALUE_BYTES);
-            sent.writes.push(cluster.send(node, put(keyspace, new_key.clone(), value)));
-            sent.reads.push(cluster.send(node, get(keyspace, old_key.clone())));
-        }
-        self.keys.push(new_key);
-    }
-
-    /// Waits for all requests, and requires that they succeed. Returns the slowest write and read of each keyspace.
-    fn slowest_requests(&self, cluster: &mut Cluster) -> Verdict<Vec<Slowest>> {
-        let mut slowest = Vec::new();
-        for (keyspace, sent) in KEYSPACES.into_iter().zip(&self.sent) {
-            for (verb, numbers) in [("write", &sent.writes), ("read", &sent.reads)] {
-                let mut took = Micros(0);
-                for &number in numbers {
-                    let outcome = cluster.await_outcome(number)?;
-                    let exchange = cluster.exchange(number);
-                    outcome.map_err(|error| {
-                        describe_failure(exchange.node, &exchange.request, &error)
-                    })?;
-                    took = took.max(exchange.ended - exchange.called);
-                }
-                slowest.push(Slowest { keyspace, verb, took });
-            }
-        }
-        Ok(slowest)
-    }
-
-    /// Requires that all writes reach all their replicas in the end, including the one that was bad.
-    fn require_copies(&self, cluster: &mut Cluster) -> Verdict {
-        let layout = cluster.layout()?;
-        let is_complete = |cluster: &Cluster, keyspace: Keyspace, key: &Bytes| {
-            replicas(&layout, keyspace, key)
-                .iter()
-                .all(|node| stores(cluster, keyspace, *node, key))
-        };
-        for keyspace in KEYSPACES {
-            let what = format!("all writes in {keyspace:?} have all their copies");
-            cluster.wait_until(cluster.millis(60_000).plus_latencies(200), &what, |cluster| {
-                self.keys.iter().rev().all(|key| is_complete(cluster, keyspace, key))
-            })?;
-        }
-        Ok(())
-    }
 }

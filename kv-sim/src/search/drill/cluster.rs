@@ -1,130 +1,46 @@
-//! The cluster of a drill: its setup, and what a drill can do with it.
+//! The cluster of a drill, and what a drill can do with it.
 //!
 //! A drill stages one incident, and checks the outcome. It gets a healthy [`Cluster`], whose [`Setup`] follows from the
 //! seed. Methods that can find the cluster at fault return a `Verdict`, whose error says what went wrong.
 //!
-//! Nodes are named by their index, so node 0 is `n1` in messages. A `send` method returns the number of its request,
-//! with which a drill can later wait for the outcome. A `call` method waits at once. Simulated time passes only while a
-//! drill runs or waits. Most time spans grow with the latency of the network: see [`Cluster::millis`].
+//! Nodes are named by their index, so node 0 is `n1` in messages. The methods that send requests are in
+//! [`super::calls`]. Simulated time passes only while a drill runs or waits. Most time spans grow with the latency of
+//! the network: see [`Cluster::millis`].
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::fmt::Display;
 
-use kv_core::model::error::{Invalid, RequestError};
 use kv_core::model::id::{GroupId, NodeId};
 use kv_core::model::release::ClusterVersion;
+use kv_core::model::request::Request;
 use kv_core::model::request::admin::AdminRequest;
 use kv_core::model::request::causal::CausalRequest;
-use kv_core::model::request::{Reply, Request};
 use kv_core::model::ring::layout::Layout;
-use kv_core::model::settings::{Setting, Settings};
+use kv_core::model::settings::Setting;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::node::{Node, NodeView};
 use kv_core::peers::links::AddressCheck;
 use kv_core::primitives::rng::Rng;
-use kv_core::shell::admission;
 use kv_core::storage::disk::memory::MemoryDisk;
 
-use super::keyspace::request;
+use super::setup::Setup;
 use super::{Verdict, require};
-use crate::clients::client::{ChosenRequest, Client};
-use crate::clients::history::{Exchange, NEVER};
 use crate::clients::mixed::one_of;
-use crate::clients::requests::Outcome;
 use crate::testbed::action::Action;
-use crate::testbed::config::{LinkConfig, NetworkConfig, RandomSource, SimConfig};
+use crate::testbed::config::{LinkConfig, RandomSource};
 use crate::testbed::machine::{self, Machine};
 use crate::world::World;
-use core::fmt::Display;
 
 /// The node that drills ask if any running node would do.
 pub(super) const FIRST_NODE: u16 = 0;
 
+/// How long a drill waits for what must happen in the end, such as the answer to a request.
+pub(super) const LONGEST_WAIT: Micros = Micros::from_millis(120_000);
+
 /// The shortest time between two looks at the cluster while a drill waits.
 const POLL_INTERVAL: Micros = Micros::from_millis(10);
-
-/// What the seed has chosen. The network loses nothing and no other clients send requests, so a drill can demand
-/// progress.
-#[derive(Clone, Debug)]
-pub(super) struct Setup {
-    seed: u64,
-
-    /// The number of nodes that found the cluster. One more machine, the *spare*, is off until a drill starts it.
-    pub(super) nodes: u16,
-
-    /// Whether the nodes are in three zones.
-    pub(super) zoned: bool,
-
-    /// Whether the nodes have different weights.
-    weighted: bool,
-
-    pub(super) partitions: u16,
-
-    /// The number of shards of `strong`.
-    pub(super) shards: u32,
-
-    causal_shards: u32,
-
-    /// The longest time that a message takes, in milliseconds.
-    pub(super) latency_ms: u64,
-}
-
-impl Setup {
-    pub(super) fn of(seed: u64) -> Self {
-        let mut rng = RandomSource::Drill.generator(seed);
-        // A choice that is listed twice is twice as likely.
-        let mut one_of = |choices: &[u16]| one_of(choices, &mut rng);
-        // With 13 nodes, gossip works as in large clusters.
-        let nodes = one_of(&[3, 3, 4, 5, 5, 6, 7, 13]);
-        Self {
-            seed,
-            nodes,
-            zoned: one_of(&[0, 1, 1]) == 1,
-            weighted: one_of(&[0, 0, 1]) == 1,
-            partitions: 16,
-            shards: one_of(&[1, 2, 5]).into(),
-            causal_shards: one_of(&[1, nodes / 3, nodes / 2]).into(),
-            latency_ms: one_of(&[1, 1, 5, 40, 150, 300]).into(),
-        }
-    }
-
-    /// The same setup with three nodes, each of which has all keys.
-    pub(super) fn with_three_nodes(&self) -> Self {
-        Self { nodes: 3, causal_shards: 1, ..self.clone() }
-    }
-
-    /// The same setup with at most this latency.
-    pub(super) fn with_max_latency_ms(&self, millis: u64) -> Self {
-        Self { latency_ms: self.latency_ms.min(millis), ..self.clone() }
-    }
-
-    fn config(&self) -> SimConfig {
-        let latency = Micros::from_millis(self.latency_ms);
-        // Progress is promised only if the round trips fit in the timeouts, so a slow network raises them.
-        let at_least_latencies = |setting, latencies: u64| {
-            (setting, Settings::default().get(setting).max(latencies * self.latency_ms))
-        };
-        SimConfig {
-            seed: self.seed,
-            // The extra machine is the spare.
-            nodes: self.nodes + 1,
-            partitions: self.partitions,
-            shards: self.shards,
-            network: NetworkConfig {
-                latency_min: Micros(latency.0 * 3 / 4),
-                latency_max: latency,
-                ..NetworkConfig::default()
-            },
-            settings: [
-                at_least_latencies(Setting::RequestTimeoutMs, 16),
-                at_least_latencies(Setting::ElectionTimeoutMs, 5),
-            ]
-            .into(),
-            ..SimConfig::default()
-        }
-    }
-}
 
 /// The fixed part of a time span, to which a number of latencies has yet to be added.
 #[derive(Clone, Copy)]
@@ -191,7 +107,7 @@ impl Cluster {
 
     /// Waits until all running nodes are ready members, and no data moves.
     pub(super) fn wait_until_settled(&mut self) -> Verdict {
-        self.wait_until(Micros::from_millis(120_000), "the cluster is settled", |cluster| {
+        self.wait_until(LONGEST_WAIT, "the cluster is settled", |cluster| {
             cluster.views().all(|view| cluster.is_settled(&view))
         })
     }
@@ -231,7 +147,7 @@ impl Cluster {
 
         let node = self.world.node_id(old);
         self.call_until_done(new, &AdminRequest::RemoveMember { node, force: false }.into())?;
-        self.wait_until(Micros::from_millis(120_000), "the member is removed", |cluster| {
+        self.wait_until(LONGEST_WAIT, "the member is removed", |cluster| {
             cluster.is_removed(old, new)
         })?;
         self.act(Action::Crash { node: old })?;
@@ -357,139 +273,6 @@ impl Cluster {
     }
 }
 
-// Sending requests, and waiting for their outcomes.
-impl Cluster {
-    /// Sends a request without waiting. Returns the number for [`Self::await_outcome`].
-    pub(super) fn send(&mut self, node: u16, request: Request) -> u64 {
-        self.record_and_send(None, Exchange::OF_DRILL, node, request)
-    }
-
-    /// Like [`Self::send`], but as a server sends a user's request: the size of the reply is limited, and an attempt
-    /// that has changed nothing is repeated.
-    pub(super) fn send_as(&mut self, user: &str, node: u16, request: Request) -> u64 {
-        self.record_and_send(Some(user), Exchange::OF_DRILL, node, request)
-    }
-
-    /// Like [`Self::send`], for the next request of a client.
-    pub(super) fn send_next(&mut self, client: &mut dyn Client) -> Verdict<u64> {
-        let situation = self.world.clients().situation(&self.world);
-        let node = client.choose_node(&situation, &mut self.rng).ok_or("no node suits a client")?;
-        Ok(match client.next_request(&situation, &mut self.rng) {
-            ChosenRequest::Operation(operation) => self.send(node, request(&operation)),
-            ChosenRequest::OfUser(..) => {
-                // `await_outcome` finds an answer among the *exchanges*, the recorded requests with their answers.
-                // The requests of users are not recorded there.
-                return Err("the requests of users are no exchanges".into());
-            }
-            ChosenRequest::Other(kind, request) => self.record_and_send(None, kind, node, request),
-        })
-    }
-
-    /// Sends a request, and records it as an *exchange*, which will also get the answer. `kind` tells the checkers what
-    /// sort of client has asked. Returns the number of the exchange.
-    fn record_and_send(
-        &mut self,
-        user: Option<&str>,
-        kind: &'static str,
-        node: u16,
-        request: Request,
-    ) -> u64 {
-        let exchange = Exchange::new(kind, node, request, self.world.now());
-        // With `None`, no simulated client is given the answer. The drill reads it from the exchange.
-        let call = self.world.clients_mut().exchange(None, exchange);
-        self.world.ask_as(user.map(|name| admission::Client::User(name.into())), call);
-
-        // The number of an exchange is its place in the list, and this exchange is the last one.
-        self.world.clients().exchanges().len() as u64 - 1
-    }
-
-    /// Waits for the outcome of a request. Every request must end, in one way or another.
-    pub(super) fn await_outcome(&mut self, number: u64) -> Verdict<Outcome> {
-        let limit = self.world.now() + Micros::from_millis(120_000);
-        while self.is_unanswered(number) {
-            let time_after_step = self.world.step();
-            require!(time_after_step < limit, "a request is never answered");
-        }
-        Ok(self.exchange(number).outcome.clone())
-    }
-
-    /// Whether the request with this number is still unanswered.
-    pub(super) fn is_unanswered(&self, number: u64) -> bool {
-        self.exchange(number).ended == NEVER
-    }
-
-    /// The record of the request with this number.
-    pub(super) fn exchange(&self, number: u64) -> &Exchange {
-        &self.world.clients().exchanges()[number as usize]
-    }
-
-    /// Sends a request, and waits for its outcome, which may be an error.
-    pub(super) fn call(&mut self, node: u16, request: Request) -> Verdict<Outcome> {
-        let number = self.send(node, request);
-        self.await_outcome(number)
-    }
-
-    /// Sends a request, and requires that it succeeds.
-    pub(super) fn call_expecting_ok(&mut self, node: u16, request: Request) -> Verdict<Reply> {
-        Ok(self.call_all([(node, request)].into())?.remove(0))
-    }
-
-    /// Sends requests at the same time, and requires that all succeed.
-    pub(super) fn call_all(&mut self, requests: Vec<(u16, Request)>) -> Verdict<Vec<Reply>> {
-        let sent: Vec<u64> =
-            requests.iter().map(|(node, request)| self.send(*node, request.clone())).collect();
-
-        let mut replies = Vec::new();
-        for (number, (node, request)) in sent.into_iter().zip(requests) {
-            let outcome = self.await_outcome(number)?;
-            replies.push(outcome.map_err(|error| describe_failure(node, &request, &error))?);
-        }
-        Ok(replies)
-    }
-
-    /// Repeats a request at random nodes until it succeeds. Repeating it must be harmless.
-    pub(super) fn call_with_retries(&mut self, request: &Request) -> Verdict<Reply> {
-        self.retry_until_ok(request, Self::any_node)
-    }
-
-    /// Like [`Self::call_with_retries`], always at the same node.
-    pub(super) fn call_with_retries_at(&mut self, node: u16, request: &Request) -> Verdict<Reply> {
-        self.retry_until_ok(request, |_| node)
-    }
-
-    /// Repeats a request until it succeeds, for a minute or more. `choose` picks the node for each attempt.
-    fn retry_until_ok(
-        &mut self,
-        request: &Request,
-        choose: impl Fn(&mut Self) -> u16,
-    ) -> Verdict<Reply> {
-        let limit = self.world.now() + self.millis(60_000).plus_latencies(200);
-        loop {
-            let node = choose(self);
-            match self.call(node, request.clone())? {
-                Ok(reply) => return Ok(reply),
-                Err(_) if self.world.now() < limit => {}
-                Err(error) => return Err(describe_failure(node, request, &error)),
-            }
-            self.run_for(self.millis(100).plus_latencies(1));
-        }
-    }
-
-    /// Repeats an operator's request until it is reported as complete, at most 20 times.
-    pub(super) fn call_until_done(&mut self, node: u16, request: &Request) -> Verdict {
-        let mut outcome = Ok(Reply::InProgress);
-        for _ in 0..20 {
-            outcome = self.call(node, request.clone())?;
-            // If the request removes a member, "unknown member" means that an earlier attempt has succeeded.
-            if let Ok(Reply::Done) | Err(RequestError::Invalid(Invalid::UnknownMember)) = outcome {
-                return Ok(());
-            }
-            self.run_for(Micros::from_millis(500));
-        }
-        Err(format!("{request:?} ends with {outcome:?}"))
-    }
-}
-
 // Letting simulated time pass.
 impl Cluster {
     pub(super) fn run_for(&mut self, span: Micros) {
@@ -584,10 +367,4 @@ impl Cluster {
     pub(super) fn index_of(&self, id: NodeId) -> u16 {
         (0..self.world.nodes()).find(|node| self.world.node_id(*node) == id).unwrap_or(u16::MAX)
     }
-}
-
-/// The message for a request that should have succeeded.
-pub(super) fn describe_failure(node: u16, request: &Request, error: &RequestError) -> String {
-    // `.120` keeps only the first 120 characters of the request.
-    format!("n{} fails with \"{error}\": {:.120}", node + 1, format!("{request:?}"))
 }

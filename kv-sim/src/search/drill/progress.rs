@@ -19,7 +19,8 @@ use kv_core::model::settings::Setting;
 use kv_core::model::time::Micros;
 use kv_core::node::Node;
 
-use super::cluster::{Cluster, describe_failure};
+use super::calls::describe_failure;
+use super::cluster::Cluster;
 use super::keyspace::{KEYSPACES, get, key, new_role, put};
 use super::{Verdict, require};
 use crate::testbed::action::Action;

@@ -38,6 +38,16 @@ use crate::testbed::action::Action;
 /// The shard that loses its majority.
 pub(super) const SHARD: ShardId = ShardId(0);
 
+/// A recovered shard must skip at least this many revisions.
+const SKIPPED_REVISIONS_MIN: u64 = 1_000;
+
+/// What a recovery does with the members that were lost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LostMembers {
+    Removed,
+    Kept,
+}
+
 /// The majority of a shard takes writes that the other replicas miss, and is then lost. An operator recovers the shard,
 /// or the metadata group if that has lost its majority too. Later, the lost nodes return.
 pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
@@ -67,15 +77,14 @@ pub(super) fn lost_majority(cluster: &mut Cluster) -> Verdict {
     cluster.crash_each(&lost)?;
     cluster.start_each(&survivors)?;
 
-    let are_removed = recover_groups(cluster, &lost)?;
-    // Lost nodes that are still members return at once.
-    if !are_removed {
+    let lost_members = recover_groups(cluster, &lost)?;
+    if lost_members == LostMembers::Kept {
         cluster.start_each(&lost)?;
     }
     cluster.wait_until_settled()?;
     memories.require_refused(cluster)?;
     // Removed nodes return only now, because the cluster does not count as settled while they run.
-    if are_removed {
+    if lost_members == LostMembers::Removed {
         restart_removed(cluster, &lost)?;
     }
     require_kept(cluster, &kept)?;
@@ -185,7 +194,10 @@ impl Memories {
         let Self { key, revision, session } = self;
         let lost = revision.0;
         let next = put_strong(cluster, &key)?.0;
-        require!(lost + 1_000 < next, "revision {lost} was lost, and the next one is {next}");
+        require!(
+            lost + SKIPPED_REVISIONS_MIN < next,
+            "revision {lost} was lost, and the next one is {next}"
+        );
 
         let watch = StrongRequest::Watch {
             shard: SHARD,
@@ -211,32 +223,41 @@ impl Memories {
     }
 }
 
-/// Recovers whatever has lost its majority. Returns whether the lost nodes were removed.
-fn recover_groups(cluster: &mut Cluster, lost: &[u16]) -> Verdict<bool> {
+/// Recovers whatever has lost its majority. After a recovery of shards, random nodes crash and restart.
+fn recover_groups(cluster: &mut Cluster, lost: &[u16]) -> Verdict<LostMembers> {
     // The voters of the metadata group may have changed until the last moment. So the drill does what an operator would
     // do: it waits, and sees whether that group gets a leader.
     cluster.run_for(cluster.millis(15_000).plus_latencies(40));
     if cluster.leader(METADATA).is_err() {
         // This keeps only the running nodes as members, so it removes the lost ones.
         recover_metadata(cluster)?;
-        return Ok(true);
+        return Ok(LostMembers::Removed);
     }
 
-    let removes = cluster.rng.below(3) > 0;
-    recover_shards(cluster, lost, removes)?;
-    Ok(removes)
+    let lost_members =
+        if cluster.rng.below(3) > 0 { LostMembers::Removed } else { LostMembers::Kept };
+    recover_shards(cluster, lost[0])?;
+    for &node in lost {
+        let victim = cluster.any_node();
+        cluster.crash_and_restart(victim)?;
+        if lost_members == LostMembers::Removed {
+            let asked = cluster.any_node();
+            cluster.run_for(cluster.millis(1_000).plus_latencies(10));
+            cluster.call_until_done(asked, &forced_removal(cluster, node))?;
+        }
+    }
+    Ok(lost_members)
 }
 
-/// Recovers the shards as `kv members remove` does. Then it crashes and restarts a random node, once for each lost
-/// node. If `removes` is set, each such crash is followed by the forced removal of that lost node.
-fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict {
-    let removal = |cluster: &Cluster, node| {
-        AdminRequest::RemoveMember { node: cluster.world.node_id(node), force: true }.into()
-    };
+fn forced_removal(cluster: &Cluster, node: u16) -> Request {
+    AdminRequest::RemoveMember { node: cluster.world.node_id(node), force: true }.into()
+}
 
+/// Recovers the shards as `kv members remove` does when it is asked to remove a lost node.
+fn recover_shards(cluster: &mut Cluster, lost_node: u16) -> Verdict {
     // A forced removal is refused while shards lack their majority.
     let node = cluster.any_node();
-    let outcome = cluster.call(node, removal(cluster, lost[0]))?;
+    let outcome = cluster.call(node, forced_removal(cluster, lost_node))?;
     require!(
         matches!(outcome, Err(RequestError::Conflict(Conflict::MajorityLost { .. }))),
         "a forced removal ends with {outcome:?}"
@@ -245,7 +266,10 @@ fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict
     // A recovery is refused too if it names no survivor (`None`) for a shard that has one.
     let reply = cluster.call_with_retries(&AdminRequest::FindLostShards.into())?;
     let Reply::LostShards(shards) = reply else { return Err("no lost shards are listed".into()) };
-    require!(shards.iter().all(|lost| !lost.is_empty), "a shard with a survivor would start empty");
+    require!(
+        shards.iter().all(|shard| !shard.is_empty),
+        "a shard with a survivor would start empty"
+    );
     let emptied = AdminRequest::RecoverShards([(SHARD, None)].into());
     let outcome = cluster.call(node, Request::Admin(emptied))?;
     require!(
@@ -256,15 +280,6 @@ fn recover_shards(cluster: &mut Cluster, lost: &[u16], removes: bool) -> Verdict
     // With the survivors that the cluster has listed, the recovery succeeds.
     let shards = shards.iter().map(|lost| (lost.shard, lost.source())).collect();
     cluster.call_with_retries(&Request::Admin(AdminRequest::RecoverShards(shards)))?;
-    for &node in lost {
-        let victim = cluster.any_node();
-        cluster.crash_and_restart(victim)?;
-        if removes {
-            let asked = cluster.any_node();
-            cluster.run_for(cluster.millis(1_000).plus_latencies(10));
-            cluster.call_until_done(asked, &removal(cluster, node))?;
-        }
-    }
     Ok(())
 }
 

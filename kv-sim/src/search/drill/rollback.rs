@@ -7,7 +7,7 @@
 //!
 //! Waits grow with the network's latency: `millis(2_000).plus_latencies(8)` is two seconds plus eight message delays.
 
-use alloc::vec::Vec;
+use alloc::vec::{self, Vec};
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
@@ -20,37 +20,29 @@ use super::{Verdict, require};
 use crate::testbed::action::Action;
 use crate::testbed::machine;
 
+/// A log that is shorter than this might lose nothing that matters when it is cut.
+const SHORT_LOG_BYTES: u64 = 2_000;
+
+/// The most keys that [`without_witness`] writes before it takes the image.
+const EARLIER_KEYS_MAX: u64 = 64;
+
+/// A key that a drill has written, with itself as its value.
+pub(super) type WrittenKey = (Keyspace, Bytes);
+
 /// A node loses writes that it has coordinated, while the others run. In some runs, an upgrade is not finalized yet.
 pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
     if cluster.rng.below(3) == 0 {
-        // The cluster is founded by the previous release, and all nodes are then upgraded.
-        cluster.start_over_with_release(cluster.setup.clone(), ClusterVersion::OLDEST)?;
-        for node in cluster.running() {
-            cluster.machine(node).release = machine::release(ClusterVersion::NEWEST);
-            cluster.crash_and_restart(node)?;
-            cluster.wait_until_settled()?;
-        }
+        start_over_with_unfinalized_upgrade(cluster)?;
     }
 
     let node = cluster.any_node();
     let mut written = write_keys_through(cluster, node, &KEYSPACES, 0..16)?;
     cluster.act(Action::TakeImage { node })?;
     written.extend(write_keys_through(cluster, node, &KEYSPACES, 16..48)?);
-    cluster.run_for(cluster.millis(2_000).plus_latencies(8));
+    let_writes_spread(cluster);
 
-    // The node returns to its image, or the newest segment of its log loses its second half. That half is either
-    // overwritten with zeros or cut off.
-    let end = cluster.world.view(node).ok_or("the node is down")?.storage.end;
-    let file = end.segment;
-    let offset = end.offset / 2;
-    let fault = match cluster.rng.below(4) {
-        0 | 1 => Action::Revert { node, file: None },
-        2 => Action::Shorten { node, file, offset, zeros: true },
-        _ => Action::Shorten { node, file, offset, zeros: false },
-    };
-    // Cutting a short log might lose nothing that matters, so the node then returns to its image instead.
-    let is_harmless = matches!(fault, Action::Shorten { .. }) && end.offset < 2_000;
-    cluster.act(if is_harmless { Action::Revert { node, file: None } } else { fault })?;
+    let rollback = choose_rollback(cluster, node)?;
+    cluster.act(rollback)?;
     cluster.act(Action::Restart { node })?;
 
     require_renewal(cluster, node)?;
@@ -58,12 +50,38 @@ pub(super) fn among_witnesses(cluster: &mut Cluster) -> Verdict {
     require_values(cluster, &written)
 }
 
+/// Founds a cluster with the previous release, and restarts each node with the newest one.
+fn start_over_with_unfinalized_upgrade(cluster: &mut Cluster) -> Verdict {
+    cluster.start_over_with_release(cluster.setup.clone(), ClusterVersion::OLDEST)?;
+    for node in cluster.running() {
+        cluster.machine(node).release = machine::release(ClusterVersion::NEWEST);
+        cluster.crash_and_restart(node)?;
+        cluster.wait_until_settled()?;
+    }
+    Ok(())
+}
+
+/// A random fault: the node returns to its image, or the newest segment of its log loses its second half.
+fn choose_rollback(cluster: &mut Cluster, node: u16) -> Verdict<Action> {
+    let log_end = cluster.world.view(node).ok_or("the node is down")?.storage.end;
+    let file = log_end.segment;
+    let offset = log_end.offset / 2;
+
+    let revert = Action::Revert { node, file: None };
+    let overwrite_with_zeros = Action::Shorten { node, file, offset, zeros: true };
+    let cut_off = Action::Shorten { node, file, offset, zeros: false };
+    Ok(match cluster.rng.below(4) {
+        _ if log_end.offset < SHORT_LOG_BYTES => revert,
+        0 | 1 => revert,
+        2 => overwrite_with_zeros,
+        _ => cut_off,
+    })
+}
+
 /// The only member that knows what a node has lost is down while that node returns and serves.
 pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
-    cluster.change_setting(
-        Setting::AntiEntropyIntervalMs,
-        cluster.millis(300).plus_latencies(4).as_millis(),
-    )?;
+    let short_interval = cluster.millis(300).plus_latencies(4);
+    cluster.change_setting(Setting::AntiEntropyIntervalMs, short_interval.as_millis())?;
 
     // The first two owners of an arbitrary key become the node that goes back in time, and its witness.
     let layout = cluster.layout()?;
@@ -75,59 +93,33 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
 
     // A node reserves the counters for its writes (dots) in advance. In half of the runs, it writes nothing before its
     // image is taken, so the image has no such reservation.
-    let earlier_keys = if cluster.rng.below(2) == 0 { 0 } else { 64 };
+    let earlier_keys = if cluster.rng.below(2) == 0 { 0 } else { EARLIER_KEYS_MAX };
     let mut written = write_keys_through(cluster, node, &[Keyspace::Eventual], 0..earlier_keys)?;
-    cluster.run_for(cluster.millis(2_000).plus_latencies(8));
+    let_writes_spread(cluster);
 
     // From now on, only the witness learns what the node does.
     cluster.crash_each(&others)?;
-    // The Raft groups come to rest before the image is taken. If the rollback took committed entries away, they would
-    // stop and wait for an operator.
-    cluster.run_for(cluster.millis(25_000).plus_latencies(40));
+    let_raft_groups_rest(cluster);
     cluster.act(Action::TakeImage { node })?;
 
-    // These writes use keys that both the node and the witness hold.
     let is_shared = |key: Bytes| layout.owners(layout.ring.partition_of(&key))[..2] == owners[..2];
-    let mut eventual = (64..).filter(|number| is_shared(key(*number)));
-    let mut causal = shared_causal_keys(cluster, [node, witness]).into_iter();
-    // This runs twice, with new keys each time: before the node goes back in time, and afterwards.
-    let mut write_more = |cluster: &mut Cluster| -> Verdict {
-        written.extend(write_keys_through(
-            cluster,
-            node,
-            &[Keyspace::Eventual],
-            eventual.by_ref().take(8),
-        )?);
-        written.extend(write_keys_through(
-            cluster,
-            node,
-            &[Keyspace::Causal],
-            causal.by_ref().take(4),
-        )?);
-        // Some keys are also deleted, because tombstones make a node tell the other owners how far its writes have got.
-        for (_, key) in
-            write_keys_through(cluster, node, &[Keyspace::Eventual], eventual.by_ref().take(8))?
-        {
-            cluster.call_expecting_ok(node, delete(Keyspace::Eventual, key))?;
-        }
-        cluster.run_for(cluster.millis(10_000).plus_latencies(120));
-        Ok(())
+    let mut shared_keys = SharedKeys {
+        eventual: (EARLIER_KEYS_MAX..).filter(|number| is_shared(key(*number))),
+        causal: shared_causal_keys(cluster, [node, witness]).into_iter(),
     };
-    write_more(cluster)?;
+    written.extend(shared_keys.write_some_through(cluster, node)?);
 
     // The node goes back in time, and returns while the witness is down.
     cluster.act(Action::Revert { node, file: None })?;
     cluster.run_for(cluster.millis(6_000).plus_latencies(4));
     cluster.act(Action::Crash { node: witness })?;
-
-    // Even alone, the node answers a read of `causal`. Then the others return, and it takes more writes.
     cluster.act(Action::Restart { node })?;
-    let replicated = |key: &Bytes| cluster.world.replicas(Keyspace::Causal, key).contains(&node);
-    let local_key = (0..1_000).map(key).find(replicated).ok_or("the node has no causal key")?;
-    cluster.call_expecting_ok(node, get(Keyspace::Causal, local_key))?;
+    require_causal_read_alone(cluster, node)?;
+
+    // The others return, and the node takes more writes.
     cluster.start_each(&others)?;
     cluster.run_for(cluster.millis(5_000).plus_latencies(20));
-    write_more(cluster)?;
+    written.extend(shared_keys.write_some_through(cluster, node)?);
     // If the node had renewed its folder by now, the drill would not have tested the time without a witness.
     require!(!cluster.has_renewed_folder(node), "a second member has had the proof");
 
@@ -135,6 +127,49 @@ pub(super) fn without_witness(cluster: &mut Cluster) -> Verdict {
     cluster.act(Action::Restart { node: witness })?;
     require_renewal(cluster, node)?;
     require_values(cluster, &written)
+}
+
+fn let_writes_spread(cluster: &mut Cluster) {
+    cluster.run_for(cluster.millis(2_000).plus_latencies(8));
+}
+
+/// Call this before an image is taken. If the rollback took committed entries away, the groups would stop and wait for
+/// an operator.
+fn let_raft_groups_rest(cluster: &mut Cluster) {
+    cluster.run_for(cluster.millis(25_000).plus_latencies(40));
+}
+
+/// Requires that a node answers a read of `causal`, although no other node runs.
+fn require_causal_read_alone(cluster: &mut Cluster, node: u16) -> Verdict {
+    let is_local = |key: &Bytes| cluster.world.replicas(Keyspace::Causal, key).contains(&node);
+    let local_key = (0..1_000).map(key).find(is_local).ok_or("the node has no causal key")?;
+    cluster.call_expecting_ok(node, get(Keyspace::Causal, local_key))?;
+    Ok(())
+}
+
+/// The numbers of the unused keys that both a node and its witness replicate.
+struct SharedKeys<E> {
+    eventual: E,
+    causal: vec::IntoIter<u64>,
+}
+
+impl<E: Iterator<Item = u64>> SharedKeys<E> {
+    /// Writes the next few keys, deletes some of them, and lets time pass. Returns the keys that remain.
+    fn write_some_through(&mut self, cluster: &mut Cluster, node: u16) -> Verdict<Vec<WrittenKey>> {
+        let eventual = self.eventual.by_ref().take(8);
+        let mut kept = write_keys_through(cluster, node, &[Keyspace::Eventual], eventual)?;
+        let causal = self.causal.by_ref().take(4);
+        kept.extend(write_keys_through(cluster, node, &[Keyspace::Causal], causal)?);
+
+        // Tombstones make a node tell the other owners how far its writes have got.
+        let to_delete = self.eventual.by_ref().take(8);
+        for (keyspace, key) in write_keys_through(cluster, node, &[Keyspace::Eventual], to_delete)?
+        {
+            cluster.call_expecting_ok(node, delete(keyspace, key))?;
+        }
+        cluster.run_for(cluster.millis(10_000).plus_latencies(120));
+        Ok(kept)
+    }
 }
 
 /// The numbers of some causal keys that these two nodes and a third one replicate, if there are any.
@@ -152,7 +187,7 @@ pub(super) fn write_keys_through(
     node: u16,
     keyspaces: &[Keyspace],
     numbers: impl Iterator<Item = u64>,
-) -> Verdict<Vec<(Keyspace, Bytes)>> {
+) -> Verdict<Vec<WrittenKey>> {
     let mut written = Vec::new();
     for number in numbers {
         written.extend(keyspaces.iter().map(|keyspace| (*keyspace, key(number))));
@@ -177,7 +212,7 @@ fn require_renewal(cluster: &mut Cluster, node: u16) -> Verdict {
 }
 
 /// Requires that each of these keys is its own value.
-pub(super) fn require_values(cluster: &mut Cluster, written: &[(Keyspace, Bytes)]) -> Verdict {
+pub(super) fn require_values(cluster: &mut Cluster, written: &[WrittenKey]) -> Verdict {
     // Causal writes need time to spread. And if anti-entropy wrongly deletes a key, that takes time to show as well.
     cluster.run_for(cluster.millis(10_000).plus_latencies(40));
     written.iter().try_for_each(|(keyspace, key)| cluster.require_value(*keyspace, key, Some(key)))

@@ -16,7 +16,6 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::ops::Range;
 
 use bytes::Bytes;
 use kv_core::model::Keyspace;
@@ -28,7 +27,6 @@ use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::rng::Ratio;
 use kv_core::shell::watch::End;
 
-use super::bad_member::Flaw;
 use super::cluster::{Cluster, FIRST_NODE};
 use super::keyspace::{key, put};
 use super::open_watch::{OpenWatch, Position, Seen};
@@ -68,14 +66,20 @@ pub(super) fn partly_cut(cluster: &mut Cluster) -> Verdict {
     run.check_during_fault(cluster)
 }
 
+#[derive(Clone, Copy)]
+enum BadDisk {
+    Full,
+    Slow,
+    Hung,
+}
+
 /// A node lags, because its disk is full, takes seconds, or hangs.
 pub(super) fn bad_disk(cluster: &mut Cluster) -> Verdict {
     let mut run = Run::begin(cluster)?;
-    // `None` stands for a full disk, and a sync of an hour for one that hangs.
-    let sync_millis = one_of(&[None, Some(3_000), Some(3_600_000)], &mut cluster.rng);
-    match sync_millis {
-        None => cluster.act(Action::Fill { node: run.victim, free: 0 })?,
-        Some(millis) => cluster.machine(run.victim).disk_delay = Micros::from_millis(millis),
+    match one_of(&[BadDisk::Full, BadDisk::Slow, BadDisk::Hung], &mut cluster.rng) {
+        BadDisk::Full => cluster.act(Action::Fill { node: run.victim, free: 0 })?,
+        BadDisk::Slow => cluster.machine(run.victim).disk_delay = Micros::from_millis(3_000),
+        BadDisk::Hung => cluster.machine(run.victim).disk_delay = Micros::from_millis(3_600_000),
     }
     run.check_during_fault(cluster)
 }
@@ -99,84 +103,6 @@ pub(super) fn slow_links(cluster: &mut Cluster) -> Verdict {
         while watch.next(cluster).map_err(has_ended)?.is_some() {}
         cluster.run_for(Micros::from_millis(25));
     }
-    Ok(())
-}
-
-/// The node that has the watch in [`backlog`], and becomes slow.
-const SLOW_NODE: u16 = 0;
-
-/// Keys of `eventual` change faster than a slow node may read them. Its watch must end before it is five seconds
-/// behind.
-pub(super) fn backlog(cluster: &mut Cluster) -> Verdict {
-    const STEP_MS: u64 = 10;
-    const WRITER: u16 = 1;
-    cluster.start_over_with(cluster.setup.with_three_nodes().with_max_latency_ms(5))?;
-    let mut position = Position::Eventual(None);
-    let mut watch = position.open(cluster, SLOW_NODE).map_err(|end| format!("{end:?}"))?;
-    let flaw = one_of(&[Flaw::SlowDisk, Flaw::SlowLinks], &mut cluster.rng);
-
-    // From the step `first_write` on, each step writes the key with its number. The flaw begins some steps later.
-    let first_write = 100;
-    let first_faulty = cluster.rng.between(300, 400);
-
-    let mut seen = BTreeSet::new();
-    for step in 0..2_000 {
-        flaw.set_active(cluster, SLOW_NODE, first_faulty <= step)?;
-        if first_write <= step {
-            cluster.send(WRITER, put(Keyspace::Eventual, key(step), key(step)));
-        }
-        cluster.run_for(Micros::from_millis(STEP_MS));
-
-        loop {
-            match watch.next(cluster) {
-                Ok(Some(event)) => {
-                    seen.extend(event.keys);
-                    position = event.position;
-                }
-                Ok(None) => break,
-                // Once the flaw has begun, the watch may end.
-                Err(_) if first_faulty <= step => {
-                    return finish_backlog(cluster, position, seen, first_write..step);
-                }
-                Err(end) => return Err(format!("the watch ends with {end:?}")),
-            }
-        }
-
-        // The key of five seconds ago must have arrived.
-        let due = step.saturating_sub(5_000 / STEP_MS);
-        let was_written = first_write <= due;
-        if was_written {
-            require!(seen.contains(&key(due)), "{flaw:?} holds up key {due}");
-        }
-    }
-    Ok(())
-}
-
-/// Requires that a client gets all `written` keys in the end, if it reopens its watch at the slow node each time that
-/// the watch ends.
-fn finish_backlog(
-    cluster: &mut Cluster,
-    mut position: Position,
-    mut seen: BTreeSet<Bytes>,
-    mut written: Range<u64>,
-) -> Verdict {
-    let until = cluster.world.now() + Micros::from_millis(60_000);
-    while cluster.world.now() < until {
-        let mut watch = position.open(cluster, SLOW_NODE).map_err(|end| format!("{end:?}"))?;
-        while let Ok(next) = watch.next(cluster)
-            && cluster.world.now() < until
-        {
-            if let Some(event) = next {
-                seen.extend(event.keys);
-                position = event.position;
-            } else {
-                cluster.run_for(Micros::from_millis(10));
-            }
-        }
-        cluster.run_for(Micros::from_millis(100));
-    }
-    let missed = written.find(|number| !seen.contains(&key(*number)));
-    require!(missed.is_none(), "the watches at the slow node never get to key {missed:?}");
     Ok(())
 }
 
@@ -384,14 +310,14 @@ impl Run {
 
     /// Writes a new key in both keyspaces. The shards take turns.
     fn write_next_key(&mut self, cluster: &mut Cluster) {
-        // Each key has two entries in `writes`, one for each keyspace.
-        let turn = self.writes.len() as u64 / 2;
+        let keyspaces = [Keyspace::Eventual, Keyspace::Strong];
+        let turn = (self.writes.len() / keyspaces.len()) as u64;
         let shard = Some(ShardId(turn as u32 % cluster.setup.shards));
 
         // Each turn has 1,000 key numbers of its own, and uses the first key among them that is in its shard.
         let mut keys = (turn * 1_000..).take(1_000).map(key);
         let key = keys.find(|key| self.shard_of(cluster, key) == shard).unwrap_or_default();
-        for keyspace in [Keyspace::Eventual, Keyspace::Strong] {
+        for keyspace in keyspaces {
             let number = cluster.send(self.healthy, put(keyspace, key.clone(), key.clone()));
             self.writes.push(SentWrite { keyspace, key: key.clone(), number });
         }

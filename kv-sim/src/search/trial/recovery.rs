@@ -31,6 +31,9 @@ use crate::testbed::config::Workload;
 /// How long background work of a node may take.
 const GRACE: Micros = Micros::from_millis(500);
 
+/// How long the queues of an idle node may take to become empty.
+const DRAIN_LIMIT: Micros = Micros(8 * GRACE.0);
+
 /// The pause between two looks at the nodes. A prime number of microseconds keeps step with no timer of a node.
 const ODD_INTERVAL: Micros = Micros(49_999);
 
@@ -96,15 +99,16 @@ impl Trial {
         let healthy_since = self.world.now();
         let first_final_read = self.history.end();
         self.read_with_contexts();
-        let keys = self.read_all_twice();
+        self.read_all_twice();
+        let keys = self.history.keys(Keyspace::Eventual);
 
-        let run = Evidence {
+        let evidence = Evidence {
             world: &self.world,
             history: &self.history,
             healthy_since,
             final_reads: first_final_read,
         };
-        let violation = run
+        let violation = evidence
             .first_violation(check::OF_OPERATIONS)
             .or_else(|| self.check_repairs_end(first_final_read, &keys));
         self.findings.add(violation);
@@ -213,7 +217,7 @@ impl Trial {
 
     /// Waits until the queues of all nodes are empty. No client is active, so anything that stays is a leak.
     fn check_queues_drain(&mut self) {
-        if let Err(problem) = self.wait_until_ok(Micros(8 * GRACE.0), end_state::drained) {
+        if let Err(problem) = self.wait_until_ok(DRAIN_LIMIT, end_state::drained) {
             let problem = format!("{problem}, although no client is active");
             self.report_violation(Guarantee::BoundedQueues, problem);
         }
@@ -313,8 +317,8 @@ impl Trial {
         }
     }
 
-    /// Reads every key twice, each time on another node. Returns the keys of the `eventual` keyspace.
-    fn read_all_twice(&mut self) -> Vec<Bytes> {
+    /// Reads every key twice, each time on another node.
+    fn read_all_twice(&mut self) {
         let mut reads = Vec::new();
         for keyspace in [Keyspace::Eventual, Keyspace::Strong, Keyspace::Causal] {
             let keys = self.history.keys(keyspace).into_iter();
@@ -331,7 +335,6 @@ impl Trial {
             }
             self.wait(ANSWER_LIMIT);
         }
-        self.history.keys(Keyspace::Eventual)
     }
 
     /// Checks that read repair ends: after one read of a key has repaired its copies, a second finds nothing to repair.
@@ -377,8 +380,8 @@ impl Trial {
         self.wait(ANSWER_LIMIT);
         for _ in 0..WATCH_WAITS {
             // The check reports a watch that is merely behind as a late answer. Waiting cures no other violation.
-            let run = Evidence::new(&self.world, &self.history, healthy_since);
-            let is_behind = watches::check(&run)
+            let evidence = Evidence::new(&self.world, &self.history, healthy_since);
+            let is_behind = watches::check(&evidence)
                 .is_some_and(|violation| violation.guarantee == Guarantee::AnswersInTime);
             if !is_behind {
                 break;
@@ -386,7 +389,7 @@ impl Trial {
             self.wait(GRACE);
         }
 
-        let run = Evidence::new(&self.world, &self.history, healthy_since);
-        self.findings.add(run.first_violation(check::OF_EXCHANGES));
+        let evidence = Evidence::new(&self.world, &self.history, healthy_since);
+        self.findings.add(evidence.first_violation(check::OF_EXCHANGES));
     }
 }
