@@ -51,7 +51,7 @@ use raft::RaftClaims;
 pub(crate) struct DurabilityChecker {
     partitions: u16,
     /// The requests between nodes that have not been answered yet.
-    requests: BTreeMap<RequestKey, OpenRequest>,
+    requests: BTreeMap<RequestName, OpenRequest>,
     raft: RaftClaims,
     /// The durable part of each node's disk, as it was last read.
     images: BTreeMap<u16, Image>,
@@ -60,7 +60,7 @@ pub(crate) struct DurabilityChecker {
 
 /// Names a request between nodes, so that its answer can be matched with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct RequestKey {
+struct RequestName {
     asked: u16,
     asker: u16,
     correlation: CorrelationId,
@@ -81,6 +81,9 @@ enum OpenRequest {
 /// The most unanswered requests to remember. Some answers are lost, so at this limit all requests are
 /// forgotten.
 const REQUESTS_MAX: usize = 4_096;
+
+/// The correlation id that all read repairs share, because nobody waits for their answers.
+const READ_REPAIR: CorrelationId = 0;
 
 impl DurabilityChecker {
     pub(crate) fn new(partitions: u16) -> Self {
@@ -216,7 +219,7 @@ impl DurabilityChecker {
     /// Checks that an owner has its own writes on disk before it asks others to store them. Remembers the request.
     fn check_store(
         &mut self,
-        request: RequestKey,
+        request: RequestName,
         objects: Vec<(Bytes, Object)>,
         envelope: &Envelope,
         from: Sender<'_>,
@@ -231,7 +234,7 @@ impl DurabilityChecker {
     }
 
     /// Checks that a node has on disk what it confirms to have stored.
-    fn check_confirmation(&mut self, request: RequestKey, from: Sender<'_>) {
+    fn check_confirmation(&mut self, request: RequestName, from: Sender<'_>) {
         if let Some(OpenRequest::Store(objects)) = self.requests.remove(&request) {
             for (key, object) in &objects {
                 self.check_durable(from, "confirms", key, dots(object));
@@ -249,16 +252,15 @@ impl DurabilityChecker {
         }
     }
 
-    fn remember(&mut self, key: RequestKey, request: OpenRequest) {
-        // Correlation id 0 is shared by all read repairs, whose answers nobody waits for.
-        if key.correlation == 0 {
+    fn remember(&mut self, name: RequestName, request: OpenRequest) {
+        if name.correlation == READ_REPAIR {
             return;
         }
 
         if self.requests.len() >= REQUESTS_MAX {
             self.requests.clear();
         }
-        self.requests.insert(key, request);
+        self.requests.insert(name, request);
     }
 
     /// Checks that these writes of a key, or later ones that replaced them, are durable on the sender's disk. `claim`
@@ -304,14 +306,14 @@ pub(crate) struct Sender<'a> {
 }
 
 impl Sender<'_> {
-    /// The key of a request that the sender makes.
-    fn request_to(self, asked: u16, correlation: CorrelationId) -> RequestKey {
-        RequestKey { asked, asker: self.node, correlation }
+    /// The name of a request that the sender makes.
+    fn request_to(self, asked: u16, correlation: CorrelationId) -> RequestName {
+        RequestName { asked, asker: self.node, correlation }
     }
 
-    /// The key of a request that the sender answers.
-    fn request_from(self, asker: u16, correlation: CorrelationId) -> RequestKey {
-        RequestKey { asked: self.node, asker, correlation }
+    /// The name of a request that the sender answers.
+    fn request_from(self, asker: u16, correlation: CorrelationId) -> RequestName {
+        RequestName { asked: self.node, asker, correlation }
     }
 
     /// On a damaged disk, missing data proves nothing, because the node may still have it in memory.

@@ -90,7 +90,10 @@ fn events(history: &[Operation]) -> Vec<Event> {
 /// contains a beginning of a chain, and a length is enough to describe that. A chain is named by the index of its first
 /// write: `{4: 2}` contains the first two writes of the chain that begins with operation 4. A client begins a new chain
 /// if its last write has not been acknowledged, and so is not in its past.
-type Past = BTreeMap<usize, usize>;
+type Past = BTreeMap<Chain, usize>;
+
+/// The index of the first write of a chain.
+type Chain = usize;
 
 /// Goes through the events of a history. Operations are named by their index in the history.
 struct Checker<'a> {
@@ -98,9 +101,9 @@ struct Checker<'a> {
     /// What is known about each operation.
     facts: Vec<Facts>,
     /// The writes of each key and value. The value `None` stands for deletes.
-    writes: BTreeMap<(&'a Bytes, Option<&'a Bytes>), Vec<usize>>,
+    writes_by_value: BTreeMap<(&'a Bytes, Option<&'a Bytes>), Vec<usize>>,
     /// For each key and each chain, the chain's writes of that key, in order.
-    chains: BTreeMap<&'a Bytes, BTreeMap<usize, Vec<usize>>>,
+    writes_by_chain: BTreeMap<&'a Bytes, BTreeMap<Chain, Vec<usize>>>,
     clients: BTreeMap<u64, Client>,
 }
 
@@ -125,7 +128,7 @@ impl Facts {
 
 #[derive(Clone, Copy)]
 struct Place {
-    chain: usize,
+    chain: Chain,
     /// The position in the chain, counted from 1.
     position: usize,
 }
@@ -158,7 +161,7 @@ struct Visit {
 impl<'a> Checker<'a> {
     /// Collects the writes of a history. The error says why the history cannot be checked.
     fn new(history: &'a [Operation]) -> Result<Self, String> {
-        let mut writes: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+        let mut writes_by_value: BTreeMap<_, Vec<usize>> = BTreeMap::new();
         for (index, operation) in history.iter().enumerate() {
             if operation.failed() {
                 continue;
@@ -168,7 +171,7 @@ impl<'a> Checker<'a> {
             }
 
             let Some(value) = operation.written() else { continue };
-            let equal_writes = writes.entry((&operation.key, value)).or_default();
+            let equal_writes = writes_by_value.entry((&operation.key, value)).or_default();
             equal_writes.push(index);
             // Deletes may repeat, because their dots tell them apart.
             let is_delete = value.is_none();
@@ -179,7 +182,13 @@ impl<'a> Checker<'a> {
         }
 
         let facts = vec![Facts::default(); history.len()];
-        Ok(Self { history, facts, writes, chains: BTreeMap::new(), clients: BTreeMap::new() })
+        Ok(Self {
+            history,
+            facts,
+            writes_by_value,
+            writes_by_chain: BTreeMap::new(),
+            clients: BTreeMap::new(),
+        })
     }
 
     // Step 1: the calls and answers, in order.
@@ -202,7 +211,7 @@ impl<'a> Checker<'a> {
             client.last_write = Some(index);
 
             past.insert(place.chain, place.position);
-            let chains_of_key = self.chains.entry(&operation.key).or_default();
+            let chains_of_key = self.writes_by_chain.entry(&operation.key).or_default();
             chains_of_key.entry(place.chain).or_default().push(index);
             self.facts[index].place = Some(place);
             self.facts[index].predecessors.extend(&client.nearest);
@@ -226,8 +235,8 @@ impl<'a> Checker<'a> {
             client.nearest.push(Dependency { write, proof: index });
 
             for (chain, length) in past {
-                let known = client.past.entry(*chain).or_default();
-                *known = (*known).max(*length);
+                let client_length = client.past.entry(*chain).or_default();
+                *client_length = (*client_length).max(*length);
             }
         }
         Ok(())
@@ -284,17 +293,18 @@ impl<'a> Checker<'a> {
     /// The writes of a key that are in a past, but only the latest of each chain.
     fn latest_writes_in(&self, past: &Past, key: &Bytes) -> Vec<usize> {
         let mut latest = Vec::new();
-        for writes in self.chains.get(&key).into_iter().flat_map(BTreeMap::values) {
+        for writes in self.writes_by_chain.get(&key).into_iter().flat_map(BTreeMap::values) {
             // A past contains a beginning of each chain, so a binary search finds where that ends.
-            let known = writes.partition_point(|write| self.facts[*write].is_in(past));
-            latest.extend(writes[..known].last());
+            let count_in_past = writes.partition_point(|write| self.facts[*write].is_in(past));
+            latest.extend(writes[..count_in_past].last());
         }
         latest
     }
 
     /// The writes that a read, which was answered `at` this time, may have returned.
     fn possible_sources(&self, read: &Operation, at: Mono) -> Vec<usize> {
-        let writes = self.writes.get(&(&read.key, read.found().first())).into_iter().flatten();
+        let writes =
+            self.writes_by_value.get(&(&read.key, read.found().first())).into_iter().flatten();
         let mut sources: Vec<usize> =
             writes.copied().filter(|write| self.history[*write].called <= at).collect();
 

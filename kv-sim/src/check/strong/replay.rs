@@ -43,7 +43,7 @@ pub(super) struct Replay<'a> {
     /// The position in `exchanges` of the request that has put the values of a revision.
     authors: BTreeMap<Revision, usize>,
     /// The changes so far of a revision that is too large for one answer.
-    parts: Vec<KeyChange>,
+    partial_revision: Vec<KeyChange>,
 }
 
 /// An answer has shown at this time that the shard had reached this revision.
@@ -142,9 +142,9 @@ impl<'a> Replay<'a> {
             ) => {
                 // `from` is the position of this part, so 0 is the first one. An earlier attempt may have left parts.
                 if from == 0 {
-                    self.parts.clear();
+                    self.partial_revision.clear();
                 }
-                self.parts.extend_from_slice(changes);
+                self.partial_revision.extend_from_slice(changes);
 
                 let is_last_part = next.is_none();
                 if is_last_part { self.add_parts(revision) } else { true }
@@ -165,9 +165,9 @@ impl<'a> Replay<'a> {
     }
 
     /// Adds the changes in one answer to the watch. Returns whether they are in order, and all have a cause.
-    fn add_revisions(&mut self, after: Revision, all: &[KeyChange], upto: Revision) -> bool {
+    fn add_revisions(&mut self, after: Revision, reported: &[KeyChange], upto: Revision) -> bool {
         let mut last = after;
-        for changes in all.chunk_by(|one, next| one.revision == next.revision) {
+        for changes in reported.chunk_by(|one, next| one.revision == next.revision) {
             let revision = changes[0].revision;
             self.note_unchanged(revision.previous());
 
@@ -184,7 +184,7 @@ impl<'a> Replay<'a> {
 
     /// Adds a revision whose last part has arrived. Returns whether it has a cause.
     fn add_parts(&mut self, revision: Revision) -> bool {
-        let changes = core::mem::take(&mut self.parts);
+        let changes = core::mem::take(&mut self.partial_revision);
         if changes.is_empty() {
             self.note_unchanged(revision);
             return true;
@@ -207,9 +207,9 @@ impl<'a> Replay<'a> {
         // Each change must report the record that it has really replaced. The model does not track how much of a time
         // to live is left, so `as_in_model` and `without_time` set that to zero.
         let changes: Vec<KeyChange> = reported.iter().map(as_in_model).collect();
-        let mut after = before.clone();
+        let mut records = before.clone();
         for (change, KeyChange { previous, .. }) in changes.iter().zip(reported) {
-            let replaced = apply(&mut after, change);
+            let replaced = apply(&mut records, change);
             if let Some(previous) = previous
                 && Some(without_time(previous)) != replaced
             {
@@ -229,7 +229,7 @@ impl<'a> Replay<'a> {
             Some(author) => self.note_author(revision, author),
         };
 
-        self.states.insert(revision, State { records: after, valid_upto: revision });
+        self.states.insert(revision, State { records, valid_upto: revision });
         self.changes.insert(revision, changes);
         has_cause
     }
@@ -307,9 +307,14 @@ impl<'a> Replay<'a> {
         deleted_keys.eq(keys_of_lease) && self.may_have_ended(lease, Some(changes[0].revision), now)
     }
 
-    /// Whether a lease may have ended by `now`. That is so if a request may have revoked it, at the revision `at` if
-    /// one is given. It is also so if no grant or renewal guarantees that the lease is still alive.
-    pub(super) fn may_have_ended(&self, lease: LeaseId, at: Option<Revision>, now: Mono) -> bool {
+    /// Whether a lease may have ended by `now`. That is so if a request may have revoked it, at this `revision` if one
+    /// is given. It is also so if no grant or renewal guarantees that the lease is still alive.
+    pub(super) fn may_have_ended(
+        &self,
+        lease: LeaseId,
+        revision: Option<Revision>,
+        now: Mono,
+    ) -> bool {
         let mut is_kept_alive = false;
         for exchange in self.exchanges {
             let Some(StrongRequest::Lease { id, action, .. }) = exchange.strong() else { continue };
@@ -318,7 +323,7 @@ impl<'a> Replay<'a> {
             }
 
             if *action == LeaseAction::Revoke {
-                if at.is_none_or(|at| may_have_made(exchange, at)) {
+                if revision.is_none_or(|revision| may_have_made(exchange, revision)) {
                     return true;
                 }
             } else if let Ok(Reply::Strong(StrongReply::Lease { lease, .. })) = &exchange.outcome {

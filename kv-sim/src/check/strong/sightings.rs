@@ -30,6 +30,9 @@ use super::replay::{Replay, may_have_made};
 use crate::clients::history::{Exchange, NEVER};
 use crate::testbed::clock::Clocks;
 
+/// The end of the interval that follows the last sighting of a key.
+const AFTER_ALL_REVISIONS: Revision = Revision(u64::MAX);
+
 /// What a key held at a revision of the shard.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Sighting {
@@ -77,24 +80,26 @@ impl<'a> Dated<'a> {
 /// Finds an exchange that contradicts the others.
 pub(super) fn contradiction<'a>(replay: &Replay<'a>) -> Option<&'a Exchange> {
     let keys = keys_of_batches(replay);
-    let mut all: Vec<_> =
+    let mut dated_exchanges: Vec<_> =
         replay.exchanges().iter().map(|exchange| Dated::by_answer(exchange)).collect();
 
     // Each record that was read must come from a batch. It also dates that batch, even if the answer was lost.
     for exchange in replay.exchanges() {
         for key in &keys {
             for record in readings(exchange, key).iter().filter_map(|reading| reading.record) {
-                if !date_batch(&mut all, key, record) {
+                if !date_batch(&mut dated_exchanges, key, record) {
                     return Some(exchange);
                 }
             }
         }
     }
 
-    if let Some(watch) = replay.exchanges().iter().find(|exchange| misses_change(exchange, &all)) {
+    if let Some(watch) =
+        replay.exchanges().iter().find(|exchange| misses_change(exchange, &dated_exchanges))
+    {
         return Some(watch);
     }
-    keys.iter().find_map(|key| contradiction_about(key, &all, replay))
+    keys.iter().find_map(|key| contradiction_about(key, &dated_exchanges, replay))
 }
 
 /// The keys that batches use, and no transaction writes.
@@ -113,13 +118,13 @@ fn keys_of_batches<'a>(replay: &Replay<'a>) -> BTreeSet<&'a Bytes> {
 }
 
 /// Whether an exchange is a watch that has passed the revision of a batch without reporting all of its changes.
-fn misses_change(watch: &Exchange, all: &[Dated<'_>]) -> bool {
+fn misses_change(watch: &Exchange, dated_exchanges: &[Dated<'_>]) -> bool {
     let Some(StrongRequest::Watch { after: Some(after), .. }) = watch.strong() else {
         return false;
     };
     let Some(StrongReply::Changes { changes, upto }) = watch.reply() else { return false };
 
-    all.iter().any(|dated| {
+    dated_exchanges.iter().any(|dated| {
         // A batch whose revision is unknown may have taken effect at another one, or never.
         let Some(made) = dated.made else { return false };
         let is_reported =
@@ -130,12 +135,13 @@ fn misses_change(watch: &Exchange, all: &[Dated<'_>]) -> bool {
 }
 
 /// Notes the revision of the batch that has put a record. Returns false if no batch can have put it.
-fn date_batch(all: &mut [Dated<'_>], key: &Bytes, record: &Record) -> bool {
+fn date_batch(dated_exchanges: &mut [Dated<'_>], key: &Bytes, record: &Record) -> bool {
     let puts_record = |operation: &WriteOperation| match &operation.action {
         Action::Put { value, .. } => operation.key == key && *value == record.value,
         Action::Delete | Action::Check => false,
     };
-    let author = all.iter_mut().find(|dated| dated.exchange.batch().iter().any(puts_record));
+    let author =
+        dated_exchanges.iter_mut().find(|dated| dated.exchange.batch().iter().any(puts_record));
     let Some(author) = author else { return false };
     if !may_have_made(author.exchange, record.revision) {
         return false;
@@ -149,11 +155,11 @@ fn date_batch(all: &mut [Dated<'_>], key: &Bytes, record: &Record) -> bool {
 /// Finds an exchange whose sighting of a key does not fit among the others.
 fn contradiction_about<'a>(
     key: &Bytes,
-    all: &[Dated<'a>],
+    dated_exchanges: &[Dated<'a>],
     replay: &Replay<'_>,
 ) -> Option<&'a Exchange> {
     let mut seen = Vec::new();
-    for dated in all {
+    for dated in dated_exchanges {
         for sighting in sightings(*dated, key) {
             seen.push((sighting, dated.exchange));
         }
@@ -162,46 +168,57 @@ fn contradiction_about<'a>(
 
     // Each sighting must be able to follow the one before it.
     let mut timeline = vec![Sighting::INITIAL];
-    let mut previous = Sighting::INITIAL;
     for (sighting, exchange) in seen {
+        let previous = timeline[timeline.len() - 1];
         // The batch that explains a sighting must have begun before the answer that shows the sighting. If the sighting
         // was inferred from a batch without an answer, there is no such limit.
-        let now = if exchange.outcome.is_ok() { exchange.ended } else { NEVER };
-        if !may_follow(key, all, previous, sighting, now) {
+        let begun_by = if exchange.outcome.is_ok() { exchange.ended } else { NEVER };
+        if !may_follow(key, dated_exchanges, previous, sighting, begun_by) {
             return Some(exchange);
         }
         timeline.push(sighting);
-        previous = sighting;
     }
 
-    // The answer that a condition is unmet says what the key held, but not at which revision. So it must fit into one
-    // of the intervals between two sightings, and that interval must not have ended before the request began.
-    for &Dated { exchange, .. } in all {
-        let Some(&StrongReply::Unmet { operation, found }) = exchange.reply() else { continue };
-        let unmet = exchange.batch().get(operation as usize);
-        let is_about_key = unmet.is_some_and(|unmet| unmet.key == key);
-        if !is_about_key {
-            continue;
-        }
+    let mut exchanges = dated_exchanges.iter().map(|dated| dated.exchange);
+    exchanges.find(|exchange| is_wrongly_unmet(exchange, key, &timeline, dated_exchanges, replay))
+}
 
-        let fits = timeline.iter().enumerate().any(|(i, &earlier)| {
-            // The interval after the last sighting never ends.
-            let end = timeline.get(i + 1).map_or(Revision(u64::MAX), |next| next.at);
-            let sighting = Sighting { at: end, found };
-            // The floor is the highest revision that any answer had shown before the request began.
-            let ends_after_call = replay.floor(exchange) < end;
-            ends_after_call && may_follow(key, all, earlier, sighting, exchange.ended)
-        });
-        if !fits {
-            return Some(exchange);
-        }
+/// Whether an exchange was answered that its condition on this key is unmet, and that contradicts the key's sightings.
+///
+/// Such an answer says what the key held, but not at which revision. So it must fit into one of the intervals between
+/// two sightings, and that interval must not have ended before the request began.
+fn is_wrongly_unmet(
+    exchange: &Exchange,
+    key: &Bytes,
+    timeline: &[Sighting],
+    dated_exchanges: &[Dated<'_>],
+    replay: &Replay<'_>,
+) -> bool {
+    let Some(&StrongReply::Unmet { operation, found }) = exchange.reply() else { return false };
+    let is_about_key =
+        exchange.batch().get(operation as usize).is_some_and(|unmet| unmet.key == key);
+    if !is_about_key {
+        return false;
     }
-    None
+
+    let highest_revision_before_call = replay.floor(exchange);
+    let interval_ends = timeline.iter().skip(1).map(|next| next.at).chain([AFTER_ALL_REVISIONS]);
+    let fits = timeline.iter().zip(interval_ends).any(|(&start, end)| {
+        highest_revision_before_call < end
+            && may_follow(key, dated_exchanges, start, Sighting { at: end, found }, exchange.ended)
+    });
+    !fits
 }
 
 /// Whether a key may have changed from the sighting `from` to the sighting `to`. Either both show the same record, or a
-/// batch that began by the time `now` explains the difference.
-fn may_follow(key: &Bytes, all: &[Dated<'_>], from: Sighting, to: Sighting, now: Mono) -> bool {
+/// batch that began no later than `begun_by` explains the difference.
+fn may_follow(
+    key: &Bytes,
+    dated_exchanges: &[Dated<'_>],
+    from: Sighting,
+    to: Sighting,
+    begun_by: Mono,
+) -> bool {
     if from.found == to.found {
         return true;
     }
@@ -210,7 +227,7 @@ fn may_follow(key: &Bytes, all: &[Dated<'_>], from: Sighting, to: Sighting, now:
     let is_between = |at| from.at < at && at <= to.at;
     let is_cause = |&Dated { exchange, made }: &Dated<'_>| {
         // A batch of which nobody has seen an answer or a value may have taken effect at any revision.
-        let is_undated = made.is_none() && exchange.is_unknown() && exchange.called <= now;
+        let is_undated = made.is_none() && exchange.is_unknown() && exchange.called <= begun_by;
 
         let mut operations = exchange.batch().iter().filter(|operation| operation.key == key);
         operations.any(|operation| match (&operation.action, to.found) {
@@ -222,7 +239,7 @@ fn may_follow(key: &Bytes, all: &[Dated<'_>], from: Sighting, to: Sighting, now:
             // The batch has put the old record, which may have expired since, if only by the fastest possible clock.
             (Action::Put { ttl: Some(ttl), .. }, None) => {
                 let may_have_put_old = is_undated || made == from.found;
-                may_have_put_old && exchange.called + Clocks::shortest(*ttl) <= now
+                may_have_put_old && exchange.called + Clocks::shortest(*ttl) <= begun_by
             }
             // The batch has deleted the old record.
             (Action::Delete, None) => is_undated || made.is_some_and(is_between),
@@ -231,7 +248,7 @@ fn may_follow(key: &Bytes, all: &[Dated<'_>], from: Sighting, to: Sighting, now:
     };
 
     // Two different sightings at the same revision contradict each other.
-    from.at < to.at && all.iter().any(is_cause)
+    from.at < to.at && dated_exchanges.iter().any(is_cause)
 }
 
 /// What an exchange shows of a key. A batch may show the key both before and after its write.

@@ -66,7 +66,7 @@ struct View<'a> {
     /// Grouped by client, in the order of their calls.
     accesses: Vec<Access<'a>>,
     /// The number of versions, without the initial absence of the key.
-    versions: usize,
+    version_count: usize,
     /// The first operation that was skipped because it is unclear which write it saw.
     skipped: Option<u64>,
 }
@@ -110,25 +110,25 @@ impl<'a> View<'a> {
             let at = done_at.unwrap_or(operation.called);
             accesses.push(Access { operation, versions, at, done });
         }
-        Self { accesses, versions: writes.versions, skipped: writes.skipped }
+        Self { accesses, version_count: writes.version_count, skipped: writes.skipped }
     }
 
     fn order(&self) -> Order<'a> {
-        Order::of(&self.accesses, self.versions)
+        Order::of(&self.accesses, self.version_count)
     }
 
     /// Keeps only these operations. Renumbers their versions without gaps, so that later searches for cycles are fast.
     fn restricted_to(self, operations: &[&Operation]) -> Self {
         let mut accesses = accesses_of(&self.accesses, operations);
         let mut renumbered = BTreeMap::from([(INITIAL, INITIAL)]);
-        let mut last = INITIAL;
+        let mut highest = INITIAL;
         for used in accesses.iter_mut().flat_map(|access| &mut access.versions) {
             used.version = *renumbered.entry(used.version).or_insert_with(|| {
-                last += 1;
-                last
+                highest += 1;
+                highest
             });
         }
-        Self { accesses, versions: last, skipped: self.skipped }
+        Self { accesses, version_count: highest, skipped: self.skipped }
     }
 }
 
@@ -146,7 +146,7 @@ struct Writes<'a> {
     /// The version of each value, or `None` if several writes have the same value.
     by_value: BTreeMap<Option<&'a Bytes>, Option<usize>>,
     /// The number of versions, without the initial absence of the key.
-    versions: usize,
+    version_count: usize,
     /// The first operation that was skipped because it is unclear which write it saw.
     skipped: Option<u64>,
 }
@@ -155,14 +155,15 @@ impl<'a> Writes<'a> {
     fn of(operations: &[&'a Operation]) -> Self {
         // An absent key is the initial version, unless a delete makes that ambiguous.
         let by_value = BTreeMap::from([(None, Some(INITIAL))]);
-        let mut writes = Self { by_number: BTreeMap::new(), by_value, versions: 0, skipped: None };
+        let mut writes =
+            Self { by_number: BTreeMap::new(), by_value, version_count: 0, skipped: None };
         for operation in operations {
             let Some(value) = operation.written() else { continue };
-            writes.versions += 1;
-            writes.by_number.insert(operation.number, writes.versions);
+            writes.version_count += 1;
+            writes.by_number.insert(operation.number, writes.version_count);
 
             let is_ambiguous = writes.by_value.contains_key(&value);
-            let version = if is_ambiguous { None } else { Some(writes.versions) };
+            let version = if is_ambiguous { None } else { Some(writes.version_count) };
             writes.by_value.insert(value, version);
         }
         writes
@@ -192,8 +193,8 @@ impl<'a> Writes<'a> {
     /// version of its own.
     fn version_of(&mut self, value: Option<&'a Bytes>) -> Option<usize> {
         *self.by_value.entry(value).or_insert_with(|| {
-            self.versions += 1;
-            Some(self.versions)
+            self.version_count += 1;
+            Some(self.version_count)
         })
     }
 }
@@ -201,7 +202,7 @@ impl<'a> Writes<'a> {
 /// What is known about the order of the versions.
 struct Order<'a> {
     /// The number of versions, without the initial absence of the key.
-    versions: usize,
+    version_count: usize,
     /// In the order in which they became known.
     pairs: Vec<Pair<'a>>,
 }
@@ -229,7 +230,7 @@ struct Cycle<'a> {
 
 impl<'a> Order<'a> {
     /// Derives the pairs from operations that are grouped by client.
-    fn of(accesses: &[Access<'a>], versions: usize) -> Self {
+    fn of(accesses: &[Access<'a>], version_count: usize) -> Self {
         let mut pairs = Vec::new();
         // The version that the current client has last read or written, and the operation that did so.
         let mut last: Option<(VersionUse, &Operation)> = None;
@@ -260,7 +261,7 @@ impl<'a> Order<'a> {
         }
 
         pairs.sort_by_key(|pair| (pair.at, pair.second.number));
-        Self { versions, pairs }
+        Self { version_count, pairs }
     }
 
     fn has_cycle(&self) -> bool {
@@ -272,23 +273,23 @@ impl<'a> Order<'a> {
         // Find the smallest number of pairs that contains a cycle. The last of those pairs completes it. `first_moment`
         // is a binary search, and works for counts as it does for times.
         let counts = (1..=self.pairs.len()).collect();
-        let count = first_moment(counts, |count| self.has_cycle_up_to(count));
-        let closing = *self.pairs[..count].last()?;
-        Some(Cycle { closing, path_back: self.path(closing.after, closing.before, count) })
+        let pair_count = first_moment(counts, |pair_count| self.has_cycle_up_to(pair_count));
+        let closing = *self.pairs[..pair_count].last()?;
+        Some(Cycle { closing, path_back: self.path(closing.after, closing.before, pair_count) })
     }
 
-    /// Whether the first `count` pairs contain a cycle.
-    fn has_cycle_up_to(&self, count: usize) -> bool {
+    /// Whether the first `pair_count` pairs contain a cycle.
+    fn has_cycle_up_to(&self, pair_count: usize) -> bool {
         // The initial absence comes before all versions, so none can come before it.
-        let pairs = &self.pairs[..count];
+        let pairs = &self.pairs[..pair_count];
         if pairs.iter().any(|pair| pair.after == INITIAL) {
             return true;
         }
 
         // This is a topological sort: a version is placed once all before it are. Those in a cycle never are.
-        let outgoing = self.outgoing(count);
+        let outgoing = self.outgoing(pair_count);
         // For each version, how many versions before it are not placed yet. The initial absence needs one more slot.
-        let mut waiting = vec![0_usize; self.versions + 1];
+        let mut waiting = vec![0_usize; self.version_count + 1];
         for pair in pairs {
             waiting[pair.after] += 1;
         }
@@ -308,11 +309,11 @@ impl<'a> Order<'a> {
         placed < waiting.len()
     }
 
-    /// The shortest path from one version to another that uses only the first `count` pairs. It is empty
+    /// The shortest path from one version to another that uses only the first `pair_count` pairs. It is empty
     /// from the initial absence, which comes before all versions anyway.
-    fn path(&self, from: usize, to: usize, count: usize) -> Vec<Pair<'a>> {
+    fn path(&self, from: usize, to: usize, pair_count: usize) -> Vec<Pair<'a>> {
         // A breadth-first search notes the pair by which it first reaches each version.
-        let outgoing = self.outgoing(count);
+        let outgoing = self.outgoing(pair_count);
         let mut reached: BTreeMap<usize, Option<Pair<'a>>> = BTreeMap::from([(from, None)]);
         let mut queue = VecDeque::from([from]);
         while let Some(version) = queue.pop_front() {
@@ -335,10 +336,10 @@ impl<'a> Order<'a> {
         path
     }
 
-    /// For each version, those of the first `count` pairs that begin with it.
-    fn outgoing(&self, count: usize) -> Vec<Vec<&Pair<'a>>> {
-        let mut outgoing = vec![Vec::new(); self.versions + 1];
-        for pair in &self.pairs[..count] {
+    /// For each version, those of the first `pair_count` pairs that begin with it.
+    fn outgoing(&self, pair_count: usize) -> Vec<Vec<&Pair<'a>>> {
+        let mut outgoing = vec![Vec::new(); self.version_count + 1];
+        for pair in &self.pairs[..pair_count] {
             outgoing[pair.before].push(pair);
         }
         outgoing
@@ -368,7 +369,7 @@ fn find_violation(key: &Bytes, operations: &[&Operation]) -> Option<Violation> {
     let view = view.restricted_to(&candidates);
     let kept = needed_for_cycle(&view, candidates, at);
 
-    let cycle = Order::of(&accesses_of(&view.accesses, &kept), view.versions).cycle()?;
+    let cycle = Order::of(&accesses_of(&view.accesses, &kept), view.version_count).cycle()?;
     let numbers = kept.iter().map(|operation| operation.number).collect();
     let description = describe(key, &cycle, &kept, at);
     Some(Violation::new(cycle.closing.guarantee, numbers, at, description))
@@ -386,9 +387,9 @@ fn needed_for_cycle<'a>(
     // `shrink` proposes a `part` of the `kept` operations to remove. Returning `None` keeps that part.
     shrink(operations, |kept, part| {
         // Once the steps are used up, nothing more is removed.
-        steps_left = steps_left.checked_sub((kept.len() + view.versions) as u64)?;
+        steps_left = steps_left.checked_sub((kept.len() + view.version_count) as u64)?;
         let rest = [&kept[..part.start], &kept[part.end..]].concat();
-        if !Order::of(&accesses_of(&view.accesses, &rest), view.versions).has_cycle() {
+        if !Order::of(&accesses_of(&view.accesses, &rest), view.version_count).has_cycle() {
             return None;
         }
 
