@@ -15,6 +15,7 @@
 
 mod act;
 mod attack;
+mod client_buttons;
 mod contest;
 mod ending;
 
@@ -29,16 +30,15 @@ use self::contest::Contest;
 use super::stage::Stage;
 use crate::notice::Notice;
 use crate::run::rules::Rule;
-use crate::run::{Extra, Knob, Pin, RunState};
-use crate::scene::{ClientRequest, Phase, Slider};
+use crate::run::{Knob, Pin, RunState};
+use crate::scene::{Phase, Slider};
 use crate::script::command::Command;
 use crate::script::instruction::Instruction;
 use crate::script::lesson::{Lesson, LessonError, Line, Step};
-use crate::script::moves::{Allowed, unused_value};
+use crate::script::moves::Allowed;
 use crate::script::placeholders::Placeholders;
 use crate::script::queue::{Moment, Queue};
 use crate::script::variable::Variables;
-use crate::words::text;
 
 /// The command that presses the button of the step.
 pub(crate) const GO: &str = "go";
@@ -47,9 +47,6 @@ pub(crate) const GO: &str = "go";
 pub(crate) const WAIT_FRAMES: u32 = 3_600;
 /// The shorter limit that applies once the reader has changed the run, which may have made the condition impossible.
 pub(crate) const WAIT_FRAMES_IF_CHANGED: u32 = 900;
-
-/// The most buttons that fit on a client.
-const BUTTONS_MAX: usize = 2;
 
 /// The line number of a command that is not in the script, whose lines are counted from 1.
 const NOT_IN_SCRIPT: u32 = 0;
@@ -302,65 +299,6 @@ impl Player {
         let step = self.current_step();
         let has_button = !step.button.is_empty() || !step.commands.is_empty();
         self.phase == Phase::Asking && has_button
-    }
-
-    /// The value that a client saves next. `None` if the script orders its clients to act by themselves, as in
-    /// `Ann: count 20`.
-    pub(crate) fn next_value(&self) -> Option<String> {
-        let script: Vec<&str> =
-            self.current_step().commands.iter().map(|line| &*line.text).collect();
-        let gives_orders =
-            script.iter().any(|line| matches!(Command::parse(line), Ok(Command::Order(..))));
-        if gives_orders {
-            return None;
-        }
-
-        // A script that is playing may still write the values in its commands, so the client must avoid those values.
-        let reserved: &[&str] = if self.phase == Phase::Playing { &script } else { &[] };
-        Some(unused_value(&self.run_state(), reserved))
-    }
-
-    /// The buttons of a client in a figure about a chat or a race for one ticket: the requests that this client makes
-    /// in the script of the step. In other figures, clients have no such buttons, and save [`Self::next_value`].
-    pub(crate) fn requests_of(&self, client: &str) -> Vec<ClientRequest> {
-        let mut requests = Vec::new();
-        let cluster = self.run_state().cluster;
-        let is_chat = cluster.has(Extra::Chat);
-        let is_race = cluster.has(Extra::Exclusive);
-        if !is_chat && !is_race {
-            return requests;
-        }
-
-        for line in &self.current_step().commands {
-            let line = self.fill_in(&line.text);
-            let Ok(Command::Request(sender, command)) = Command::parse(&line) else { continue };
-
-            // A request is either short, as `look` and `save eggs`, or names its node and key, as `put n1 cart eggs`.
-            let words: Vec<&str> = command.split_whitespace().collect();
-            let request = match words[..] {
-                ["get" | "causal_get", _, key] if is_chat => ClientRequest {
-                    label: format!("Read {}", text(key.as_bytes())),
-                    value: None,
-                    command: command.into(),
-                },
-                ["look"] | ["get", _, _] => {
-                    ClientRequest { label: "Read".into(), value: None, command: command.into() }
-                }
-                ["save", value] | ["put" | "causal_put" | "strong_put", _, _, value, ..] => {
-                    ClientRequest {
-                        label: if is_chat { "Post" } else { "Save" }.into(),
-                        value: Some(text(value.as_bytes())),
-                        command: command.into(),
-                    }
-                }
-                _ => continue,
-            };
-
-            if sender == client && requests.len() < BUTTONS_MAX && !requests.contains(&request) {
-                requests.push(request);
-            }
-        }
-        requests
     }
 
     // Playing the lines of the script.

@@ -238,7 +238,17 @@ impl Tape {
             while self.work().map_err(|error| ActionRefused(error.to_string()))? {}
         }
 
-        // A slider that returns to the script's value is released. In a free step, it stays held.
+        let pins = self.pins_with(slider, value);
+        let schedule = self.schedule_for_pins();
+        self.restart(pins, self.twin.clone(), schedule.clone())?;
+        self.schedule_before_pins = Some(schedule);
+        self.goal = Some(Goal::Outcome { frames_waited: 0 });
+        Ok(())
+    }
+
+    /// The pins after a slider has moved. A slider that returns to the script's value is released, except in a free
+    /// step.
+    fn pins_with(&self, slider: &str, value: u64) -> Vec<Pin> {
         let beginning = &self.beginnings[self.step];
         let is_as_written = beginning.slider(slider).is_some_and(|written| {
             let (written_value, _) = written.values[written.position];
@@ -249,21 +259,22 @@ impl Tape {
         if !is_as_written || beginning.phase() == Phase::Free {
             pins.push((slider.into(), value));
         }
+        pins
+    }
 
-        let mut schedule = match &self.schedule_before_pins {
+    /// The commands that a replay with other pins gives.
+    fn schedule_for_pins(&self) -> Schedule {
+        let schedule = match &self.schedule_before_pins {
             Some(schedule) => schedule.clone(),
             None => self.current_branch().without_long_pauses(),
         };
-        // If the reader has at most pressed the button, the replay is a single press in the first frame.
-        if beginning.waits_for_button() && schedule.inputs.iter().all(|input| input.command == GO) {
-            let press = Input { frame: 0, command: GO.into(), waited: false };
-            schedule = Schedule { inputs: vec![press], length: 0 };
-        }
 
-        self.restart(pins, self.twin.clone(), schedule.clone())?;
-        self.schedule_before_pins = Some(schedule);
-        self.goal = Some(Goal::Outcome { frames_waited: 0 });
-        Ok(())
+        let has_at_most_pressed_button = schedule.inputs.iter().all(|input| input.command == GO);
+        if self.beginnings[self.step].waits_for_button() && has_at_most_pressed_button {
+            let press = Input { frame: 0, command: GO.into(), waited: false };
+            return Schedule { inputs: vec![press], length: 0 };
+        }
+        schedule
     }
 
     /// Plays the script from its beginning: with the sliders that the reader holds, but without the reader's commands.
@@ -342,18 +353,10 @@ impl Tape {
             None => true,
             Some(Goal::Frame(frame)) => self.frame() >= frame,
             Some(Goal::Outcome { frames_waited }) => {
-                let has_ended = self.player.phase() != Phase::Playing
-                    && self.frame() >= self.current_branch().length;
-                let has_given_all =
-                    self.player.commands_given() == self.current_branch().inputs.len();
-
-                // After the end, the replay waits for quiet. With other sliders that may never come, hence the limit.
-                let is_wait_over =
-                    self.player.is_quiet() || frames_waited >= WAIT_FRAMES_IF_CHANGED;
-                if has_ended {
+                if self.has_played_to_end() {
                     self.goal = Some(Goal::Outcome { frames_waited: frames_waited + 1 });
                 }
-                has_ended && is_wait_over && has_given_all
+                self.is_at_outcome(frames_waited)
             }
         };
 
@@ -363,6 +366,17 @@ impl Tape {
             self.advance()?;
         }
         Ok(!is_reached)
+    }
+
+    fn has_played_to_end(&self) -> bool {
+        self.player.phase() != Phase::Playing && self.frame() >= self.current_branch().length
+    }
+
+    fn is_at_outcome(&self, frames_waited: u32) -> bool {
+        let has_given_all = self.player.commands_given() == self.current_branch().inputs.len();
+        // After the end, the replay waits for quiet. With other sliders that may never come, hence the limit.
+        let is_wait_over = self.player.is_quiet() || frames_waited >= WAIT_FRAMES_IF_CHANGED;
+        self.has_played_to_end() && is_wait_over && has_given_all
     }
 
     /// Plays the next frame. Returns false if there is none, because the step waits for the reader.

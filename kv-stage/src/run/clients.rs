@@ -44,10 +44,9 @@ pub(crate) struct Client {
     /// The latest answers, oldest first.
     pub(crate) answers: Vec<Rc<Answer>>,
     /// How many of the oldest `answers` were cleared from the client's screen by `forget_request`.
-    outdated: usize,
+    cleared_answers: usize,
     activity: Activity,
-    /// For how many frames the activity has lasted.
-    frames: u32,
+    frames_in_activity: u32,
     /// Whether the latest request only repeats a read, and so is not animated. This stays set after the answer.
     is_request_a_repeat: bool,
 }
@@ -124,12 +123,12 @@ impl Client {
 
     /// The answers that the client's screen lists: those since it was last cleared, oldest first.
     pub(crate) fn receipt(&self) -> impl DoubleEndedIterator<Item = &Answer> {
-        self.answers[self.outdated..].iter().map(Rc::as_ref)
+        self.answers[self.cleared_answers..].iter().map(Rc::as_ref)
     }
 
     /// The request or answer that travels, and its distance from the client, in thousandths of the way to the node.
     pub(crate) fn message(&self) -> Option<(Word, u32)> {
-        let progress = self.frames.min(HOP_FRAMES) * 1_000 / HOP_FRAMES;
+        let progress = self.frames_in_activity.min(HOP_FRAMES) * 1_000 / HOP_FRAMES;
         match &self.activity {
             Activity::Sending => {
                 self.request.as_ref().map(|request| (request_word(request), progress))
@@ -155,7 +154,7 @@ impl Client {
 
     fn begin(&mut self, activity: Activity) {
         self.activity = activity;
-        self.frames = 0;
+        self.frames_in_activity = 0;
     }
 
     /// What a waiting client does now that its operation has ended. `None` if the client is not waiting, or must wait
@@ -226,14 +225,14 @@ impl Clients {
     pub(crate) fn place(
         &mut self,
         cluster: &Cluster,
-        client: &str,
+        client_name: &str,
         node: u16,
     ) -> Result<usize, ActionRefused> {
         if node >= cluster.world.nodes() {
             return refuse(format!("there is no node {}", name(node)));
         }
 
-        let index = self.index_of(client).unwrap_or(self.0.len());
+        let index = self.index_of(client_name).unwrap_or(self.0.len());
         // A new client gets the next free index, so only a new one can exceed the limit.
         if index == CLIENTS_MAX {
             return refuse(format!("the stage can show at most {CLIENTS_MAX} clients"));
@@ -244,7 +243,7 @@ impl Clients {
             // Where clients never fail over, as in a puzzle, each request counts as that of a new client.
             let has_fixed_id = !cluster.setup.clients_never_fail_over;
             let id = if has_fixed_id { Some(FIRST_ID + 2 * index as u16) } else { None };
-            self.0.push(Client { name: client.into(), id, ..Client::default() });
+            self.0.push(Client { name: client_name.into(), id, ..Client::default() });
         }
         self.0[index].node = node;
         Ok(index)
@@ -257,11 +256,12 @@ impl Clients {
     pub(crate) fn request(
         &mut self,
         cluster: &Cluster,
-        client: &str,
+        client_name: &str,
         command: &str,
     ) -> Result<(), ActionRefused> {
         let on_shown_key = |verb| {
-            self.named(client).map(|sender| cluster.operation(verb, sender.node, cluster.key()))
+            self.named(client_name)
+                .map(|sender| cluster.operation(verb, sender.node, cluster.key()))
         };
         let command = match first_word(command) {
             ("look", "") => on_shown_key("get")?,
@@ -279,7 +279,7 @@ impl Clients {
             return refuse("a client can only put, get and delete");
         };
 
-        let index = self.place(cluster, client, node)?;
+        let index = self.place(cluster, client_name, node)?;
         let client = &mut self.0[index];
         // The command may name the client's number in the simulator. Otherwise, the client keeps its number.
         client.id = id.or(client.id);
@@ -336,7 +336,7 @@ impl Clients {
         client.request = None;
         client.answer = None;
         client.activity = Activity::Idle;
-        client.outdated = client.answers.len();
+        client.cleared_answers = client.answers.len();
     }
 
     // Carrying a request to its node, and the answer back.
@@ -349,8 +349,8 @@ impl Clients {
     /// frames, and then the activity: `Sending` means that the request has arrived, and `Receiving` the answer.
     pub(crate) fn count_frame(&mut self, index: usize) -> Option<Activity> {
         let client = &mut self.0[index];
-        client.frames += 1;
-        let has_arrived = client.frames >= HOP_FRAMES;
+        client.frames_in_activity += 1;
+        let has_arrived = client.frames_in_activity >= HOP_FRAMES;
         if has_arrived { Some(client.activity.clone()) } else { None }
     }
 
@@ -393,8 +393,8 @@ impl Clients {
             let older_half = &client.answers[..ANSWERS_MAX / 2];
             let dropped = older_half.iter().position(|answer| is_read(&answer.record)).unwrap_or(0);
             client.answers.remove(dropped);
-            if dropped < client.outdated {
-                client.outdated -= 1;
+            if dropped < client.cleared_answers {
+                client.cleared_answers -= 1;
             }
         }
         client.begin(Activity::Idle);

@@ -41,7 +41,7 @@ pub(crate) struct Inventory {
     servers: Vec<KeyCounts>,
     /// The latest write of each key in any keyspace. When the reader turns to another keyspace, `entries` is rebuilt
     /// from these writes, because the simulator forgets old operations.
-    written: BTreeMap<(Keyspace, Bytes), Rc<OperationRecord>>,
+    latest_writes: BTreeMap<(Keyspace, Bytes), Rc<OperationRecord>>,
 }
 
 /// The keys of one server.
@@ -136,8 +136,8 @@ impl Inventory {
         self.entries.clear();
         self.servers.clear();
 
-        let written: Vec<Rc<OperationRecord>> = self.written.values().cloned().collect();
-        for write in written {
+        let writes: Vec<Rc<OperationRecord>> = self.latest_writes.values().cloned().collect();
+        for write in writes {
             self.add(cluster, write);
         }
         self.renew(cluster);
@@ -205,15 +205,16 @@ impl Inventory {
         for record in cluster.world.operations() {
             let Some((ended, outcome)) = &record.outcome else { continue };
             // A write that has failed may have reached some copies all the same.
-            let has_failed = is_write(record) && outcome.is_err();
-            let may_have_changed = confirmation(record).is_some() || has_failed || expires(record);
+            let has_failed = is_lasting_write(record) && outcome.is_err();
+            let may_have_changed =
+                confirmed_at(record).is_some() || has_failed || is_expiring_put(record);
             if *ended <= previous_renewal || !may_have_changed {
                 continue;
             }
 
             let write = Rc::new(record.clone());
             let full_key = (record.operation.keyspace(), record.operation.key().clone());
-            self.written.insert(full_key, write.clone());
+            self.latest_writes.insert(full_key, write.clone());
             self.add(cluster, write);
         }
     }
@@ -225,9 +226,9 @@ impl Inventory {
         }
 
         let entry = self.entry_for(cluster, &write);
-        match confirmation(&write) {
+        match confirmed_at(&write) {
             Some(confirmed) => entry.add_write(write, confirmed),
-            None if expires(&write) => entry.is_in_doubt = true,
+            None if is_expiring_put(&write) => entry.is_in_doubt = true,
             None => entry.add_failed_write(&write),
         }
     }
@@ -308,7 +309,7 @@ impl Entry {
     /// Notes that a node lacks the latest write, if that write was confirmed. If the node already lacks an earlier one,
     /// its lag goes on counting from that one.
     fn add_lack(&mut self, node: u16, since: Mono) {
-        let is_confirmed = confirmation(&self.latest).is_some();
+        let is_confirmed = confirmed_at(&self.latest).is_some();
         if is_confirmed && self.lacks.iter().all(|lack| lack.node != node) {
             self.lacks.push(Lack { node, write: self.latest.clone(), since });
         }
@@ -365,7 +366,7 @@ impl Entry {
             let is_earlier_write = !Rc::ptr_eq(&lack.write, latest);
             if is_earlier_write && has_write(world, lack.node, &lack.write) {
                 lack.write = latest.clone();
-                lack.since = confirmation(latest).unwrap_or(lack.since);
+                lack.since = confirmed_at(latest).unwrap_or(lack.since);
             }
         }
     }
@@ -396,22 +397,22 @@ fn allowed_lag(world: &World) -> Micros {
     Micros(world.network().latency_max.0 + GRACE.0)
 }
 
-/// Whether an operation is a put or a delete. A put of a value that expires does not count: see `expires`.
-fn is_write(record: &OperationRecord) -> bool {
+/// Whether an operation is a put or a delete. A put of a value that expires does not count: see `is_expiring_put`.
+fn is_lasting_write(record: &OperationRecord) -> bool {
     matches!(record.operation.verb(), Verb::Put(_) | Verb::PutIf(..) | Verb::Delete)
 }
 
 /// Whether an operation stores a value that vanishes without another write.
-fn expires(record: &OperationRecord) -> bool {
+fn is_expiring_put(record: &OperationRecord) -> bool {
     matches!(record.operation.verb(), Verb::PutFor(..))
 }
 
 /// When a write was confirmed. `None` for any other operation.
-fn confirmation(record: &OperationRecord) -> Option<Mono> {
+fn confirmed_at(record: &OperationRecord) -> Option<Mono> {
     let Some((ended, Ok(reply))) = &record.outcome else { return None };
     // A conditional write whose condition was not met is answered, but has written nothing.
     let is_unmet = matches!(reply, Reply::Strong(StrongReply::Unmet { .. }));
-    if is_write(record) && !is_unmet { Some(*ended) } else { None }
+    if is_lasting_write(record) && !is_unmet { Some(*ended) } else { None }
 }
 
 /// Whether a node runs, and has a confirmed write or a later one.

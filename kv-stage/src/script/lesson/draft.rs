@@ -43,58 +43,113 @@ struct ClientRequest<'a> {
 ///
 /// If the run has a key or value that is too long for the page, or is not text.
 pub fn draft(run: &Run) -> Result<String, ActionRefused> {
-    // The lesson shows the requests of the page's clients. If there are none, it shows all requests for the last key.
     let requests: Vec<_> = run.actions.iter().filter_map(ClientRequest::of).collect();
-    let has_named_clients = requests.iter().any(ClientRequest::is_named);
-    let is_shown = |request: &ClientRequest<'_>| {
-        if has_named_clients {
-            request.is_named()
-        } else {
-            requests.last().is_some_and(|last| last.show_command() == request.show_command())
-        }
+    let shown = ShownRequests::among(&requests);
+    let first_shown = requests.iter().find(|request| shown.contains(request));
+    let show_command = first_shown.map_or_else(|| "show k1".into(), ClientRequest::show_command);
+    let start = run.actions.first().map_or_else(Mono::default, |action| action.at);
+
+    let mut script = Script {
+        lines: opening(run, start, &show_command),
+        now: start,
+        show_command,
+        drawn_clients: Vec::new(),
+        bugs: Bugs::default(),
     };
-
-    let first = requests.iter().find(|request| is_shown(request));
-    let mut show_command = first.map_or_else(|| "show k1".into(), ClientRequest::show_command);
-    let mut now = run.actions.first().map_or_else(Mono::default, |first| first.at);
-    let mut lines = opening(run, now, &show_command);
-    let mut clients = Vec::new();
-    let mut bugs = Bugs::default();
-
     for timed in &run.actions {
-        if timed.at > now {
-            now = timed.at;
-            lines.push(wait(now));
+        script.wait_until(timed.at);
+        let command = script.command_for(&timed.action)?;
+        match ClientRequest::of(timed).filter(|request| shown.contains(request)) {
+            Some(request) => script.add_shown_request(request, command),
+            None => script.lines.push(command),
         }
+    }
 
-        let Some(mut command) = timed.action.command() else {
+    // `take` ends the step.
+    script.lines.extend([wait(run.until), "take\n".into()]);
+    Ok(script.lines.join("\n"))
+}
+
+/// Which requests of a run the page draws.
+enum ShownRequests {
+    /// The requests that the page's own clients have sent.
+    OfNamedClients,
+    /// In a run without such clients, all requests for the key of the last one.
+    OfKey { show_command: String },
+}
+
+impl ShownRequests {
+    fn among(requests: &[ClientRequest<'_>]) -> Self {
+        let has_named_clients = requests.iter().any(ClientRequest::is_named);
+        match requests.last() {
+            Some(last) if !has_named_clients => Self::OfKey { show_command: last.show_command() },
+            _ => Self::OfNamedClients,
+        }
+    }
+
+    fn contains(&self, request: &ClientRequest<'_>) -> bool {
+        match self {
+            Self::OfNamedClients => request.is_named(),
+            Self::OfKey { show_command } => request.show_command() == *show_command,
+        }
+    }
+}
+
+/// The lines written so far, and the state in which they leave the lesson.
+struct Script {
+    lines: Vec<String>,
+    now: Mono,
+    /// The latest command that has selected a key.
+    show_command: String,
+    /// The clients of the shown requests, in the order in which they have appeared.
+    drawn_clients: Vec<Option<u16>>,
+    bugs: Bugs,
+}
+
+impl Script {
+    fn wait_until(&mut self, time: Mono) {
+        if time > self.now {
+            self.now = time;
+            self.lines.push(wait(time));
+        }
+    }
+
+    /// The command for the next action. If possible, a change of the injected bugs is written in the page's terms, as
+    /// in `without pre_vote`.
+    fn command_for(&mut self, action: &Action) -> Result<String, ActionRefused> {
+        let Some(command) = action.command() else {
             return refuse(
                 "the run has a key or value that is too long for the page, or is not text",
             );
         };
-        // Where possible, write a change of the injected bugs in the page's terms, as in `without pre_vote`.
-        if let Action::Bugs(after) = timed.action {
-            let before = mem::replace(&mut bugs, after);
-            command = without_command(before, after).unwrap_or(command);
-        }
+        let Action::Bugs(after) = *action else { return Ok(command) };
 
-        if let Some(request) = ClientRequest::of(timed)
-            && is_shown(&request)
-        {
-            if request.show_command() != show_command {
-                show_command = request.show_command();
-                lines.push(show_command.clone());
-            }
-            if let Some(name) = name_client(&mut clients, request.client) {
-                command = format!("{name}: {command}");
-            }
-        }
-        lines.push(command);
+        let before = mem::replace(&mut self.bugs, after);
+        Ok(without_command(before, after).unwrap_or(command))
     }
 
-    // `take` ends the step.
-    lines.extend([wait(run.until), "take\n".into()]);
-    Ok(lines.join("\n"))
+    /// Selects the key of a request, and adds its command under the name of its client.
+    fn add_shown_request(&mut self, request: ClientRequest<'_>, command: String) {
+        if request.show_command() != self.show_command {
+            self.show_command = request.show_command();
+            self.lines.push(self.show_command.clone());
+        }
+
+        let line = match self.name_client(request.client) {
+            Some(name) => format!("{name}: {command}"),
+            None => command,
+        };
+        self.lines.push(line);
+    }
+
+    /// The name of a client. A new client gets the next free one, or `None` if all names are taken.
+    fn name_client(&mut self, client: Option<u16>) -> Option<&'static str> {
+        if !self.drawn_clients.contains(&client) {
+            self.drawn_clients.push(client);
+        }
+        let place = self.drawn_clients.iter().position(|other| *other == client)?;
+        CLIENTS.get(place).copied()
+    }
 }
 
 /// The lines up to the button. They create the cluster, and let time pass until the first action at `start`.
@@ -107,7 +162,8 @@ fn opening(run: &Run, start: Mono, show_command: &str) -> Vec<String> {
     }
 
     // The speed is in percent of real time, and never below 100. A run of three minutes plays at 300%.
-    let speed = ((run.until - start).as_millis() / (PLAYING_MS_MAX / 100)).max(100);
+    let duration_ms = (run.until - start).as_millis();
+    let speed = (duration_ms / (PLAYING_MS_MAX / 100)).max(100);
 
     // `clients stay` keeps the clients at their nodes, and `with` lists what else the page draws.
     vec![
@@ -117,15 +173,6 @@ fn opening(run: &Run, start: Mono, show_command: &str) -> Vec<String> {
         format!("speed {speed}%\n{show_command}\n{}", wait(start)),
         format!("\n{BLANKS}"),
     ]
-}
-
-/// The name of a client, which is added to those `seen` if it is new. `None` if all names are taken.
-fn name_client(seen: &mut Vec<Option<u16>>, client: Option<u16>) -> Option<&'static str> {
-    if !seen.contains(&client) {
-        seen.push(client);
-    }
-    let place = seen.iter().position(|other| *other == client)?;
-    CLIENTS.get(place).copied()
 }
 
 /// The command `without` that turns one set of bugs into another. It names *rules*: safeguards of the core, each of
