@@ -79,11 +79,13 @@ pub mod consistency_checks;
 mod core;
 mod diverged_log;
 mod election;
+mod errors;
 mod follower;
 mod forced_recovery;
 pub mod groups;
 mod leader;
 mod leadership_transfer;
+mod limits;
 pub mod log;
 mod persist;
 mod progress;
@@ -104,10 +106,12 @@ use bytes::Bytes;
 
 use self::candidate::{Candidate, ElectionCause, VoteKind};
 use self::core::{After, Core, Outgoing, Unwritten};
+pub use self::errors::{ChangeError, ProposeError, ReadError, TransferError};
 use self::follower::Follower;
 pub use self::forced_recovery::{Received, is_quorum};
 use self::leader::{Leader, Leadership};
 use self::leadership_transfer::StepAsideAttempt;
+pub use self::limits::Limits;
 use self::log::Log;
 pub use self::persist::{OpenError, Opened, PersistedState, describe_key, group_of_key};
 use self::stored_log::StoredLog;
@@ -118,7 +122,7 @@ use crate::model::id::{Era, GroupId, Index, LogPosition, NodeId, Replica, Term};
 use crate::model::message::raft::{Entry, EntryId, Membership, Payload, RaftBody, RaftMessage};
 use crate::model::replication_lag::CatchUp;
 pub use crate::model::status::RaftRole;
-use crate::model::time::{Micros, Mono};
+use crate::model::time::Mono;
 use crate::model::timers::earliest;
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::primitives::invariant;
@@ -127,106 +131,6 @@ use crate::primitives::rng::Rng;
 /// Identifies a read. The caller chooses the number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReadId(pub u64);
-
-/// The timeouts and limits of a Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Limits {
-    /// The minimum election timeout. Each replica draws a random timeout between this and twice this. A
-    /// leader that has not heard from a quorum for this long steps down. Must be at least five heartbeats.
-    pub election_timeout: Micros,
-    /// The time between two heartbeats of a leader.
-    pub heartbeat: Micros,
-    /// The maximum bytes of entries in one message. A single entry may exceed it.
-    pub append_bytes_max: u64,
-    /// The maximum number of unacknowledged messages with entries per replica.
-    pub in_flight_max: usize,
-    /// The maximum bytes of unacknowledged entries per replica. One message may exceed it.
-    pub in_flight_bytes_max: u64,
-    /// The maximum bytes of uncommitted entries on the leader. A single entry may exceed it.
-    pub uncommitted_bytes_max: u64,
-    /// The maximum bytes of one command.
-    pub command_bytes_max: u64,
-    /// The maximum number of unacknowledged snapshot chunks per replica.
-    pub chunks_in_flight: u32,
-    /// After how many heartbeats without an acknowledgement these chunks are sent again.
-    pub chunk_timeout: u32,
-    /// The size in bytes at which the log is compacted.
-    pub log_bytes_max: u64,
-    /// How many applied entries compaction keeps for replicas that are slightly behind. It keeps fewer if
-    /// they take more than half of `log_bytes_max`.
-    pub trailing_entries: u64,
-    /// Whether the leader sends heartbeats only rarely while the group has nothing to do.
-    pub may_sleep: bool,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            election_timeout: Micros::from_millis(1_000),
-            heartbeat: Micros::from_millis(100),
-            append_bytes_max: 256 << 10,
-            in_flight_max: 16,
-            in_flight_bytes_max: 4 << 20,
-            uncommitted_bytes_max: 64 << 20,
-            command_bytes_max: 9 << 20,
-            chunks_in_flight: 4,
-            chunk_timeout: 1,
-            log_bytes_max: 16 << 20,
-            trailing_entries: 5_000,
-            may_sleep: false,
-        }
-    }
-}
-
-/// Why a proposal was rejected. Nothing changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ProposeError {
-    /// This replica is not the leader. Contains the leader, if it is known.
-    NotLeader(Option<Replica>),
-    /// The command exceeds [`Limits::command_bytes_max`].
-    TooLarge,
-    /// Too many bytes wait to be committed, or a leadership transfer is in progress. Retry shortly.
-    Busy,
-    /// The disk refused an earlier write, which must succeed first.
-    Stuck,
-}
-
-/// Why a read failed. Retry it, perhaps on another replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadError {
-    /// No leader is known, or the leader that was asked stepped down.
-    NoLeader,
-    /// The leader did not answer in time.
-    Unanswered,
-    /// This replica did not apply enough entries in time.
-    Lagging,
-    /// Too many reads are waiting.
-    Busy,
-}
-
-/// Why a membership change did not start. Nothing changed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChangeError {
-    /// This replica is not the leader. Contains the leader, if it is known.
-    NotLeader(Option<Replica>),
-    /// The new membership has no voters, or a replica is both a voter and a learner in it.
-    NoVoter,
-    /// The leader has not committed an entry of its own term yet. Retry shortly.
-    TooEarly,
-    /// Another membership change or a leadership transfer is in progress. Retry when it is done.
-    Busy,
-}
-
-/// Why a leadership transfer did not start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TransferError {
-    /// This replica is not the leader. Contains the leader, if it is known.
-    NotLeader(Option<Replica>),
-    /// The successor is not a voter.
-    NotAVoter,
-    /// A membership change or another transfer is in progress.
-    Busy,
-}
 
 /// A message that is ready to be sent.
 #[derive(Clone, Debug)]

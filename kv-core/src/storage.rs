@@ -32,7 +32,7 @@
 //!
 //! - **A crash leaves a prefix of the batches, which includes all that were durable.** Each logged batch is one
 //!   numbered record with checksums. `kv-core/tests/storage/crash.rs` cuts the power at every disk operation.
-//! - **The manifest never gets ahead of the durable log.** `store/scheduler.rs` waits for the sync before it lists a
+//! - **The manifest never gets ahead of the durable log.** `store/scheduler/` waits for the sync before it lists a
 //!   table.
 //! - **Flushes and compactions change no answer,** not even that of a snapshot. `compaction/retention.rs` decides what
 //!   stays, and `kv-core/tests/storage/model.rs` compares the store with a map.

@@ -35,15 +35,19 @@
 //! | heartbeats, their replies, and reads | its term |
 //! | entry given to the state machine | the entry |
 
+mod deadlines;
+mod frames;
+
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use self::deadlines::Deadlines;
+use self::frames::Frames;
 use super::succession::Succession;
 use super::{Group, Limits, OutgoingMessage, RaftEvent, ReadError, ReadId};
 use crate::io::outbox::Outbox;
 use crate::model::id::{GroupId, Index, LogPosition, NodeId, Replica};
 use crate::model::message::raft::{Entry, RaftMessage};
-use crate::model::message::{Lane, Message};
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
 use crate::primitives::invariant;
@@ -55,17 +59,15 @@ use crate::storage::{Batch, Store, StoreError};
 pub struct Groups {
     groups: BTreeMap<GroupId, Group>,
 
-    /// When each group must be called next, ordered by time.
-    deadlines: BTreeSet<(Mono, GroupId)>,
-    /// The same deadlines, by group.
-    deadline_of: BTreeMap<GroupId, Mono>,
+    /// When each group must be called next.
+    deadlines: Deadlines,
 
     /// The groups that this turn has touched.
     touched: BTreeSet<GroupId>,
     /// The groups that wait for a sync.
     unsynced: BTreeSet<GroupId>,
     /// The groups whose write failed, because the store was busy, full or broken. They write again at `retry_at`.
-    refused: BTreeSet<GroupId>,
+    failed_writes: BTreeSet<GroupId>,
     /// When to retry the failed writes, and the entries that a state machine could not apply ([`Self::put_back`]).
     retry_at: Option<Mono>,
 
@@ -113,14 +115,14 @@ impl Groups {
 
     /// The group with this id.
     #[must_use]
-    pub fn get(&self, group: GroupId) -> Option<&Group> {
-        self.groups.get(&group)
+    pub fn get(&self, id: GroupId) -> Option<&Group> {
+        self.groups.get(&id)
     }
 
     /// The group with this id, for a change. Its outputs are collected at the end of the turn.
-    pub fn touch(&mut self, group: GroupId) -> Option<&mut Group> {
-        let found = self.groups.get_mut(&group)?;
-        self.touched.insert(group);
+    pub fn touch(&mut self, id: GroupId) -> Option<&mut Group> {
+        let found = self.groups.get_mut(&id)?;
+        self.touched.insert(id);
         Some(found)
     }
 
@@ -142,8 +144,8 @@ impl Groups {
     }
 
     /// Lets the election timer of a group run out now.
-    pub fn time_out(&mut self, now: Mono, group: GroupId) {
-        if let Some(group) = self.touch(group) {
+    pub fn time_out(&mut self, now: Mono, id: GroupId) {
+        if let Some(group) = self.touch(id) {
             group.time_out(now);
         }
     }
@@ -227,11 +229,7 @@ impl Groups {
 
     /// Handles the timers that have expired.
     pub fn tick(&mut self, now: Mono) {
-        while let Some(&(deadline, id)) = self.deadlines.first()
-            && deadline <= now
-        {
-            self.deadlines.pop_first();
-            self.deadline_of.remove(&id);
+        while let Some(id) = self.deadlines.pop_due(now) {
             if let Some(group) = self.touch(id) {
                 group.tick(now);
             }
@@ -240,14 +238,14 @@ impl Groups {
         // Touching the groups is enough to retry their writes: each writes its pending changes at the end of the turn.
         let is_retry_due = self.retry_at.take_if(|at| *at <= now).is_some();
         if is_retry_due {
-            self.touched.append(&mut self.refused);
+            self.touched.append(&mut self.failed_writes);
         }
     }
 
     /// When [`Self::tick`] must be called next, if at all.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Mono> {
-        earliest(self.deadlines.first().map(|(at, _)| *at), self.retry_at)
+        earliest(self.deadlines.earliest(), self.retry_at)
     }
 
     /// Reports that the node's log is durable up to `upto`.
@@ -298,18 +296,18 @@ impl Groups {
     }
 
     /// Removes a group from memory.
-    pub fn remove(&mut self, group: GroupId) {
-        self.groups.remove(&group);
-        self.committed.remove(&group);
-        if let Some(deadline) = self.deadline_of.remove(&group) {
-            self.deadlines.remove(&(deadline, group));
-        }
+    pub fn remove(&mut self, id: GroupId) {
+        self.groups.remove(&id);
+        self.committed.remove(&id);
+        self.deadlines.set(id, None);
 
-        for groups in [&mut self.touched, &mut self.unsynced, &mut self.refused, &mut self.active] {
-            groups.remove(&group);
+        for groups in
+            [&mut self.touched, &mut self.unsynced, &mut self.failed_writes, &mut self.active]
+        {
+            groups.remove(&id);
         }
-        self.reads.retain(|read| read.group != group);
-        self.events.retain(|(id, _)| *id != group);
+        self.reads.retain(|read| read.group != id);
+        self.events.retain(|(of_group, _)| *of_group != id);
     }
 
     /// Returns the groups that were touched since the last call, and so may have work for their state machines.
@@ -323,51 +321,51 @@ impl Groups {
     }
 
     /// Returns the next entry for the state machine of a group.
-    pub fn next_committed(&mut self, group: GroupId) -> Option<Entry> {
-        let entries = self.committed.get_mut(&group)?;
+    pub fn next_committed(&mut self, id: GroupId) -> Option<Entry> {
+        let entries = self.committed.get_mut(&id)?;
         let entry = entries.pop_front();
         if entries.is_empty() {
-            self.committed.remove(&group);
+            self.committed.remove(&id);
         }
         entry
     }
 
     /// Lets the store drop the entries of a group up to `upto`, so that they need never be written to a table. `batch`
     /// must be the one that applies the entry `upto`. The removal is added to it only now and then.
-    pub fn trim_stored_log(&mut self, group: GroupId, upto: Index, batch: &mut Batch) {
-        if let Some(group) = self.groups.get_mut(&group) {
+    pub fn trim_stored_log(&mut self, id: GroupId, upto: Index, batch: &mut Batch) {
+        if let Some(group) = self.groups.get_mut(&id) {
             super::stored_log::trim(&mut group.core, upto, batch);
         }
     }
 
     /// How many entries a group has handed out that its state machine has yet to apply.
     #[must_use]
-    pub fn unapplied(&self, group: GroupId) -> u64 {
-        self.committed.get(&group).map_or(0, |entries| entries.len() as u64)
+    pub fn unapplied(&self, id: GroupId) -> u64 {
+        self.committed.get(&id).map_or(0, |entries| entries.len() as u64)
     }
 
     /// The entries of a group that its state machine has yet to apply, in order.
-    pub fn committed(&self, group: GroupId) -> impl DoubleEndedIterator<Item = &Entry> {
-        self.committed.get(&group).into_iter().flatten()
+    pub fn committed(&self, id: GroupId) -> impl DoubleEndedIterator<Item = &Entry> {
+        self.committed.get(&id).into_iter().flatten()
     }
 
     /// Puts back an entry that the state machine could not apply. It is returned again, and a timer ensures
     /// another attempt.
-    pub fn put_back(&mut self, now: Mono, group: GroupId, entry: Entry) {
-        self.committed.entry(group).or_default().push_front(entry);
+    pub fn put_back(&mut self, now: Mono, id: GroupId, entry: Entry) {
+        self.committed.entry(id).or_default().push_front(entry);
         self.retry_at.get_or_insert(now + RETRY_PAUSE);
     }
 
     /// Drops the entries that still wait to be applied, because a received snapshot covers them.
-    pub fn drop_unapplied(&mut self, group: GroupId) {
-        self.committed.remove(&group);
+    pub fn drop_unapplied(&mut self, id: GroupId) {
+        self.committed.remove(&id);
     }
 
     /// Requests a snapshot for a group whose state machine cannot read its state. See
     /// [`Group::request_snapshot`]. The snapshot covers the entries that still wait to be applied.
-    pub fn request_snapshot(&mut self, group: GroupId) {
-        self.committed.remove(&group);
-        if let Some(group) = self.touch(group) {
+    pub fn request_snapshot(&mut self, id: GroupId) {
+        self.committed.remove(&id);
+        if let Some(group) = self.touch(id) {
             group.request_snapshot();
         }
     }
@@ -378,8 +376,8 @@ impl Groups {
     }
 
     /// Like [`Self::next_read`], for one group.
-    pub fn next_read_of(&mut self, group: GroupId) -> Option<(ReadId, Result<Index, ReadError>)> {
-        let at = self.reads.iter().position(|read| read.group == group)?;
+    pub fn next_read_of(&mut self, id: GroupId) -> Option<(ReadId, Result<Index, ReadError>)> {
+        let at = self.reads.iter().position(|read| read.group == id)?;
         self.reads.remove(at).map(|read| (read.id, read.result))
     }
 
@@ -439,7 +437,7 @@ impl Groups {
 
     /// Lets a group repeat a failed write, at this time or earlier.
     fn retry_write(&mut self, id: GroupId, at: Mono) {
-        self.refused.insert(id);
+        self.failed_writes.insert(id);
         self.retry_at = earliest(self.retry_at, Some(at));
     }
 
@@ -467,23 +465,7 @@ impl Groups {
             self.events.push_back((id, event));
         }
 
-        let deadline = group.next_deadline();
-        self.set_deadline(id, deadline);
-    }
-
-    /// Records when a group must be called next, if at all.
-    fn set_deadline(&mut self, id: GroupId, deadline: Option<Mono>) {
-        if self.deadline_of.get(&id).copied() == deadline {
-            return;
-        }
-
-        if let Some(old) = self.deadline_of.remove(&id) {
-            self.deadlines.remove(&(old, id));
-        }
-        if let Some(at) = deadline {
-            self.deadline_of.insert(id, at);
-            self.deadlines.insert((at, id));
-        }
+        self.deadlines.set(id, group.next_deadline());
     }
 
     pub(crate) fn check_invariants(&self) {
@@ -494,13 +476,13 @@ impl Groups {
                 "a group that waits for a sync will learn of it"
             );
             invariant!(
-                !group.core.stuck || self.refused.contains(id) || self.touched.contains(id),
+                !group.core.stuck || self.failed_writes.contains(id) || self.touched.contains(id),
                 "a group whose write has failed will write again"
             );
         }
 
-        invariant!(self.refused.is_empty() || self.retry_at.is_some(), "a retry has a timer");
-        let listed = [&self.touched, &self.unsynced, &self.refused, &self.active];
+        invariant!(self.failed_writes.is_empty() || self.retry_at.is_some(), "a retry has a timer");
+        let listed = [&self.touched, &self.unsynced, &self.failed_writes, &self.active];
         invariant!(
             listed
                 .into_iter()
@@ -509,64 +491,12 @@ impl Groups {
                 .all(|id| self.groups.contains_key(id)),
             "a removed group leaves no work behind"
         );
-        invariant!(
-            self.deadlines.len() == self.deadline_of.len()
-                && self.deadlines.iter().all(|(at, id)| self.deadline_of.get(id) == Some(at)),
-            "both indexes have the same deadlines"
-        );
+        self.deadlines.check_invariants();
         invariant!(
             self.committed.values().all(|entries| !entries.is_empty()),
             "only groups with committed entries wait for their state machines"
         );
     }
-}
-
-/// The maximum bytes of commands in one frame. A single message may exceed it.
-const FRAME_BYTES: u64 = 1 << 20;
-
-/// The messages of a turn, gathered into *frames*: Raft messages that travel as one message between nodes.
-#[derive(Debug, Default)]
-struct Frames {
-    messages: BTreeMap<FrameKey, Vec<RaftMessage>>,
-}
-
-/// What the messages in one frame have in common.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct FrameKey {
-    to: NodeId,
-    /// The position up to which the node's log must be durable before the frame leaves.
-    after: LogPosition,
-    lane: Lane,
-}
-
-impl Frames {
-    fn add(&mut self, to: NodeId, after: LogPosition, message: RaftMessage) {
-        let lane = if message.is_large() { Lane::Bulk } else { Lane::Urgent };
-        self.messages.entry(FrameKey { to, after, lane }).or_default().push(message);
-    }
-
-    fn send(self, out: &mut Outbox) {
-        for (FrameKey { to, after, .. }, mut messages) in self.messages {
-            while let Some(end) = end_of_frame(&messages) {
-                out.send_unordered(to, after, Message::Raft(messages.drain(..end).collect()));
-            }
-            out.send_unordered(to, after, Message::Raft(messages));
-        }
-    }
-}
-
-/// The index of the first message that does not fit into one frame with those before it, if there is one. The first
-/// message with a payload always fits, however large it is.
-fn end_of_frame(messages: &[RaftMessage]) -> Option<usize> {
-    let mut bytes = 0;
-    for (index, message) in messages.iter().enumerate() {
-        let follows_payload = bytes > 0;
-        bytes += message.payload_bytes();
-        if follows_payload && FRAME_BYTES < bytes {
-            return Some(index);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

@@ -3,28 +3,22 @@
 //! or not at all. The *owner* is the code that runs the group, and calls both. The *owner's log* is the write-ahead log
 //! of the node's store, as opposed to the Raft log.
 //!
-//! A key consists of the byte `GROUPS`, the group's id, and one byte for the kind of record:
-//!
-//! | kind | value |
-//! | --- | --- |
-//! | `STATE` | the current term, and the vote in it |
-//! | `BASE` | the *base*: the entry after which the log begins, with the members at that point |
-//! | `ENTRY`, then an index | an entry of the log |
-//! | `INCOMING` | the *manifest* of a received snapshot, which lists the hashes of its pieces, the *chunks* |
-//! | `CHUNK`, then a number | one of those chunks |
+//! The records are listed in [`keys`]. The *base* is the entry after which the log begins. A received snapshot consists
+//! of pieces, the *chunks*, whose hashes its *manifest* lists.
 
+mod keys;
 mod persisted_state;
 
 use alloc::borrow::Cow;
 use alloc::collections::VecDeque;
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
+use self::keys::{chunk_key, end_of_kind, entry_key, key, parse_entry, prefix};
+pub use self::keys::{describe_key, group_of_key};
 pub use self::persisted_state::PersistedState;
 use super::Group;
 use super::core::Core;
@@ -39,18 +33,6 @@ use crate::model::message::raft::{Entry, EntryId, Manifest, Membership};
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store, Unreadable};
-
-/// The length of what all keys of a group begin with: the byte `GROUPS` and the group's id.
-const PREFIX_LEN: usize = 1 + size_of::<u64>();
-
-/// The length of the prefix and the kind of record.
-const KEY_LEN: usize = PREFIX_LEN + 1;
-
-/// The length of the key of an entry, which ends with the index.
-const ENTRY_KEY_LEN: usize = KEY_LEN + size_of::<u64>();
-
-/// The length of the key of a chunk, which ends with the chunk's number.
-const CHUNK_KEY_LEN: usize = KEY_LEN + size_of::<u32>();
 
 /// A replica of a Raft group as read from disk.
 #[derive(Debug)]
@@ -168,24 +150,8 @@ impl Opened {
         let vote = if is_injected(Bug::VoteForgotten) { None } else { vote };
         let entries = read_entries(group, base, store, disk)?;
 
-        // A stored snapshot is in one of three states. It is installed if it is complete and the log begins right after
-        // it. It is obsolete if the base has moved past it. Otherwise, it is still being received.
-        let manifest: Option<Manifest> =
-            read_value(store, disk, &key(group, INCOMING), "a snapshot manifest")?;
-        let mut incoming = None;
-        let mut installed = None;
-        let mut has_old_chunks = false;
-        if let Some(manifest) = manifest {
-            let stored_chunks = count_chunks(group, store, disk);
-            let has_all_chunks = manifest.chunks.len() == stored_chunks as usize;
-            if manifest.last == base && has_all_chunks {
-                installed = Some(manifest);
-            } else if base.index <= manifest.last.index {
-                incoming = Some(Incoming::new(manifest, stored_chunks));
-            } else {
-                has_old_chunks = true;
-            }
-        }
+        let manifest = read_value(store, disk, &key(group, INCOMING), "a snapshot manifest")?;
+        let snapshot = manifest.map(|manifest| (manifest, count_chunks(group, store, disk)));
 
         let at = store.end();
         let log = Log::new(base, membership_at, membership, entries, at);
@@ -194,7 +160,7 @@ impl Opened {
             return Err(OpenError::Malformed("the term"));
         }
 
-        let opened = Self {
+        let mut opened = Self {
             group,
             era,
             me,
@@ -202,13 +168,28 @@ impl Opened {
             vote,
             log,
             former_last: EntryId::default(),
-            incoming,
-            installed,
+            incoming: None,
+            installed: None,
             at,
             is_new: false,
-            has_old_chunks,
+            has_old_chunks: false,
         };
+        if let Some((manifest, stored_chunks)) = snapshot {
+            opened.add_snapshot(manifest, stored_chunks, base);
+        }
         Ok(Some(opened))
+    }
+
+    /// Takes in a stored snapshot, which is installed, still being received, or older than the `base` of the log.
+    fn add_snapshot(&mut self, manifest: Manifest, stored_chunks: u32, base: EntryId) {
+        let has_all_chunks = manifest.chunks.len() == stored_chunks as usize;
+        if manifest.last == base && has_all_chunks {
+            self.installed = Some(manifest);
+        } else if base.index <= manifest.last.index {
+            self.incoming = Some(Incoming::new(manifest, stored_chunks));
+        } else {
+            self.has_old_chunks = true;
+        }
     }
 
     /// The installed snapshot at which the log begins, if its chunks are still stored.
@@ -283,42 +264,11 @@ impl Group {
         }
 
         if unwritten.base {
-            let base = core.log.base().index;
-            write_base(core, base, batch);
-            // Applied entries are *trimmed* from the store while memory still has them. After a forced recovery or a
-            // repair, the new base may lie before such entries. They are written again, to leave no gap: if the store
-            // is trimmed up to entry 9 and the new base is 5, these are the entries 6 to 9.
-            let trimmed = |entry: &&Entry| entry.id.index <= core.stored.trimmed();
-            for entry in core.log.from(base.next()).take_while(trimmed) {
-                write_entry(core.group, entry, batch);
-            }
+            write_new_base(core, batch);
         }
 
-        // Entries that conflicted with the leader's were cut off. They are removed before the new ones are written,
-        // because both have the same keys.
-        if unwritten.cut {
-            // `unwritten.entries` is the index of the first new entry. Without any, remove what lies after the log.
-            let first = unwritten.entries.unwrap_or_else(|| core.log.last().index.next());
-            batch.remove_range(entry_key(core.group, first), end_of_kind(core.group, ENTRY));
-        }
-        if let Some(first) = unwritten.entries {
-            batch.reserve(core.log.from(first).map(Entry::bytes).sum::<u64>() as usize);
-            for entry in core.log.from(first) {
-                write_entry(core.group, entry, batch);
-            }
-        }
-
-        // The store holds the chunks of only one snapshot.
-        if unwritten.remove_chunks || unwritten.incoming.is_some() {
-            batch.remove_range(key(core.group, CHUNK), end_of_kind(core.group, CHUNK));
-            batch.remove(key(core.group, INCOMING));
-        }
-        if let Some(manifest) = &unwritten.incoming {
-            batch.put_record(key(core.group, INCOMING), manifest);
-        }
-        for (number, bytes) in &unwritten.chunks {
-            batch.put(chunk_key(core.group, *number), bytes);
-        }
+        write_new_entries(core, batch);
+        write_received_snapshot(core, batch);
 
         !unwritten.is_empty()
     }
@@ -344,75 +294,50 @@ impl Group {
     }
 }
 
-/// The group that a key of the store belongs to, if any.
-#[must_use]
-pub fn group_of_key(key: &[u8]) -> Option<GroupId> {
-    let (group, _) = key.strip_prefix(GROUPS)?.split_first_chunk::<8>()?;
-    Some(GroupId(u64::from_be_bytes(*group)))
-}
-
-/// Describes a key of a group, for people. Returns `None` for other keys.
-#[must_use]
-pub fn describe_key(key: &[u8]) -> Option<String> {
-    let (group, rest) = key.strip_prefix(GROUPS)?.split_first_chunk::<8>()?;
-    let what = match rest {
-        [BASE] => String::from("base of the log"),
-        [STATE] => String::from("term and vote"),
-        [INCOMING] => String::from("manifest of a received snapshot"),
-        [CHUNK, number @ ..] => {
-            format!("chunk {} of a received snapshot", u32::from_be_bytes(number.try_into().ok()?))
-        }
-        [ENTRY, index @ ..] => format!("entry {}", u64::from_be_bytes(index.try_into().ok()?)),
-        _ => return None,
-    };
-    Some(format!("{what} (group {})", u64::from_be_bytes(*group)))
-}
-
-/// Decodes an entry of a log. Returns `None` for other keys.
-fn parse_entry(key: &[u8], value: &[u8]) -> Option<Entry> {
-    let (_, rest) = key.strip_prefix(GROUPS)?.split_first_chunk::<8>()?;
-    let (kind, index) = rest.split_first()?;
-    if *kind != ENTRY {
-        return None;
+fn write_new_base(core: &Core, batch: &mut Batch) {
+    let base = core.log.base().index;
+    write_base(core, base, batch);
+    // Applied entries are *trimmed* from the store while memory still has them. After a forced recovery or a
+    // repair, the new base may lie before such entries. They are written again, to leave no gap: if the store
+    // is trimmed up to entry 9 and the new base is 5, these are the entries 6 to 9.
+    let trimmed = |entry: &&Entry| entry.id.index <= core.stored.trimmed();
+    for entry in core.log.from(base.next()).take_while(trimmed) {
+        write_entry(core.group, entry, batch);
     }
-    let index = Index(u64::from_be_bytes(index.try_into().ok()?));
-    let LogEntry { term, payload } = format::decode(value).ok()?;
-    Some(Entry { id: EntryId { term, index }, payload: payload.into_owned() })
 }
 
-/// The beginning of all keys of a group.
-fn prefix(group: GroupId) -> [u8; PREFIX_LEN] {
-    let mut prefix = [0; PREFIX_LEN];
-    prefix[0] = GROUPS[0];
-    prefix[1..].copy_from_slice(&group.0.to_be_bytes());
-    prefix
+fn write_new_entries(core: &Core, batch: &mut Batch) {
+    let unwritten = &core.unwritten;
+
+    // Entries that conflicted with the leader's were cut off. They are removed before the new ones are written,
+    // because both have the same keys.
+    if unwritten.cut {
+        // `unwritten.entries` is the index of the first new entry. Without any, remove what lies after the log.
+        let first = unwritten.entries.unwrap_or_else(|| core.log.last().index.next());
+        batch.remove_range(entry_key(core.group, first), end_of_kind(core.group, ENTRY));
+    }
+    if let Some(first) = unwritten.entries {
+        batch.reserve(core.log.from(first).map(Entry::bytes).sum::<u64>() as usize);
+        for entry in core.log.from(first) {
+            write_entry(core.group, entry, batch);
+        }
+    }
 }
 
-/// The key of a group's record of this kind, or the beginning of the keys if there are many.
-fn key(group: GroupId, kind: u8) -> [u8; KEY_LEN] {
-    let mut key = [0; KEY_LEN];
-    key[..PREFIX_LEN].copy_from_slice(&prefix(group));
-    key[PREFIX_LEN] = kind;
-    key
-}
+fn write_received_snapshot(core: &Core, batch: &mut Batch) {
+    let unwritten = &core.unwritten;
 
-/// The first key after all of a group's records of this kind.
-fn end_of_kind(group: GroupId, kind: u8) -> [u8; KEY_LEN] {
-    key(group, kind + 1)
-}
-
-fn entry_key(group: GroupId, index: Index) -> [u8; ENTRY_KEY_LEN] {
-    let mut entry = [0; ENTRY_KEY_LEN];
-    entry[..KEY_LEN].copy_from_slice(&key(group, ENTRY));
-    entry[KEY_LEN..].copy_from_slice(&index.0.to_be_bytes());
-    entry
-}
-
-fn chunk_key(group: GroupId, number: u32) -> [u8; CHUNK_KEY_LEN] {
-    let mut chunk = [0; CHUNK_KEY_LEN];
-    chunk[..KEY_LEN].copy_from_slice(&key(group, CHUNK));
-    chunk[KEY_LEN..].copy_from_slice(&number.to_be_bytes());
-    chunk
+    // The store holds the chunks of only one snapshot.
+    if unwritten.remove_chunks || unwritten.incoming.is_some() {
+        batch.remove_range(key(core.group, CHUNK), end_of_kind(core.group, CHUNK));
+        batch.remove(key(core.group, INCOMING));
+    }
+    if let Some(manifest) = &unwritten.incoming {
+        batch.put_record(key(core.group, INCOMING), manifest);
+    }
+    for (number, bytes) in &unwritten.chunks {
+        batch.put(chunk_key(core.group, *number), bytes);
+    }
 }
 
 fn write_entry(group: GroupId, Entry { id, payload }: &Entry, batch: &mut Batch) {
@@ -478,24 +403,4 @@ fn count_chunks(group: GroupId, store: &Store, disk: &dyn Disk) -> u32 {
         count += 1;
     }
     count
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::message::raft::Payload;
-
-    #[test]
-    fn keys_contain_the_group_and_the_index() {
-        let id = EntryId { term: Term(3), index: Index(0x0102_0304_0506_0708) };
-        let group = GroupId(0x1112_1314_1516_1718);
-        let key = entry_key(group, id.index);
-        assert_eq!(&key, b"r\x11\x12\x13\x14\x15\x16\x17\x18e\x01\x02\x03\x04\x05\x06\x07\x08");
-        let payload = Payload::Command(Bytes::from_static(b"put"));
-        let value = format::encode(&LogEntry { term: id.term, payload: Cow::Borrowed(&payload) });
-        assert_eq!(parse_entry(&key, &value), Some(Entry { id, payload }));
-        for key in [&key[..], &chunk_key(group, 7), &super::key(group, BASE)] {
-            assert_eq!(group_of_key(key), Some(group));
-        }
-    }
 }

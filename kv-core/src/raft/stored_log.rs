@@ -21,8 +21,10 @@ const TRIMS_PER_LOG: u64 = 16;
 pub(super) struct StoredLog {
     /// The store may lack the entries up to this one, although the log in memory has them. 0 if it lacks none.
     trimmed: Index,
-    /// The bytes of the entries that were applied since the last trim. `u64::MAX` makes the next trim due at once.
+    /// The bytes of the entries that were applied since the last trim.
     applied_bytes: u64,
+    /// Whether trimmed entries were written again, which makes the next trim due at once.
+    has_restored_entries: bool,
 }
 
 impl StoredLog {
@@ -40,9 +42,8 @@ impl StoredLog {
     /// For example, the store is trimmed up to entry 90, and the log in memory is then compacted up to entry 70. The
     /// stored base goes back to 70, and entries 71 to 90 are stored again.
     pub(super) fn on_base_written(&mut self, base: Index) {
-        // If trimmed entries were written again, the next trim is due at once.
         if base < self.trimmed {
-            self.applied_bytes = u64::MAX;
+            self.has_restored_entries = true;
         }
         self.trimmed = Index(0);
     }
@@ -51,7 +52,8 @@ impl StoredLog {
 /// Trims the entries up to `upto`, if enough were applied since the last trim. `batch` is the unlogged batch that
 /// applies the entry `upto`.
 pub(super) fn trim(core: &mut Core, upto: Index, batch: &mut Batch) {
-    let is_due = core.limits.log_bytes_max / TRIMS_PER_LOG <= core.stored.applied_bytes;
+    let is_due = core.stored.has_restored_entries
+        || core.limits.log_bytes_max / TRIMS_PER_LOG <= core.stored.applied_bytes;
     if !is_due || upto <= core.log.base().index {
         return;
     }
@@ -65,6 +67,6 @@ pub(super) fn trim(core: &mut Core, upto: Index, batch: &mut Batch) {
     // A base must name the members, which a replica that joined with an empty log may not know yet.
     if core.log.membership_at(upto).is_valid() {
         persist::write_base(core, upto, batch);
-        core.stored = StoredLog { trimmed: upto, applied_bytes: 0 };
+        core.stored = StoredLog { trimmed: upto, ..StoredLog::default() };
     }
 }

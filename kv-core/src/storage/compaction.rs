@@ -16,29 +16,29 @@
 //!
 //! A block that cannot be read is never skipped silently. Its keys are reported as *suspect*, and reads of them fail.
 
+mod outputs;
 mod picker;
 mod retention;
 
 pub(super) use picker::{Pick, covered, level_target, pick};
 
-use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use serde::Serialize;
 
+use self::outputs::Outputs;
 use self::retention::Retain;
 use super::job::JobResult;
 use super::manifest::Suspect;
-use super::memtable::{Memtable, Version};
+use super::memtable::Memtable;
 use super::merge::{Bounds, Direction, KeyRange, Merge, Source};
 use super::options::TableForm;
 use super::range_tombstones::{Ranges, cover};
 use super::table::TableMeta;
 use super::table::iterator::Extent;
 use super::table::reader::{Table, Unreadable};
-use super::table::writer::TableWriter;
 use crate::model::id::FileId;
 use crate::storage::ANY_SERIAL;
 use crate::storage::disk::{DiskError, JobDisk};
@@ -73,25 +73,6 @@ pub(super) struct TableNumbers {
     pub(super) count: u64,
 }
 
-/// The tables that a flush or compaction writes.
-struct Outputs {
-    form: TableForm,
-    /// The number of the next table.
-    next_number: u64,
-    /// The last reserved table number.
-    last_number: u64,
-    table_bytes: u64,
-    /// The [boundaries](Compaction::boundaries) that the written keys have not reached yet.
-    boundaries: VecDeque<Bytes>,
-    /// The writer of the current table, which is created for its first version.
-    writer: Option<TableWriter>,
-    /// The first key that the current table may contain.
-    start: Bytes,
-    /// The removed ranges to be written. Each table gets the part that lies within its keys.
-    ranges: Ranges,
-    finished: Vec<TableMeta>,
-}
-
 /// Writes a memtable to a table, for [`super::Job::Flush`].
 pub(super) fn flush(
     memtable: &Arc<Memtable>,
@@ -110,7 +91,8 @@ pub(super) fn flush(
 
     // A flush writes one table, however large.
     let numbers = TableNumbers { first: table.number(), count: 1 };
-    let mut outputs = Outputs::new(form, numbers, u64::MAX, ranges);
+    let table_bytes = u64::MAX;
+    let mut outputs = Outputs::new(form, numbers, table_bytes, ranges);
 
     match write_memtable(&mut merge, &mut retain, &mut outputs, disk) {
         Ok(()) => Ok(outputs.finished.into_iter().next()),
@@ -170,7 +152,7 @@ impl Compaction {
 
         let retain = Retain::new(self.snapshots.clone(), ranges.clone(), self.is_deepest);
         let mut merge = Merge::new(sources, Direction::Forward);
-        match self.merge(&mut merge, retain, &ranges, &mut outputs, disk) {
+        match self.write_kept_versions(&mut merge, retain, &ranges, &mut outputs, disk) {
             // With `is_deepest`, the merge has dropped removals and reset serial numbers. But reads need both to tell
             // whether a suspect key has changed since the loss. So the merge is repeated, and keeps them.
             Ok(lost) if self.is_deepest && !lost.is_empty() => {
@@ -193,7 +175,7 @@ impl Compaction {
     }
 
     /// Writes the versions that must be kept to `outputs`. Returns the keys that were lost in unreadable blocks.
-    fn merge(
+    fn write_kept_versions(
         &self,
         merge: &mut Merge,
         mut retain: Retain,
@@ -259,81 +241,5 @@ fn add_suspect(lost: &mut Vec<Suspect>, suspect: Suspect) {
     match last.filter(|last| suspect.start <= last.end) {
         Some(last) => last.end = suspect.end,
         None => lost.push(suspect),
-    }
-}
-
-impl Outputs {
-    fn new(form: TableForm, numbers: TableNumbers, table_bytes: u64, ranges: Ranges) -> Self {
-        Self {
-            form,
-            next_number: numbers.first,
-            last_number: numbers.first + numbers.count - 1,
-            table_bytes,
-            boundaries: VecDeque::new(),
-            writer: None,
-            start: Bytes::new(),
-            ranges,
-            finished: Vec::new(),
-        }
-    }
-
-    /// Writes a version, to a new table if the current one is large enough.
-    fn add(&mut self, version: Version<'_>, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
-        // At a boundary, a smaller table is large enough.
-        let mut enough = self.table_bytes;
-        while self.boundaries.pop_front_if(|first| first.as_ref() <= version.key).is_some() {
-            enough = self.table_bytes / SMALLEST_TABLE_DIVISOR;
-        }
-
-        // Once the reserved file numbers are used up, the last table takes all remaining versions, however large.
-        let has_numbers_left = self.next_number <= self.last_number;
-        let is_full = self.writer.as_ref().is_some_and(|writer| {
-            // All versions of a key must be in the same table, or two tables of a level would overlap.
-            writer.bytes() >= enough && has_numbers_left && !writer.ends_with(version.key)
-        });
-        if is_full {
-            let boundary = Bytes::copy_from_slice(version.key);
-            self.end_table(Some(boundary), disk)?;
-        }
-
-        let writer = match &mut self.writer {
-            Some(writer) => writer,
-            None => self.begin_table(disk)?,
-        };
-        writer.add(version, disk)
-    }
-
-    /// Finishes the last table. Removed ranges need a table even if there are no versions.
-    fn finish(&mut self, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
-        if self.writer.is_none() && !self.ranges.within(&self.start, None).is_empty() {
-            self.begin_table(disk)?;
-        }
-        self.end_table(None, disk)
-    }
-
-    fn begin_table(&mut self, disk: &mut dyn JobDisk) -> Result<&mut TableWriter, DiskError> {
-        let writer = TableWriter::create(FileId::table(self.next_number), self.form, disk)?;
-        self.next_number += 1;
-        Ok(self.writer.insert(writer))
-    }
-
-    /// Finishes a table that ends before this key, and adds its part of the removed ranges.
-    fn end_table(&mut self, end: Option<Bytes>, disk: &mut dyn JobDisk) -> Result<(), DiskError> {
-        let Some(writer) = self.writer.take() else { return Ok(()) };
-
-        let ranges = self.ranges.within(&self.start, end.as_ref());
-        if let Some(table) = writer.finish(ranges, disk)? {
-            self.finished.push(table);
-        }
-        self.start = end.unwrap_or_default();
-        Ok(())
-    }
-
-    /// Removes the files written so far. A file that cannot be removed now is removed at the next start.
-    fn remove_files(&self, first_number: u64, disk: &mut dyn JobDisk) {
-        // The first file may exist even if creating it has failed.
-        for number in first_number..self.next_number.max(first_number + 1) {
-            let _ = disk.remove(FileId::table(number));
-        }
     }
 }

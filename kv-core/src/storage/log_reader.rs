@@ -59,8 +59,8 @@ pub(super) struct Reader {
     limit: u64,
     offset: u64,
     block: Vec<u8>,
-    /// The offset of `block`, or `u64::MAX` if no block was read yet.
-    block_start: u64,
+    /// The offset of `block`, or `None` if no block was read yet.
+    block_start: Option<u64>,
     /// The greatest `durable_seq` of all records so far.
     durable_seq: u64,
     /// If the reader has found that the segment ends in the middle of a batch, the sequence number of that batch.
@@ -75,7 +75,7 @@ impl Reader {
             limit,
             offset: 0,
             block: Vec::new(),
-            block_start: u64::MAX,
+            block_start: None,
             durable_seq: 0,
             cut_off_seq: None,
         }
@@ -124,47 +124,42 @@ impl Reader {
             }
 
             // Damage is reported from the first fragment of the open batch on, because that whole batch is unusable.
-            let start = open.as_ref().map_or(self.offset, |batch| batch.start);
+            let batch_start = open.as_ref().map_or(self.offset, |batch| batch.start);
             let Some(record) = self.peek_record(disk)? else {
                 // No valid record is here. If the end of the file has cut one off, its header may still name its batch.
-                let rest = self.block.get((self.offset - self.block_start) as usize..);
-                self.cut_off_seq = log_record::cut_short(self.offset, rest.unwrap_or_default());
+                self.cut_off_seq = log_record::cut_short(self.offset, self.rest_of_block());
                 let only_zeros = self.skip_invalid(disk)?;
-                return Ok(Item::Bad { at: start, zeros: only_zeros && open.is_none() });
+                return Ok(Item::Bad { at: batch_start, zeros: only_zeros && open.is_none() });
             };
 
             let header = record.header;
             self.durable_seq = self.durable_seq.max(header.durable_seq);
             let end = self.offset + record.length;
             let payload = &self.block[record.payload];
-            match (header.kind, &mut open) {
+            let bad = Item::Bad { at: batch_start, zeros: false };
+            let mut batch = match (header.kind, open.take()) {
                 (Kind::Segment, None) => {
                     self.offset = end;
-                    return Ok(match SegmentStart::decode(payload) {
-                        Some(segment) => Item::Start { start: segment, seq: header.seq, end },
-                        None => Item::Bad { at: start, zeros: false },
-                    });
+                    let Some(start) = SegmentStart::decode(payload) else { return Ok(bad) };
+                    return Ok(Item::Start { start, seq: header.seq, end });
                 }
-                (Kind::Full | Kind::First, None) => open = Some(RawBatch::begin(&header, start)),
-                // The next fragment of the open batch, which is added below.
-                (Kind::Middle | Kind::Last, Some(batch)) if batch.seq == header.seq => {}
+                (Kind::Full | Kind::First, None) => RawBatch::begin(&header, batch_start),
+                (Kind::Middle | Kind::Last, Some(batch)) if batch.seq == header.seq => batch,
                 // A fragment without the ones before it.
                 (Kind::Middle | Kind::Last, None) => {
                     self.offset = end;
-                    return Ok(Item::Bad { at: start, zeros: false });
+                    return Ok(bad);
                 }
                 // A batch without its last fragments. The current record is read again by the next call.
-                (_, Some(_)) => return Ok(Item::Bad { at: start, zeros: false }),
-            }
+                (_, Some(_)) => return Ok(bad),
+            };
 
             self.offset = end;
-            if let Some(mut batch) = open.take() {
-                batch.add(&header, payload, end);
-                match header.kind {
-                    Kind::Full | Kind::Last => return Ok(Item::Batch(batch)),
-                    Kind::First | Kind::Middle | Kind::Segment => open = Some(batch),
-                }
+            batch.add(&header, payload, end);
+            if matches!(header.kind, Kind::Full | Kind::Last) {
+                return Ok(Item::Batch(batch));
             }
+            open = Some(batch);
         }
     }
 
@@ -180,13 +175,14 @@ impl Reader {
     /// Parses the record at the current offset, if it is valid and of a kind that may be there. Loads its block if
     /// necessary, but does not advance.
     fn peek_record(&mut self, disk: &dyn Disk) -> Result<Option<LocatedRecord>, DiskError> {
-        let start = self.offset - self.offset % BLOCK;
-        if self.block_start != start {
-            self.block = disk.read_at(self.segment, start, BLOCK.min(self.limit - start))?;
-            self.block_start = start;
+        let block_start = self.offset - self.offset % BLOCK;
+        if self.block_start != Some(block_start) {
+            let length = BLOCK.min(self.limit - block_start);
+            self.block = disk.read_at(self.segment, block_start, length)?;
+            self.block_start = Some(block_start);
         }
 
-        let from = (self.offset - start) as usize;
+        let from = (self.offset - block_start) as usize;
         let Some(bytes) = self.block.get(from..) else { return Ok(None) };
         let Some(found) = log_record::parse(self.segment, self.offset, bytes) else {
             return Ok(None);
@@ -202,13 +198,17 @@ impl Reader {
         Ok(Some(LocatedRecord { header: found.header, payload, length: found.length }))
     }
 
+    /// The bytes from the current offset to the end of its block, which `peek_record` has loaded.
+    fn rest_of_block(&self) -> &[u8] {
+        self.block.get((self.offset % BLOCK) as usize..).unwrap_or_default()
+    }
+
     /// Advances to the next valid record or to the end of the segment. Returns whether all skipped bytes
     /// were zeros and nothing follows them.
     fn skip_invalid(&mut self, disk: &dyn Disk) -> Result<bool, DiskError> {
         let mut only_zeros = true;
         loop {
-            let from = (self.offset - self.block_start) as usize;
-            let rest = self.block.get(from..).unwrap_or_default();
+            let rest = self.rest_of_block();
             let zeros = leading_zeros(rest) as u64;
             let rest_length = rest.len() as u64;
 

@@ -13,6 +13,7 @@
 //! The bytes of the replaced version stay in the arena until the flush.
 
 mod arena;
+mod head;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -22,6 +23,7 @@ use bytes::Bytes;
 use serde::{Serialize, Serializer};
 
 use self::arena::{Arena, Place};
+use self::head::Head;
 use super::batch::{Change, Changes};
 use super::range_tombstones::Ranges;
 use crate::primitives::invariant;
@@ -42,9 +44,9 @@ pub struct Memtable {
     /// The number of versions in the arena, including those that have lost their slots.
     added: u64,
     /// The serial number of the first change, or 0 if there is none.
-    oldest: u64,
+    oldest_serial: u64,
     /// The serial number of the last change, or 0 if there is none.
-    newest: u64,
+    newest_serial: u64,
 }
 
 /// A version of a key.
@@ -69,18 +71,6 @@ struct Slot {
     head: Head,
     place: Place,
 }
-
-/// The first [`HEAD_BYTES`] bytes of a key, padded with zeros, followed by one byte with the length of the key.
-///
-/// The length tells `a` from `a\0`, which are equal after padding. All keys that do not fit get the length
-/// [`HEAD_BYTES`] + 1, so that only the rest of these keys decides their order. Different heads sort like their keys.
-/// Equal heads mean equal keys only if they are *complete*: if they contain the whole key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Head([u64; 3]);
-
-/// Keys of up to this many bytes fit into a head completely. Related keys share a prefix, so a shorter head
-/// would rarely distinguish them.
-const HEAD_BYTES: usize = 23;
 
 /// The most slots in a leaf.
 const LEAF_SLOTS: usize = 128;
@@ -151,34 +141,36 @@ impl Memtable {
         newest_snapshot: u64,
         may_be_older: impl FnOnce() -> bool,
     ) {
-        // `position` and `at` lie between the same two versions. But `position` may be the end of a leaf, where an
-        // insertion can go. `at` is then the start of the next leaf, where the following version can be read.
-        let position = self.search(key, serial);
-        let at = self.normalize(position);
-        let is_only_version = self.is_replaceable(at, key, newest_snapshot)
-            && self.at(self.next(at)).is_none_or(|next| next.key != key);
+        let insertion_point = self.search(key, serial);
+        let previous_version = self.normalize(insertion_point);
+        let is_only_version = self.is_replaceable(previous_version, key, newest_snapshot)
+            && self.at(self.next(previous_version)).is_none_or(|older| older.key != key);
         if !is_only_version || may_be_older() {
             let place = self.arena.add(key, serial, None);
-            self.add_slot(position, key, serial, place, newest_snapshot);
+            self.add_slot(insertion_point, key, serial, place, newest_snapshot);
             return;
         }
 
         // Nothing is left for a removal to hide, so just take the slot out.
         self.note_serial(serial);
+        self.remove_slot(previous_version);
+    }
+
+    fn remove_slot(&mut self, Cursor { leaf, slot }: Cursor) {
         self.entries -= 1;
-        let slots = Arc::make_mut(&mut self.leaves[at.leaf]);
-        slots.remove(at.slot);
+        let slots = Arc::make_mut(&mut self.leaves[leaf]);
+        slots.remove(slot);
         if let Some(first) = slots.first() {
-            self.firsts[at.leaf] = *first;
+            self.firsts[leaf] = *first;
         } else {
-            self.leaves.remove(at.leaf);
-            self.firsts.remove(at.leaf);
+            self.leaves.remove(leaf);
+            self.firsts.remove(leaf);
         }
     }
 
     /// Whether the version after a position has this key, and is newer than every snapshot, so that none shows it.
-    fn is_replaceable(&self, at: Cursor, key: &[u8], newest_snapshot: u64) -> bool {
-        let slot = self.leaves.get(at.leaf).and_then(|slots| slots.get(at.slot));
+    fn is_replaceable(&self, cursor: Cursor, key: &[u8], newest_snapshot: u64) -> bool {
+        let slot = self.leaves.get(cursor.leaf).and_then(|slots| slots.get(cursor.slot));
         let Some(slot) = slot else { return false };
         if slot.head != Head::of(key) {
             return false;
@@ -188,10 +180,10 @@ impl Memtable {
         other_key == key && newest_snapshot < serial
     }
 
-    /// Gives a slot to a version that is in the arena at `place`. `position` is where [`Self::search`] puts it.
+    /// Gives a slot to a version that is in the arena at `place`. `insertion_point` comes from [`Self::search`].
     fn add_slot(
         &mut self,
-        position: Cursor,
+        insertion_point: Cursor,
         key: &[u8],
         serial: u64,
         place: Place,
@@ -201,13 +193,13 @@ impl Memtable {
         self.added += 1;
         let slot = Slot { head: Head::of(key), place };
 
-        let next = self.normalize(position);
+        let next = self.normalize(insertion_point);
         if self.is_replaceable(next, key, newest_snapshot) {
             let slots = Arc::make_mut(&mut self.leaves[next.leaf]);
             slots[next.slot] = slot;
             self.firsts[next.leaf] = slots[0];
         } else {
-            self.insert_slot(position, slot);
+            self.insert_slot(insertion_point, slot);
         }
     }
 
@@ -261,10 +253,10 @@ impl Memtable {
 
     /// Records the serial number of a new change.
     fn note_serial(&mut self, serial: u64) {
-        assert!(self.newest < serial, "serial numbers only increase");
-        self.newest = serial;
-        if self.oldest == 0 {
-            self.oldest = serial;
+        assert!(self.newest_serial < serial, "serial numbers only increase");
+        self.newest_serial = serial;
+        if self.oldest_serial == 0 {
+            self.oldest_serial = serial;
         }
     }
 
@@ -337,13 +329,13 @@ impl Memtable {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.newest == 0
+        self.newest_serial == 0
     }
 
     /// The position at which the version belongs. It may be after the last slot of a leaf.
     fn search(&self, key: &[u8], serial: u64) -> Cursor {
         let head = Head::of(key);
-        let is_newest = self.newest <= serial;
+        let is_newest = self.newest_serial <= serial;
         let is_before = |slot: &Slot| match slot.head.cmp(&head) {
             // Equal, complete heads mean the same key. Only a newer version of it would come first, and none is newer
             // than `serial`. So the arena need not be read.
@@ -373,7 +365,7 @@ impl Memtable {
     /// This memtable must hold the changes with serial numbers greater than `after`, up to and including `upto`.
     pub(super) fn check_invariants(&self, after: u64, upto: u64) {
         invariant!(
-            self.is_empty() || (after < self.oldest && self.newest == upto),
+            self.is_empty() || (after < self.oldest_serial && self.newest_serial == upto),
             "a memtable has the changes since the one before it"
         );
         invariant!(
@@ -406,40 +398,18 @@ fn count_before(slots: &[Slot], before: impl Fn(&Slot) -> bool) -> usize {
     skipped + slots[skipped..].iter().take_while(|slot| before(slot)).count()
 }
 
-impl Head {
-    fn of(key: &[u8]) -> Self {
-        let mut head = [0; HEAD_BYTES + 1];
-        let length = key.len().min(HEAD_BYTES);
-        head[..length].copy_from_slice(&key[..length]);
-        head[HEAD_BYTES] = key.len().min(HEAD_BYTES + 1) as u8;
-
-        // Big-endian numbers sort like their bytes, so three comparisons of numbers replace 24 of bytes.
-        let number = |at: usize| {
-            let bytes = head[at..].first_chunk().copied();
-            u64::from_be_bytes(bytes.unwrap_or_default())
-        };
-        Self([number(0), number(8), number(16)])
-    }
-
-    /// Whether the head contains the whole key.
-    fn is_complete(&self) -> bool {
-        // The lowest byte of the last number is the length.
-        let key_length = self.0[2] as u8;
-        key_length <= HEAD_BYTES as u8
-    }
-}
-
 /// In traces, a memtable is represented by its statistics.
 impl Serialize for Memtable {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (self.entries, self.bytes(), self.oldest, self.newest).serialize(serializer)
+        (self.entries, self.bytes(), self.oldest_serial, self.newest_serial).serialize(serializer)
     }
 }
 
 /// Jobs contain memtables and must be comparable. Only the statistics are compared, not the content.
 impl PartialEq for Memtable {
     fn eq(&self, other: &Self) -> bool {
-        let all = |table: &Self| (table.entries, table.bytes(), table.oldest, table.newest);
+        let all =
+            |table: &Self| (table.entries, table.bytes(), table.oldest_serial, table.newest_serial);
         all(self) == all(other)
     }
 }
@@ -450,7 +420,7 @@ impl core::fmt::Debug for Memtable {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         let entries = self.entries;
         let bytes = self.bytes();
-        write!(f, "Memtable({entries} versions, {bytes} bytes, up to {})", self.newest)
+        write!(f, "Memtable({entries} versions, {bytes} bytes, up to {})", self.newest_serial)
     }
 }
 

@@ -40,8 +40,8 @@ pub struct Sweep {
     /// The tables that overlap it and hold older versions. A removal is needed while one of them may have its key.
     pub(super) older: Vec<TableMeta>,
     /// The serial number of the oldest snapshot, or `ANY_SERIAL`. Every reader sees the changes up to here, so only
-    /// these make older versions dead. If a key has the versions 9, 5 and 2, and a snapshot is at 7, then only 2 is dead: the
-    /// snapshot still reads 5.
+    /// these make older versions dead. If a key has the versions 9, 5 and 2, and a snapshot is at 7, then only 2 is
+    /// dead: the snapshot still reads 5.
     pub(super) seen_by_all: u64,
     /// Whether all removals must stay, because the store has lost data to damage and is not repaired yet.
     pub(super) keeps_removals: bool,

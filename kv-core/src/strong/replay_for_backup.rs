@@ -34,6 +34,9 @@ use crate::storage::{Batch, Store};
 /// The fault if a received snapshot, or one of its chunks, is missing or cannot be decoded.
 const INCOMPLETE: ReadFault = ReadFault::Undecodable("a snapshot of a shard");
 
+/// Stands in for an unreadable stream. It serves as well as the true one, because nothing is written to the disk.
+const ANY_STREAM: u64 = 0;
+
 /// What a backup can get of a shard from the store of a stopped node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplayedShard {
@@ -180,17 +183,16 @@ fn find_state(
     };
 
     // The number of the stream is unreadable, so the store cannot say how far the state reaches. Ask the snapshot or
-    // the state itself instead. The log can be applied if it continues from there without a gap. Stream 0 then serves
-    // as well as the true one, because nothing is written to the disk. A state that has applied nothing stands at
-    // `FOUNDED_AT`, an index that no log contains.
+    // the state itself instead. The log can be applied if it continues from there without a gap. A state that has
+    // applied nothing stands at `FOUNDED_AT`, an index that no log contains.
     let reached = match opened.installed() {
         Some(manifest) => manifest.last.index,
-        None => State::open(shard, 0, store, disk)?.applied().max(FOUNDED_AT),
+        None => State::open(shard, ANY_STREAM, store, disk)?.applied().max(FOUNDED_AT),
     };
     if reached < opened.log().base().index {
         return Err(fault.into());
     }
-    Ok(StoredState { stream: 0, is_in_tables: opened.installed().is_none() })
+    Ok(StoredState { stream: ANY_STREAM, is_in_tables: opened.installed().is_none() })
 }
 
 /// Counts the commands that are not known to be committed, except those that a leader appends by itself.

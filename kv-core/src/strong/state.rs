@@ -21,6 +21,7 @@
 //! of the last entry, so that the changes and that index survive a crash together.
 
 mod deletions;
+mod failure;
 mod history;
 mod key_and_lease_expiry;
 mod known_records;
@@ -43,6 +44,8 @@ use core::task::Poll;
 use self::history::EventPlace;
 use self::pending_effects::Draft;
 
+pub(super) use self::failure::Failure;
+pub(crate) use self::failure::NotApplied;
 pub(super) use self::history::Bounds;
 pub(super) use self::known_records::KnownRecords;
 pub(super) use self::read_at_revision::View;
@@ -55,7 +58,7 @@ use super::store_key;
 use crate::format;
 use crate::format::strong::{CheckedSession, Deletions, History, Info};
 use crate::model::auth::KeyRange;
-use crate::model::error::{Conflict, ReadFault, RequestError, Unreadable};
+use crate::model::error::{ReadFault, RequestError};
 use crate::model::id::{Index, Revision, ShardId};
 use crate::model::message::raft::{Entry, Payload};
 use crate::model::request::ReplyLimit;
@@ -64,7 +67,7 @@ use crate::model::time::LogTime;
 use crate::model::timers::earliest;
 use crate::primitives::invariant;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Store, StoreError};
+use crate::storage::{Batch, Store};
 
 /// The part of a shard's state that is kept in memory. Records are in the store only.
 #[derive(Clone, Debug)]
@@ -93,31 +96,6 @@ struct OpenBatch {
     info: Info,
     /// By how many bytes these entries have shrunk the state.
     freed: u64,
-}
-
-/// Why an entry was not applied. It must be applied again before any later one.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NotApplied {
-    /// The store refuses writes for now.
-    Refused(StoreError),
-    /// The entry, or existing data that it depends on, cannot be read.
-    Unreadable(ReadFault),
-    /// The entry waits for a block from the disk.
-    Waiting,
-    /// The entry's scan has skipped so many removed keys that other work must run first. The scan continues in the
-    /// node's next turn.
-    Paused,
-}
-
-/// Why a request has no reply.
-#[derive(Debug)]
-pub(super) enum Failure {
-    /// Every replica refuses the request.
-    Refused(RequestError),
-    /// This replica cannot read what it needs.
-    Unreadable(ReadFault),
-    /// See [`NotApplied::Paused`].
-    Paused,
 }
 
 /// The result of an entry.
@@ -503,47 +481,4 @@ pub(super) fn within_limit(
 ) -> Result<StrongReply, RequestError> {
     limit.check(reply.bytes())?;
     Ok(reply)
-}
-
-impl Failure {
-    /// Separates the two kinds of failure of a read. The outer error is a fault of this replica, and the inner one is a
-    /// refusal that every replica would give.
-    pub(super) fn split<T>(result: Result<T, Self>) -> Result<Result<T, RequestError>, ReadFault> {
-        match result {
-            Ok(value) => Ok(Ok(value)),
-            Err(Self::Refused(error)) => Ok(Err(error)),
-            Err(Self::Unreadable(fault)) => Err(fault),
-            Err(Self::Paused) => unreachable!("only entries pause"),
-        }
-    }
-}
-
-impl From<ReadFault> for NotApplied {
-    fn from(fault: ReadFault) -> Self {
-        Self::Unreadable(fault)
-    }
-}
-
-impl From<ReadFault> for Failure {
-    fn from(fault: ReadFault) -> Self {
-        Self::Unreadable(fault)
-    }
-}
-
-impl From<Unreadable> for Failure {
-    fn from(fault: Unreadable) -> Self {
-        Self::Unreadable(fault.into())
-    }
-}
-
-impl From<RequestError> for Failure {
-    fn from(error: RequestError) -> Self {
-        Self::Refused(error)
-    }
-}
-
-impl From<Conflict> for Failure {
-    fn from(conflict: Conflict) -> Self {
-        Self::Refused(conflict.into())
-    }
 }

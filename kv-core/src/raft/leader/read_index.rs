@@ -46,6 +46,9 @@ enum ReadOrigin {
     Remote { from: Replica, attempt: u64 },
 }
 
+/// The leader itself confirms every round.
+const EVERY_ROUND: u64 = u64::MAX;
+
 /// The maximum number of reads that wait for the next round.
 const READS_MAX: usize = 100_000;
 
@@ -108,10 +111,10 @@ impl Leader {
             return;
         }
 
-        // The leader itself confirms every round. `quorum::reached` finds the latest round that a quorum has confirmed.
+        // `quorum::reached` finds the latest round that a quorum has confirmed.
         let confirmed_round = |replica: Replica| {
             if replica == core.me {
-                u64::MAX
+                EVERY_ROUND
             } else {
                 self.peers.get(&replica).map_or(0, |progress| progress.confirmed_round)
             }

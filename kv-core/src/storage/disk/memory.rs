@@ -11,20 +11,25 @@
 //! Left out: time. The simulator decides how long syncs, jobs and prefetches take.
 
 mod content;
+mod faults;
 mod file;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cell::Cell;
 
 use content::Content;
+use faults::Faults;
+pub use faults::{BadSector, READ_ERROR};
 use file::{File, SECTOR};
-use serde::{Deserialize, Serialize};
 
 use crate::model::id::{FileId, FileKind, LogPosition};
 use crate::primitives::hash::Rolling;
-use crate::primitives::rng::{Ratio, Rng};
+use crate::primitives::rng::Rng;
 use crate::storage::disk::{Disk, DiskError, JobDisk};
+
+/// An offset after the end of every file.
+const WHOLE_FILE: u64 = u64::MAX;
 
 /// The files of one simulated node, and the faults of its disk.
 #[derive(Clone, Debug, Default)]
@@ -66,53 +71,6 @@ pub struct CrashDamage {
     pub lost: u64,
 }
 
-/// The message with which the read of an unreadable sector fails.
-pub const READ_ERROR: &str = "the device could not read";
-
-/// What can be wrong with a sector.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum BadSector {
-    /// Every read of it fails.
-    Unreadable,
-    /// The sector is empty, because the device has lost its writes.
-    Zeros,
-    /// The sector holds the bytes of a neighbour, because a write went to the wrong place.
-    Misplaced,
-}
-
-/// The faults of a disk.
-#[derive(Clone, Debug, Default)]
-struct Faults {
-    /// The most bytes that all files together may have; `None` for no limit.
-    capacity: Option<u64>,
-    /// The number of operations until the power fails; `None` for never.
-    operations_until_power_loss: Option<u64>,
-    /// Whether creating a file fails, as if the process had run out of file descriptors.
-    exhausted: bool,
-    fails_next_sync: bool,
-    fails_next_write: bool,
-    misreads_next_table: Cell<bool>,
-    fails_next_table_read: Cell<bool>,
-    /// Which reads fail at random, if any do.
-    failing_reads: Cell<Option<FailingReads>>,
-    /// Whether the device has failed the test in [`Disk::check_device`]. It is then *given up*: everything fails until
-    /// a restart.
-    is_given_up: Cell<bool>,
-    /// Whether no byte counts as cached.
-    slow_reads: bool,
-    /// Whether any bit was ever flipped, or a table has lost bytes.
-    is_damaged: bool,
-    /// Sectors that cannot be read, by file and sector number.
-    unreadable: BTreeSet<(FileId, u64)>,
-}
-
-/// A share of all reads that fail, and the seed that decides about the next read.
-#[derive(Clone, Copy, Debug)]
-struct FailingReads {
-    share: Ratio,
-    seed: u64,
-}
-
 /// The kinds of changes, as they enter the hash of all changes. Recorded hashes depend on these numbers.
 #[derive(Clone, Copy)]
 enum ChangeKind {
@@ -120,17 +78,6 @@ enum ChangeKind {
     Write = 3,
     Truncate = 4,
     Remove = 5,
-}
-
-impl Faults {
-    /// Draws whether the next read fails at random.
-    fn draw_read_failure(&self) -> bool {
-        let Some(FailingReads { share, seed }) = self.failing_reads.get() else { return false };
-
-        let mut rng = Rng::new(seed);
-        self.failing_reads.set(Some(FailingReads { share, seed: rng.any() }));
-        rng.chance(share)
-    }
 }
 
 // Syncs, crashes and restarts.
@@ -151,7 +98,7 @@ impl MemoryDisk {
             .map(|(id, _)| *id)
             .collect();
         for id in covered {
-            let end = if id < upto.segment { u64::MAX } else { upto.offset };
+            let end = if id < upto.segment { WHOLE_FILE } else { upto.offset };
             self.sync_file(id, end)?;
         }
         Ok(())
@@ -169,14 +116,14 @@ impl MemoryDisk {
             let mut rng = Rng::stream(seed, id.0);
             let earlier = removed.remove(&id); // A removed file that had the same id.
             // A file that was never synced has an even chance to exist.
-            let is_kept = file.durable().is_some() || rng.below(2) == 0;
+            let is_kept = file.durable().is_some() || toss_coin(&mut rng);
             let left = if is_kept { Some(file.crash(&mut rng)) } else { None };
             file.add_damage(left.as_ref(), &mut self.crash_damage);
 
             if let Some(left) = left {
                 self.files.insert(id, File::after_crash(left));
             } else if let Some(earlier) = earlier
-                && rng.below(2) == 0
+                && toss_coin(&mut rng)
             {
                 // The new file is lost, and so is the removal of an earlier file with the same id.
                 self.files.insert(id, File::after_crash(earlier));
@@ -185,7 +132,7 @@ impl MemoryDisk {
 
         // A removal that was not durable may be undone.
         for (id, content) in removed {
-            if Rng::stream(seed, id.0).below(2) == 0 {
+            if toss_coin(&mut Rng::stream(seed, id.0)) {
                 self.files.insert(id, File::after_crash(content));
             }
         }
@@ -210,15 +157,7 @@ impl MemoryDisk {
     fn restart_device(&mut self) {
         self.faults.operations_until_power_loss = None;
         self.faults.is_given_up.set(false);
-        self.cancel_failures();
-    }
-
-    /// Cancels the faults that wait for the next sync, write or read.
-    fn cancel_failures(&mut self) {
-        self.faults.fails_next_sync = false;
-        self.faults.fails_next_write = false;
-        self.faults.misreads_next_table.set(false);
-        self.faults.fails_next_table_read.set(false);
+        self.faults.cancel_pending();
     }
 
     /// Replaces the disk with an empty one, but keeps the record of what crashes did.
@@ -264,6 +203,18 @@ impl MemoryDisk {
         self.syncs
     }
 
+    /// Whether the disk has any tables.
+    #[must_use]
+    pub fn has_tables(&self) -> bool {
+        self.files.keys().any(|file| file.kind() == Some(FileKind::Table))
+    }
+
+    /// A hash of all changes ever made to the files, in order.
+    #[must_use]
+    pub fn written(&self) -> u64 {
+        self.written.value()
+    }
+
     /// A version that grows whenever [`Self::durable`] may return something else. A wipe resets it.
     #[must_use]
     pub fn durable_version(&self) -> DurableVersion {
@@ -280,207 +231,6 @@ impl MemoryDisk {
         let mut disk = Self { files, ..Self::default() };
         disk.used = disk.files.values().map(|file| file.now().len()).sum();
         disk
-    }
-}
-
-// Injecting faults and damage, and asking about them.
-impl MemoryDisk {
-    /// Lets the power fail after this many operations. From then on, everything fails until
-    /// [`Self::crash`].
-    pub fn fail_power_after(&mut self, operations: u64) {
-        self.faults.operations_until_power_loss = Some(operations);
-    }
-
-    /// Limits the total size of all files, or removes the limit. Existing files may already exceed it.
-    pub fn limit(&mut self, capacity: Option<u64>) {
-        self.faults.capacity = capacity;
-    }
-
-    /// The limit on the total size of all files, if there is one.
-    #[must_use]
-    pub fn capacity(&self) -> Option<u64> {
-        self.faults.capacity
-    }
-
-    /// The total size of all files, in bytes.
-    #[must_use]
-    pub fn used(&self) -> u64 {
-        self.used
-    }
-
-    /// Flips a bit of a file, including its durable copy.
-    ///
-    /// # Errors
-    ///
-    /// If the file does not exist, or is too short.
-    pub fn flip(&mut self, file: FileId, offset: u64, bit: u8) -> Result<(), DiskError> {
-        let file = self.files.get_mut(&file).ok_or(DiskError::NotFound)?;
-        if offset >= file.now().len() {
-            return Err(DiskError::OutOfBounds);
-        }
-
-        file.flip(offset, bit);
-        self.durable_version.files += 1;
-        self.faults.is_damaged = true;
-        Ok(())
-    }
-
-    /// Takes the disk back to `image`, an earlier clone of it: `only` one file, or else all. Files that did not exist
-    /// then are removed. The result is durable.
-    pub fn revert(&mut self, only: Option<FileId>, image: &Self) {
-        let all: BTreeSet<FileId> = self.files.keys().chain(image.files.keys()).copied().collect();
-        let was_damaged = self.faults.is_damaged || image.faults.is_damaged;
-        for file in all.into_iter().filter(|file| only.is_none_or(|only| only == *file)) {
-            self.replace(file, image.files.get(&file).map(|file| file.now().clone()));
-        }
-
-        // `replace` counts every replaced table as damage. But if all files go back together, they fit each other.
-        if only.is_none() {
-            self.faults.is_damaged = was_damaged;
-        }
-    }
-
-    /// Durably loses the bytes of a file from an offset on. With `zeros`, they become zeros; otherwise, the file ends
-    /// there.
-    pub fn lose_end(&mut self, file: FileId, offset: u64, zeros: bool) {
-        let Some(mut content) = self.files.get(&file).map(|file| file.now().clone()) else {
-            return;
-        };
-
-        let length = content.len();
-        content.truncate(offset.min(length));
-        if zeros {
-            content.grow(length);
-        }
-        self.replace(file, Some(content));
-    }
-
-    /// Durably damages the sector at this offset of a file, if there is one.
-    pub fn spoil(&mut self, file: FileId, offset: u64, how: BadSector) {
-        let Some(mut content) = self.files.get(&file).map(|file| file.now().clone()) else {
-            return;
-        };
-        if content.len() <= offset {
-            return;
-        }
-
-        let start = offset / SECTOR * SECTOR;
-        let length = SECTOR.min(content.len() - start);
-        let zeros = alloc::vec![0; length as usize];
-        match how {
-            BadSector::Unreadable => self.fail_reads(file, offset),
-            BadSector::Zeros => content.write_at(start, &zeros),
-            BadSector::Misplaced => {
-                // The neighbour is the sector before this one. For the first sector, it is the second.
-                let neighbour = content.read_at(start.abs_diff(SECTOR), length);
-                content.write_at(start, &neighbour.unwrap_or(zeros));
-            }
-        }
-        self.replace(file, Some(content));
-    }
-
-    /// Durably replaces the content of a file. Without content, the file is removed.
-    fn replace(&mut self, id: FileId, content: Option<Content>) {
-        self.files.remove(&id);
-        self.removed.remove(&id);
-        if let Some(content) = content {
-            self.files.insert(id, File::after_crash(content));
-        }
-
-        self.used = self.files.values().map(|file| file.now().len()).sum();
-        self.durable_version.files += 1;
-        if id.kind() == Some(FileKind::Table) {
-            self.faults.is_damaged = true;
-        }
-    }
-
-    /// Whether any bit of this disk was ever flipped, or a table has lost bytes.
-    #[must_use]
-    pub fn is_damaged(&self) -> bool {
-        self.faults.is_damaged
-    }
-
-    /// From now on, creating a file fails, as if the process had run out of file descriptors.
-    pub fn exhaust(&mut self) {
-        self.faults.exhausted = true;
-    }
-
-    /// Lets the next sync fail. Its writes never become durable, even if later syncs succeed, because
-    /// operating systems mark pages clean that they failed to write.
-    pub fn fail_next_sync(&mut self) {
-        self.faults.fails_next_sync = true;
-    }
-
-    /// Lets the next write fail after half of its bytes.
-    pub fn fail_next_write(&mut self) {
-        self.faults.fails_next_write = true;
-    }
-
-    /// Makes the sector at this offset of a file unreadable until the file is removed.
-    pub fn fail_reads(&mut self, file: FileId, offset: u64) {
-        self.faults.unreadable.insert((file, offset / SECTOR));
-    }
-
-    /// Lets the next read of a table return bytes from the wrong place. If possible, they come from another
-    /// table, where the surrounding bytes look valid too. Later reads are correct again.
-    pub fn misread_next_table(&mut self) {
-        self.faults.misreads_next_table.set(true);
-    }
-
-    /// Lets the next read of a table fail, as when a network volume hiccups. Later reads succeed.
-    pub fn fail_next_read(&mut self) {
-        self.faults.fails_next_table_read.set(true);
-    }
-
-    /// Lets a share of all reads fail at random. The files stay intact.
-    pub fn fail_share_of_reads(&mut self, share: Ratio, seed: u64) {
-        self.faults.failing_reads.set(Some(FailingReads { share, seed }));
-    }
-
-    /// Runs `read` for an observer, such as a check. A pending misread is meant for the node, so `read` does not get
-    /// it.
-    pub fn inspect<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
-        let pending = self.faults.misreads_next_table.take();
-        let result = read(self);
-        self.faults.misreads_next_table.set(pending);
-        result
-    }
-
-    /// Whether creating a file fails.
-    #[must_use]
-    pub fn is_exhausted(&self) -> bool {
-        self.faults.exhausted
-    }
-
-    /// Whether the next sync fails.
-    #[must_use]
-    pub fn will_fail_sync(&self) -> bool {
-        self.faults.fails_next_sync
-    }
-
-    /// Whether the next read of a table returns bytes from the wrong place.
-    #[must_use]
-    pub fn will_misread(&self) -> bool {
-        self.faults.misreads_next_table.get()
-    }
-
-    /// Removes all limits on bytes and files, and cancels a pending failure of a sync, a write or a read.
-    pub fn clear_faults(&mut self) {
-        self.faults.capacity = None;
-        self.faults.exhausted = false;
-        self.cancel_failures();
-    }
-
-    /// Whether the disk has any tables.
-    #[must_use]
-    pub fn has_tables(&self) -> bool {
-        self.files.keys().any(|file| file.kind() == Some(FileKind::Table))
-    }
-
-    /// A hash of all changes ever made to the files, in order.
-    #[must_use]
-    pub fn written(&self) -> u64 {
-        self.written.value()
     }
 }
 
@@ -698,8 +448,12 @@ impl Disk for MemoryDisk {
 impl JobDisk for MemoryDisk {
     fn sync(&mut self, file: FileId) -> Result<(), DiskError> {
         self.begin_operation()?;
-        self.sync_file(file, u64::MAX)
+        self.sync_file(file, WHOLE_FILE)
     }
+}
+
+fn toss_coin(rng: &mut Rng) -> bool {
+    rng.below(2) == 0
 }
 
 #[cfg(test)]

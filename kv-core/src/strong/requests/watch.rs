@@ -30,9 +30,9 @@ pub(super) struct Watch {
     /// Whether the client wants to wait if there is no change yet.
     waits_for_change: bool,
     /// The revision up to which the watch has seen all changes. `None` if it only asks for the current revision.
-    pub(super) after: Option<Revision>,
-    /// The most changes in the answer. With 0, the watch only asks whether the changes since `after` are still kept.
-    pub(super) limit: u32,
+    pub(super) seen_upto: Option<Revision>,
+    /// The most changes in the answer.
+    limit: u32,
     pub(super) deadline: Mono,
     /// The most bytes that the answer may have.
     pub(super) reply_limit: ReplyLimit,
@@ -77,7 +77,7 @@ impl Watch {
             keys,
             with_previous: previous,
             waits_for_change: waits,
-            after,
+            seen_upto: after,
             limit,
             deadline: env.now.mono + rules::timeout(timeout, env.settings),
             reply_limit,
@@ -95,7 +95,7 @@ impl Watch {
             keys: self.keys.clone(),
             previous: self.with_previous,
             waits: self.waits_for_change,
-            after: self.after,
+            after: self.seen_upto,
             limit: self.limit,
         }
     }
@@ -112,10 +112,16 @@ impl Watch {
         }
     }
 
-    /// Whether the watch goes on waiting if there are no changes, instead of getting an empty answer. A watch without
-    /// `after`, or with a `limit` of 0, asks for no changes, and so never waits for any.
+    /// Whether the watch asks for no changes, but only whether those after `seen_upto` are still kept. A stream begins
+    /// with such a watch.
+    pub(super) fn only_checks_revision(&self) -> bool {
+        self.limit == 0
+    }
+
+    /// Whether the watch goes on waiting if there are no changes, instead of getting an empty answer.
     pub(super) fn may_wait(&self) -> bool {
-        self.waits_for_change && self.after.is_some() && self.limit > 0
+        let asks_for_changes = self.seen_upto.is_some() && !self.only_checks_revision();
+        self.waits_for_change && asks_for_changes
     }
 }
 

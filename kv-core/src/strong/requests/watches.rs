@@ -14,6 +14,8 @@
 //! [`Operations`] is the table of reads and writes. It carries out the probes, and lends the watches its ids, its
 //! choice of a node to ask, and its queue of outgoing messages.
 
+mod probes;
+
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -21,19 +23,17 @@ use core::task::Poll;
 
 use super::forward::{Search, retry_pause};
 use super::local::{can_read_applied, may_serve, on_read_fault, unavailable_error};
-use super::operation::{Operation, Probe};
 use super::operations::Operations;
 use super::outgoing::may_overtake;
 use super::reader::Reader;
 use super::watch::{Place, Watch, no_changes};
-use super::watch_sources::{self, Contact, Sources};
+use super::watch_sources::Sources;
 use super::{Answer, Retry};
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unavailable};
 use crate::model::id::{NodeId, RequestId, Revision, ShardId};
 use crate::model::message::strong::{StrongMessage, StrongRefusal};
 use crate::model::message::{CorrelationId, Lane};
-use crate::model::request::ReplyLimit;
 use crate::model::request::strong::StrongReply;
 use crate::model::time::{Micros, Mono};
 use crate::model::timers::earliest;
@@ -76,8 +76,7 @@ impl Watches {
         operations: &mut Operations,
         watch: Watch,
     ) -> Result<(), RequestError> {
-        // A stream begins with a watch that asks for no changes, and only checks its starting revision.
-        let begins_stream = watch.limit == 0;
+        let begins_stream = watch.only_checks_revision();
         let reserved = if begins_stream { RESERVED_FOR_CONTINUING } else { 0 };
         if self.open.len() >= WATCHES_MAX - reserved {
             return Err(RequestError::Busy);
@@ -169,9 +168,8 @@ impl Watches {
             && changes.is_empty()
             && replica.state().revision() <= *upto
         {
-            // `after` is the revision up to which the watch has seen everything. The replica wakes the watch when a
-            // key with its prefix changes.
-            watch.after = Some(*upto);
+            // The replica wakes the watch when a key with its prefix changes.
+            watch.seen_upto = Some(*upto);
             replica.watches.insert(&watch.keys.prefix(), id);
             return;
         }
@@ -183,9 +181,9 @@ impl Watches {
     /// Records that a watch has seen everything up to `upto`.
     pub(super) fn advance(&mut self, id: CorrelationId, upto: Revision) {
         if let Some(watch) = self.open.get_mut(&id)
-            && let Some(after) = &mut watch.after
+            && let Some(seen) = &mut watch.seen_upto
         {
-            *after = upto.max(*after);
+            *seen = upto.max(*seen);
         }
     }
 
@@ -341,117 +339,6 @@ impl Watches {
     }
 }
 
-// Keeping the watches of this node's clients at replicas that are up to date.
-impl Watches {
-    /// Probes the shards that are watched, and fails the watches of those that have not answered for too long.
-    pub(super) fn probe_sources(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        operations: &mut Operations,
-    ) {
-        let due = self.sources.take_due(env.now.mono, env.settings);
-
-        if due.values().any(|contact| *contact == Contact::Lost) {
-            let is_lost = |shard| due.get(&shard) == Some(&Contact::Lost);
-            for id in self.open.select(|watch| watch.is_from_client() && is_lost(watch.shard)) {
-                self.remove_from_replica(shards, id);
-                self.fail(env, operations, id, Unavailable::OutOfTouch.into());
-            }
-        }
-
-        for (shard, contact) in due {
-            self.start_probe(env, shards, operations, shard, contact);
-        }
-    }
-
-    /// Sends a probe to a shard, unless too many operations are open. `contact` says how the last probes went.
-    fn start_probe(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        operations: &mut Operations,
-        shard: ShardId,
-        contact: Contact,
-    ) {
-        let request = watch_sources::probe_request(shard);
-        // A probe is an ordinary read, but no client waits for its answer.
-        let Ok(mut read) = Operation::new(env, Origin::Nobody, request, None, ReplyLimit::ANY)
-        else {
-            return;
-        };
-        if operations.is_full() {
-            return;
-        }
-
-        let began = env.now.mono;
-        let replica = shards.get(shard);
-        read.probe_began = Some(began);
-        read.hint = match (contact, replica) {
-            // Without a replica on this node, ask the one that has answered last.
-            (Contact::Recent { source }, None) => source,
-            // Answers are missing, so bypass the replica on this node, and ask its leader.
-            (Contact::Overdue | Contact::Lost, Some(replica)) => replica.leader(),
-            _ => None,
-        };
-
-        // Count this replica among those without a leader. While most replicas of a shard have none, no key can change.
-        // The watches then miss nothing, so an unanswered probe is no reason to fail them.
-        if replica.is_some_and(|replica| replica.leader().is_none()) {
-            self.sources.note_no_leader(env.layout, Probe { shard, began }, env.me.node);
-        }
-        operations.insert(env, shards, read);
-    }
-
-    /// Handles what another node has answered to a probe.
-    pub(super) fn on_probe_answer(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        operations: &mut Operations,
-        probe: Probe,
-        from: NodeId,
-        answer: &Answer,
-    ) {
-        match answer {
-            Ok(_) => self.on_probe_served(env, shards, operations, probe, from),
-            // The other replica knows no leader either.
-            Err(StrongRefusal::NotHere(None)) => {
-                self.sources.note_no_leader(env.layout, probe, from)
-            }
-            Err(_) => {}
-        }
-    }
-
-    /// Makes the replica that has served a probe the source of its shard. The watches that wait at other replicas are
-    /// answered, so that their clients ask again.
-    pub(super) fn on_probe_served(
-        &mut self,
-        env: &mut Env<'_>,
-        shards: &mut Shards,
-        operations: &mut Operations,
-        probe: Probe,
-        source: NodeId,
-    ) {
-        let may_wait_elsewhere = self.sources.confirm(probe, source);
-        if !may_wait_elsewhere {
-            return;
-        }
-
-        for id in self.open.select(|watch| watch.is_from_client() && watch.shard == probe.shard) {
-            match self.open.get(&id).map(|watch| watch.place) {
-                Some(Place::Here) if source != env.me.node => {
-                    self.end_here(env, shards, operations, id)
-                }
-                Some(Place::Forwarded { to, .. }) if source != to => {
-                    self.end_forwarded(env, operations, id);
-                }
-                _ => {}
-            }
-        }
-    }
-}
-
 // Ending a watch.
 impl Watches {
     /// Ends the watch with the earliest deadline, if that has passed.
@@ -488,7 +375,7 @@ impl Watches {
 
         // A watch that waits for the disk has not read the latest changes, so it stays at `seen`. Any other watch would
         // have been woken by a change of its keys, so it has seen everything up to the replica's revision.
-        let seen = watch.after.unwrap_or_default();
+        let seen = watch.seen_upto.unwrap_or_default();
         let awaits_disk = watch.disk_waits.awaited().is_some();
         let upto = if awaits_disk { seen } else { replica.state().revision().max(seen) };
         self.finish(env, operations, id, Ok(no_changes(upto)));
@@ -496,12 +383,12 @@ impl Watches {
 
     /// Answers a watch that waits at another node, without changes.
     ///
-    /// Two kinds of watch stay open, because only a replica can answer them: one without `after`, which asks for the
-    /// current revision, and one with a `limit` of 0, which checks its starting revision.
+    /// Two kinds of watch stay open, because only a replica can answer them: one that asks for the current
+    /// revision, and one that only checks its starting revision.
     fn end_forwarded(&mut self, env: &mut Env<'_>, operations: &mut Operations, id: CorrelationId) {
         if let Some(watch) = self.open.get(&id)
-            && let Some(seen) = watch.after
-            && watch.limit > 0
+            && let Some(seen) = watch.seen_upto
+            && !watch.only_checks_revision()
         {
             self.finish(env, operations, id, Ok(no_changes(seen)));
         }
@@ -545,11 +432,11 @@ impl Watches {
         let Some(watch) = self.remove_from_table(id) else { return };
 
         // On the urgent lane, a small answer to another node may overtake earlier messages. The answer to a watch
-        // without `after` must not do so. It names the current revision, and the stream that gets it concludes that no
-        // earlier changes are still on their way.
+        // that asks for the current revision must not do so, because the stream that gets it concludes that no earlier
+        // changes are still on their way.
         let lane = match watch.origin {
             Origin::Peer(to, _)
-                if watch.after.is_some() && may_overtake(env, watch.shard, to, &answer) =>
+                if watch.seen_upto.is_some() && may_overtake(env, watch.shard, to, &answer) =>
             {
                 Lane::Urgent
             }

@@ -1,4 +1,4 @@
-//! Snapshots of a shard: making them for replicas that lack entries, and installing received ones.
+//! Snapshots of a shard: making them for replicas that lack entries, and sending them.
 //!
 //! A snapshot contains the shard's key range in the store, in order, cut into *chunks*. Replicas that have applied the
 //! same entries make the same chunks. Both sides handle one chunk in each *step*, so that a large shard does not delay
@@ -8,11 +8,12 @@
 //! the *manifest*, to the replicas that need a snapshot. It keeps only the first key of each chunk, and reads a chunk
 //! again when a replica asks for it.
 //!
-//! The receiver's Raft group stores all chunks first. The replica then deletes its old state, copies the chunks into
-//! the store one by one, and opens the result as its new state.
+//! The receiver's side is in [`installation`].
 //!
 //! No read waits for the disk. `Store::attempt` returns `Pending` if it lacks some bytes, and has them fetched in the
 //! background. The read is then repeated with the same `Waits`, which remember what it waits for.
+
+mod installation;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -20,20 +21,18 @@ use core::task::Poll;
 
 use bytes::Bytes;
 
+use self::installation::Installation;
 use crate::format;
 use crate::format::Entry;
 use crate::format::strong::Chunk;
-use crate::model::error::ReadFault;
 use crate::model::id::{Index, NodeId, PrefetchId, ShardId};
 use crate::model::limit::Limit;
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::primitives::hash;
-use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::raft::Group;
 use crate::storage::disk::Disk;
-use crate::storage::{Batch, Direction, RETRY_WHILE_READING, Snapshot, Store, Unreadable, Waits};
-use crate::strong::state::{NotApplied, State};
+use crate::storage::{Direction, RETRY_WHILE_READING, Snapshot, Store, Unreadable, Waits};
 use crate::strong::{Env, store_key};
 
 /// The approximate size of the keys and values in a chunk.
@@ -69,7 +68,7 @@ pub(crate) struct Transfer {
 struct Source {
     stage: Stage,
     /// The frozen view of the store from which the chunks are read.
-    snapshot: Snapshot,
+    view: Snapshot,
     /// The last entry that the snapshot covers.
     last: Index,
     /// The first key of each chunk.
@@ -87,18 +86,6 @@ enum Stage {
     Offered(u64),
 }
 
-/// How far a received snapshot is installed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Installation {
-    #[default]
-    NotBegun,
-    /// The old state is deleted, and no chunk is installed yet.
-    Cleared,
-    /// This many chunks are installed.
-    Chunks(u32),
-}
-
-/// The leader's side: making, offering and sending a snapshot. Also the disk reads of both sides.
 impl Transfer {
     /// Does the leader's next work for replicas that lack entries: begins a snapshot, offers one that is hashed, sends
     /// its chunks, or drops it. `applied` is the last entry in the shard's state.
@@ -167,7 +154,7 @@ impl Transfer {
         };
 
         let chunk = store.attempt(&mut self.send_waits, disk, |store, disk| {
-            read_chunk(shard, &source.snapshot, first_key, settings, store, disk)
+            read_chunk(shard, &source.view, first_key, settings, store, disk)
         });
         chunk.map(|chunk| chunk.ok().map(|(bytes, _)| bytes))
     }
@@ -186,42 +173,33 @@ impl Transfer {
         let Some(first_key) = source.first_keys.last() else { return Ok(false) };
 
         let chunk = env.store.attempt(&mut self.step_waits, &*env.disk, |store, disk| {
-            read_chunk(shard, &source.snapshot, first_key, env.settings, store, disk)
+            read_chunk(shard, &source.view, first_key, env.settings, store, disk)
         });
-        let Poll::Ready((bytes, next)) = chunk? else {
+        let Poll::Ready((bytes, next_key)) = chunk? else {
             self.next_step_at = env.now.mono + RETRY_WHILE_READING;
             return Ok(false);
         };
 
         source.hashes.push(hash::of(&bytes));
-        match next {
-            Some(next) => source.first_keys.push(next),
+        match next_key {
+            Some(key) => source.first_keys.push(key),
             None => source.stage = Stage::Hashed,
         }
         Ok(source.stage == Stage::Hashed)
     }
 
-    /// On the receiver: reads the next chunk to install, from where the Raft group has stored it.
-    pub(crate) fn poll_received(
-        &mut self,
-        now: Mono,
-        group: &Group,
-        store: &mut Store,
-        disk: &dyn Disk,
-    ) -> Poll<Result<Option<Bytes>, Unreadable>> {
-        let number = self.chunks_installed();
-        let chunk = store.attempt(&mut self.step_waits, disk, |store, disk| {
-            group.received_chunk(number, store, disk)
-        });
-        if chunk.is_pending() {
-            self.next_step_at = now + RETRY_WHILE_READING;
-        }
-        chunk
-    }
-
     /// Whether a chunk waits for this background read of the disk.
     pub(crate) fn awaits(&self, read: PrefetchId) -> bool {
         [self.step_waits, self.send_waits].iter().any(|waits| waits.awaited() == Some(read))
+    }
+
+    /// Delays the next step after a failure, so that the node does not retry in a busy loop.
+    pub(crate) fn delay(&mut self, now: Mono) {
+        self.next_step_at = now + RETRY_PAUSE;
+    }
+
+    pub(super) fn next_step_at(&self) -> Mono {
+        self.next_step_at
     }
 
     /// The source, if there is one and it is at this stage.
@@ -238,7 +216,7 @@ impl Transfer {
         self.release(store);
         self.source = Some(Source {
             stage: Stage::Hashing,
-            snapshot: store.snapshot(),
+            view: store.snapshot(),
             last,
             first_keys: Vec::from([store_key::prefix(shard).to_vec()]),
             hashes: Vec::new(),
@@ -273,111 +251,15 @@ impl Transfer {
     /// Drops the source, so that the store can reclaim the space that its frozen view holds.
     pub(super) fn release(&mut self, store: &mut Store) {
         if let Some(source) = self.source.take() {
-            store.release(source.snapshot);
+            store.release(source.view);
         }
     }
-}
-
-/// The receiver's side: installing a snapshot. Also the timing of the steps of both sides.
-impl Transfer {
-    /// Whether an installation is under way: the old state is deleted, and the new one is not open yet.
-    pub(crate) fn is_installing(&self) -> bool {
-        self.installation != Installation::NotBegun
-    }
-
-    /// How many chunks of a received snapshot are installed. 0 again once its state is open.
-    pub(crate) fn chunks_installed(&self) -> u32 {
-        if let Installation::Chunks(count) = self.installation { count } else { 0 }
-    }
-
-    /// Notes that the old state is deleted, which begins the installation.
-    pub(super) fn on_cleared(&mut self) {
-        self.installation = Installation::Cleared;
-    }
-
-    /// Installs the next chunk of a received snapshot. After a crash, the installation starts again from the first
-    /// chunk.
-    pub(super) fn install_chunk(
-        &mut self,
-        state: &State,
-        bytes: &[u8],
-        store: &mut Store,
-        disk: &mut dyn Disk,
-    ) -> Result<(), NotApplied> {
-        let mut batch = Batch::default();
-        let Chunk(entries) = format::decode_borrowed(bytes)
-            .map_err(|_| ReadFault::Undecodable("a snapshot of a shard"))?;
-        for Entry { key, value } in entries {
-            if is_left_out(key) {
-                continue;
-            }
-            let mut store_key = store_key::prefix(state.shard()).to_vec();
-            store_key.extend_from_slice(key);
-            batch.put(store_key, value);
-        }
-
-        // Fail if the disk is full. The received chunk stays in the store, so the step can be repeated later.
-        store.ensure_space(0, disk).map_err(NotApplied::Refused)?;
-        // The batch skips the store's own log, because the received chunks can restore it after a crash. The *stream*
-        // is the number under which the store records how far this shard has applied its Raft log.
-        store
-            .apply_unlogged(&batch, state.stream(), state.applied().0)
-            .map_err(NotApplied::Refused)?;
-        self.installation = Installation::Chunks(self.chunks_installed() + 1);
-        Ok(())
-    }
-
-    /// Opens the new state, after all chunks are installed. `cleared` is the empty state that stood in for it, and
-    /// `last` is the last entry that the snapshot covers. If the new state is unreadable, the installation starts
-    /// again.
-    pub(super) fn open_installed(
-        &mut self,
-        env: &mut Env<'_>,
-        cleared: &State,
-        last: Index,
-    ) -> Result<State, NotApplied> {
-        let shard = cleared.shard();
-        let stream = cleared.stream();
-
-        let opened = env.store.attempt(&mut self.step_waits, &*env.disk, |store, disk| {
-            State::open(shard, stream, store, disk)
-        });
-        let Poll::Ready(opened) = opened else {
-            self.next_step_at = env.now.mono + RETRY_WHILE_READING;
-            return Err(NotApplied::Waiting);
-        };
-
-        if opened.is_err() {
-            self.installation = Installation::NotBegun;
-        }
-        let mut state = opened?;
-
-        // The empty batch changes no key. It only tells the store that the state now covers the entries up to `last`.
-        env.store.apply_unlogged(&Batch::default(), stream, last.0).map_err(NotApplied::Refused)?;
-        self.installation = Installation::NotBegun;
-        state.skip_to(last);
-        Ok(state)
-    }
-
-    /// Delays the next step after a failure, so that the node does not retry in a busy loop.
-    pub(crate) fn delay(&mut self, now: Mono) {
-        self.next_step_at = now + RETRY_PAUSE;
-    }
-
-    pub(super) fn next_step_at(&self) -> Mono {
-        self.next_step_at
-    }
-}
-
-/// Always false, unless a test has injected the bug that snapshots lose the sessions.
-fn is_left_out(key: &[u8]) -> bool {
-    is_injected(Bug::SessionsNotInSnapshot) && key.first() == Some(&store_key::SESSIONS)
 }
 
 /// Reads the chunk that begins at a key, and returns it with the first key of the next one.
 fn read_chunk(
     shard: ShardId,
-    snapshot: &Snapshot,
+    view: &Snapshot,
     first_key: &[u8],
     settings: &Settings,
     store: &Store,
@@ -385,14 +267,14 @@ fn read_chunk(
 ) -> Result<(Bytes, Option<Vec<u8>>), Unreadable> {
     let end = store_key::end(shard);
     let prefix_len = store_key::prefix(shard).len();
-    let mut scan = store.scan_at(snapshot, first_key, Some(&end), Direction::Forward);
+    let mut scan = store.scan_at(view, first_key, Some(&end), Direction::Forward);
     let mut entries: Vec<(Bytes, Bytes)> = Vec::new();
     let mut bytes = 0;
-    let mut next = None;
+    let mut next_key = None;
 
     while let Some(item) = scan.next(disk)? {
         if settings.limit(CHUNK_BYTES) <= bytes {
-            next = Some(item.key.to_vec());
+            next_key = Some(item.key.to_vec());
             break;
         }
         bytes += item.key.len() + item.value.len();
@@ -402,5 +284,5 @@ fn read_chunk(
     }
 
     let chunk = Chunk(entries.iter().map(|(key, value)| Entry { key, value }).collect());
-    Ok((Bytes::from(format::encode(&chunk)), next))
+    Ok((Bytes::from(format::encode(&chunk)), next_key))
 }

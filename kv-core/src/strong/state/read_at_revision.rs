@@ -166,8 +166,8 @@ impl View<'_> {
             Some(record) => record.clone(),
             None => self.store.get(&in_store, self.disk)?.map(|(bytes, _)| bytes),
         };
-        // The current record is the answer unless the past is read, and the key has changed since.
 
+        // The current record is the answer unless the past is read, and the key has changed since.
         if at >= self.info.revision {
             return Ok(current);
         }
@@ -218,17 +218,14 @@ impl View<'_> {
         let mut last_key = Vec::new();
         let mut goes_on = true;
         loop {
-            // Step to the next current record. If the budget for this step runs out, `Paused` names the tombstone that
-            // the scan has reached.
             let step_budget = if is_past { AHEAD_MAX.min(*scan_budget) } else { *scan_budget };
             let mut unspent = step_budget;
-            let step = scan.step(self.disk, &mut unspent)?;
-            *scan_budget -= step_budget - unspent;
-            let (next_key, current) = match step {
+            let (next_key, current) = match scan.step(self.disk, &mut unspent)? {
                 Some(Step::Found(item)) => (item.key.get(KIND_BYTES..), Some(item.value)),
-                Some(Step::Paused(key)) => (key.get(KIND_BYTES..), None),
+                Some(Step::Paused(tombstone)) => (tombstone.get(KIND_BYTES..), None),
                 None => (None, None),
             };
+            *scan_budget -= step_budget - unspent;
 
             // Catch up with `next_key`. The keys before it have only old values, because they have been deleted. For
             // example, if `b` was deleted after the revision and `c` is the next current record, `b` is visited first.
@@ -246,21 +243,17 @@ impl View<'_> {
 
                 // An old value that was replaced after the revision takes precedence over the current record.
                 let old = replaced.take(&last_key, scan_budget)?;
-                let encoded = match &old {
-                    Some(old) => Some(old.as_slice()),
-                    None if has_reached_next => current,
-                    None => None,
-                };
+                let encoded = old.as_deref().or(current.filter(|_| has_reached_next));
                 let cost = 1 + encoded.map_or(0, <[u8]>::len) / BYTES_PER_BUDGET_UNIT;
                 *scan_budget = scan_budget.saturating_sub(cost);
-                goes_on = *scan_budget > 0;
 
-                if let Some(encoded) = encoded
-                    && (!is_past || existed(encoded, at)?)
-                {
-                    let wants_more = visit(&last_key, encoded)?;
-                    goes_on = goes_on && wants_more;
-                }
+                let wants_more = match encoded {
+                    Some(encoded) if !is_past || existed(encoded, at)? => {
+                        visit(&last_key, encoded)?
+                    }
+                    _ => true,
+                };
+                goes_on = wants_more && *scan_budget > 0;
             }
         }
     }

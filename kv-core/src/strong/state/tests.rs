@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::*;
 use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
-use crate::model::error::Denied;
+use crate::model::error::{Conflict, Denied};
 use crate::model::id::{LeaseId, Term};
 use crate::model::message::raft::EntryId;
 use crate::model::request::strong::{

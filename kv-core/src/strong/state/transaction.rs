@@ -11,38 +11,27 @@
 //! Scans must also skip the store's tombstones, whose number differs between replicas. So that work has a separate
 //! check, `check_work_limit`, which one replica makes before the transaction enters the log.
 
+mod cost;
+
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use self::cost::Cost;
+pub(in crate::strong) use self::cost::Deferral;
 use super::deletions::OPEN_MAX;
 use super::pending_effects::Draft;
 use super::read_at_revision::add_to_listing;
 use super::selection::{Selection, Taken};
-use super::{Failure, View, WorkLimit};
+use super::{Failure, View};
 use crate::format::strong::Portion;
 use crate::model::auth::KeyRange;
 use crate::model::error::{Conflict, Invalid, RequestError};
 use crate::model::id::Revision;
 use crate::model::request::strong::{
-    Compare, Detail, Effect, Lifetime, Listing, Outcome, REVISION_BYTES_MAX, Range, Scope, Step,
-    Transaction,
+    Compare, Detail, Effect, Lifetime, Listing, Outcome, Range, Scope, Step, Transaction,
 };
 use crate::strong::store_key::{End, Stored};
-
-/// The most bytes of records that a transaction may examine.
-const EXAMINED_BYTES_MAX: u64 = 4 * REVISION_BYTES_MAX;
-
-/// The most store entries that the ranges of a transaction may step over, including tombstones and keys that are newer
-/// than the revision that is read.
-const SCANNED_MAX: u64 = 500_000;
-
-/// Whether a transaction may leave a part of a delete to later entries of the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::strong) enum Deferral {
-    Allowed,
-    Impossible,
-}
 
 /// A transaction in progress.
 struct Run<'a, 'v> {
@@ -55,22 +44,6 @@ struct Run<'a, 'v> {
     portion: Option<Portion>,
     /// How many deletes have left some of their keys to later entries.
     deferred: usize,
-}
-
-/// How much work a transaction has done so far.
-#[derive(Clone, Copy)]
-struct Cost {
-    work_limit: WorkLimit,
-    examined_keys: u64,
-    examined_bytes: u64,
-    /// The size of the old records that the transaction has overwritten or deleted.
-    replaced_bytes: u64,
-    returned_bytes: u64,
-    /// The size of the largest record so far. `check` deducts it, so that a single large value is never too much.
-    largest_record: u64,
-    /// Whether the transaction has examined records that the open delete of an earlier revision hides. The same
-    /// transaction will cost less once later entries have removed them.
-    will_shrink: bool,
 }
 
 impl Draft {
@@ -149,62 +122,6 @@ impl View<'_> {
             failure => failure,
         })
     }
-
-    /// Refuses a transaction whose scans would keep a node busy for long, as in a range full of tombstones.
-    ///
-    /// Replicas drop tombstones at different times, so this must be decided before the transaction is in the log. If
-    /// deferral is allowed, the first delete that can be deferred is not charged, because its scan
-    /// [pauses](super::paused_scans) for other work.
-    pub(in crate::strong) fn check_work_limit(
-        &mut self,
-        transaction: &Transaction,
-        deferral: Deferral,
-    ) -> Result<(), Conflict> {
-        let current = self.info.revision;
-        let scanned_max = self.work_limit.scaled(SCANNED_MAX);
-        let mut scan_budget = scanned_max as usize;
-        let mut has_uncharged_delete = deferral == Deferral::Allowed;
-
-        // Walks through a range as the transaction would, and charges that to the budget.
-        let mut charge = |keys: &KeyRange, revision: Option<Revision>| {
-            if keys.only_key().is_some() || scan_budget == 0 {
-                return;
-            }
-            let at = revision.unwrap_or(current);
-            let mut cost = Cost::new(self.work_limit);
-            // Errors are ignored here, because both branches of an `If` are walked, and only one will run. If the
-            // transaction reaches this range, it meets the error itself.
-            let _ = self.walk(keys, at, &mut scan_budget, &mut |_, encoded| {
-                cost.examine(encoded);
-                let goes_on = cost.check().is_ok();
-                Ok(goes_on)
-            });
-        };
-
-        for step in &transaction.0 {
-            match step {
-                Step::If { compares, .. } => {
-                    for compare in compares {
-                        charge(&compare.keys, None);
-                    }
-                }
-                Step::Read(range) => charge(&range.keys, range.revision),
-                // `Detail::Count` asks only for the number of deleted keys, so such a delete can be deferred.
-                Step::Delete { keys, previous: Detail::Count }
-                    if has_uncharged_delete && keys.only_key().is_none() =>
-                {
-                    has_uncharged_delete = false;
-                }
-                Step::Delete { keys, .. } => charge(keys, None),
-                Step::Put { .. } => {}
-            }
-        }
-
-        let scanned = scanned_max - scan_budget as u64;
-        // A walk stops when the budget is used up, so a budget of 0 may mean that there was more to scan.
-        let fits = self.work_limit.check(scanned, SCANNED_MAX) && scan_budget > 0;
-        if fits { Ok(()) } else { Err(Conflict::TooMuchData) }
-    }
 }
 
 impl Run<'_, '_> {
@@ -219,9 +136,6 @@ impl Run<'_, '_> {
                 Step::Read(range) => Effect::Read(self.read(range)?),
                 Step::Put { key, value, lifetime, previous } => {
                     Effect::Put(self.put(key, value.as_ref(), *lifetime, *previous)?)
-                }
-                Step::Delete { keys, previous: Detail::Count } if self.portion.is_some() => {
-                    Effect::Delete(self.begin_delete(keys)?)
                 }
                 Step::Delete { keys, previous } => Effect::Delete(self.delete(keys, *previous)?),
             };
@@ -309,8 +223,20 @@ impl Run<'_, '_> {
         Ok(listing)
     }
 
-    /// Deletes a whole range in this entry.
+    /// Deletes a range. A part of it may be deferred if only the number of the deleted keys is wanted.
     fn delete(&mut self, keys: &KeyRange, previous: Detail) -> Result<Listing, Failure> {
+        match (previous, &mut self.portion) {
+            (Detail::Count, Some(portion)) => {
+                let selection = Selection { keys: keys.clone(), lease: None };
+                let taken = selection.take(self.view, portion)?;
+                self.delete_taken_and_defer_rest(taken)
+            }
+            _ => self.delete_at_once(keys, previous),
+        }
+    }
+
+    /// Deletes a whole range in this entry.
+    fn delete_at_once(&mut self, keys: &KeyRange, previous: Detail) -> Result<Listing, Failure> {
         let mut found = Vec::new();
         let mut bytes = 0;
         self.for_each_record(keys, None, &mut |key, encoded, cost| {
@@ -318,13 +244,7 @@ impl Run<'_, '_> {
             found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(encoded)));
 
             // Stop collecting as soon as deleting these records would cost too much.
-            let mut expected = Cost { replaced_bytes: cost.replaced_bytes + bytes, ..*cost };
-            let result = expected.check();
-            if result.is_err() {
-                // Keep what the check has noted, because the caller reports whether the limit was near.
-                *cost = expected;
-            }
-            result
+            cost.check_before_replacing(bytes)
         })?;
 
         let mut listing = Listing::default();
@@ -334,12 +254,10 @@ impl Run<'_, '_> {
         Ok(listing)
     }
 
-    /// Deletes as much of a range as the portion allows, and defers the rest.
-    fn begin_delete(&mut self, keys: &KeyRange) -> Result<Listing, Failure> {
-        // `steps` calls this only if there is a portion, so the default is never used.
-        let portion = self.portion.get_or_insert(Portion::ALL);
-        let selection = Selection { keys: keys.clone(), lease: None };
-        let Taken { records, rest } = selection.take(self.view, portion)?;
+    fn delete_taken_and_defer_rest(
+        &mut self,
+        Taken { records, rest }: Taken,
+    ) -> Result<Listing, Failure> {
         let mut listing = Listing { more: rest.is_some(), ..Listing::default() };
 
         for (key, old) in records {
@@ -374,8 +292,7 @@ impl Run<'_, '_> {
         detail: Detail,
     ) -> Result<(), Failure> {
         if let Some(old) = old {
-            self.cost.replaced_bytes += old.len() as u64;
-            self.cost.largest_record = self.cost.largest_record.max(old.len() as u64);
+            self.cost.replace(old);
             // `add_to_listing` takes the options of a read. Here, only the `detail` is chosen.
             let range = Range { detail, ..Range::of(KeyRange::ALL) };
             self.cost.returned_bytes += add_to_listing(listing, &range, key, old, self.view.now)?;
@@ -445,44 +362,3 @@ impl Run<'_, '_> {
 
 /// Gets a key with its encoded record, and may add to the cost.
 type Visitor<'a> = dyn FnMut(&[u8], &[u8], &mut Cost) -> Result<(), Failure> + 'a;
-
-impl Cost {
-    fn new(work_limit: WorkLimit) -> Self {
-        Self {
-            work_limit,
-            examined_keys: 0,
-            examined_bytes: 0,
-            replaced_bytes: 0,
-            returned_bytes: 0,
-            largest_record: 0,
-            will_shrink: false,
-        }
-    }
-
-    fn examine(&mut self, encoded: &[u8]) {
-        self.examined_keys += 1;
-        self.largest_record = self.largest_record.max(encoded.len() as u64);
-        self.examined_bytes += encoded.len() as u64;
-    }
-
-    /// Refuses a transaction that has cost too much. It is only `Busy` if it may fit once the hidden records are gone.
-    fn check(&mut self) -> Result<(), Failure> {
-        // A single large value must never be too much, so the largest record is deducted: once from the changed bytes,
-        // and `ratio` times from the examined bytes, whose limit is that much higher.
-        let ratio = EXAMINED_BYTES_MAX / REVISION_BYTES_MAX;
-        let examined = self.examined_bytes.saturating_sub(ratio * self.largest_record);
-        let changed =
-            self.replaced_bytes.max(self.returned_bytes).saturating_sub(self.largest_record);
-        let fits = self.work_limit.check_keys(self.examined_keys)
-            && self.work_limit.check(examined, EXAMINED_BYTES_MAX)
-            && self.work_limit.check(changed, REVISION_BYTES_MAX);
-
-        if fits {
-            Ok(())
-        } else if self.will_shrink {
-            Err(RequestError::Busy.into())
-        } else {
-            Err(Conflict::TooMuchData.into())
-        }
-    }
-}

@@ -1,5 +1,7 @@
 //! Tests of the disk in memory and of its faults.
 
+use alloc::collections::BTreeSet;
+
 use super::*;
 
 const LOG: FileId = FileId::log(1);
