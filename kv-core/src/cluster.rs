@@ -9,11 +9,8 @@
 //! A *layout* lists the members and the users, and says where data belongs. Its *epoch* is its version number.
 //!
 //! A command only says where data belongs. The members then move the data, and announce their progress with further
-//! commands, the *reports*. A report says one of these things:
-//!
-//! - A member has done its part of a *stage*. A move of partitions has two stages, `Copy` and `Switch`.
-//! - A shard of `strong` has *settled* on its assigned voters.
-//! - A leaving member is *drained*: nothing needs it any more.
+//! commands, the [`reports`]. For example, a move of partitions has two *stages*, `Copy` and `Switch`, and each member
+//! reports when it has done its part of one.
 //!
 //! Any message may be lost, so one timer repeats all proposals and reports until the layout shows their effect.
 //!
@@ -44,7 +41,7 @@
 //! - **A command has no effect if the epoch has risen since it was proposed,** unless it is a join or a report.
 //!   [`Cluster::apply`] skips it.
 //! - **A stage ends only when all members have done their part.** `change::finish_stage` asserts that in debug builds.
-//! - **The last member never leaves.** [`change::changes`] refuses that, and `Layout::check_invariants` checks it.
+//! - **The last member never leaves.** [`change::has_effect`] refuses that, and `Layout::check_invariants` checks it.
 //!
 //! # Parts
 //!
@@ -62,6 +59,7 @@ mod namesakes;
 mod pending;
 pub mod preview;
 pub mod recovery;
+mod reports;
 mod shard_placement;
 
 use alloc::boxed::Box;
@@ -77,24 +75,19 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use crate::io::Boot;
 use crate::io::outbox::Outbox;
 use crate::model::error::{RequestError, Unavailable};
-use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId, ShardId};
+use crate::model::id::{Epoch, Index, LogPosition, NodeId, Replica, RequestId};
 use crate::model::message::Hello;
 use crate::model::message::cluster::{ClusterCommand, ClusterMessage};
 use crate::model::message::raft::Membership;
 use crate::model::ring::layout::{Layout, voters_among};
 use crate::model::ring::sharding::{ContextKey, ShardingChange};
 use crate::model::ring::spread;
-use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono, Now};
 use crate::model::timers::Timer;
 use crate::primitives::invariant;
 
 /// How often proposals, reports and requests to join are repeated until they succeed.
 const RETRY_INTERVAL: Micros = Micros::from_millis(300);
-
-/// In a large cluster, a member waits this long, times the number of members, before it reports its part of a move.
-/// Every report reaches all members, and the next node that joins restarts the move, which makes the report worthless.
-const REPORT_DELAY_PER_MEMBER: Micros = Micros::from_millis(30);
 
 /// How long a change of the cluster may take before the client is told that its outcome is unknown.
 const CHANGE_TIMEOUT: Micros = Micros::from_millis(10_000);
@@ -124,13 +117,8 @@ pub struct Cluster {
     linked: BTreeMap<NodeId, Hello>,
     /// The changes that clients of this node wait for.
     pending: pending::PendingChanges,
-    /// The stage of a move that this node has finished, named by the epoch in which the stage began.
-    finished_stage: Option<Epoch>,
-    /// The earliest time to report the finished stage, or to repeat that report.
-    report_at: Mono,
-    /// The shards led by this node that have reached their placement, with the epoch of that placement. Each is
-    /// reported until the layout says that it has settled.
-    shards_to_report: BTreeMap<ShardId, Epoch>,
+    /// The progress that this node has to report.
+    reports: reports::Reports,
     /// The leader of the metadata group, as far as this node knows.
     leader: Option<NodeId>,
     /// The voters and learners of the metadata group, as last committed.
@@ -173,9 +161,7 @@ impl Cluster {
             joining: joining::Joining::new(now.mono, &boot.founding, entropy),
             namesakes: namesakes::Namesakes::default(),
             linked: BTreeMap::new(),
-            finished_stage: None,
-            report_at: now.mono,
-            shards_to_report: BTreeMap::new(),
+            reports: reports::Reports::new(now.mono),
             leader: None,
             electorate: Arc::default(),
             proposals: Vec::new(),
@@ -205,6 +191,12 @@ impl Cluster {
     #[must_use]
     pub fn has_member(&self, other: Replica) -> bool {
         self.membership().is_some_and(|layout| layout.is_member(other.node, other.incarnation))
+    }
+
+    /// What this node sends first on every link.
+    #[must_use]
+    pub fn hello(&self) -> &Hello {
+        &self.me
     }
 
     /// The nodes to which a link is up.
@@ -327,7 +319,7 @@ impl Cluster {
     /// If this node is not a member, the known layout rules the change out, or no leader can be reached.
     pub fn check(&self, command: &ClusterCommand) -> Result<(NodeId, Epoch), RequestError> {
         let layout = self.layout.as_ref().ok_or(Unavailable::NotMember)?;
-        change::changes(layout, command)?;
+        change::has_effect(layout, command)?;
 
         let is_reachable =
             |leader: &NodeId| *leader == self.me.node || self.linked.contains_key(leader);
@@ -522,8 +514,7 @@ impl Cluster {
         self.layout_at = at;
         if switched {
             self.joining.on_joined();
-            self.finished_stage = None; // It is an epoch of the previous cluster.
-            self.shards_to_report.clear();
+            self.reports.on_other_cluster();
             self.proposals.clear();
         }
 
@@ -563,57 +554,12 @@ impl Cluster {
     }
 }
 
-// Reports, and the repetition of all that the layout does not show yet.
+// The repetition of all that the layout does not show yet.
 impl Cluster {
-    /// Reports that this node has done its part of the stage of a move that began in epoch `since`.
-    pub fn on_stage_done(&mut self, now: Now, since: Epoch, out: &mut Outbox) {
-        if self.finished_stage == Some(since) {
-            return; // The stage was reported before, and the retry timer repeats that.
-        }
-        self.finished_stage = Some(since);
-        self.update_retry_timer(now.mono);
-        // In a small cluster the delay is zero, and the report leaves at once. Otherwise the retry timer sends it.
-        self.delay_report(now.mono);
-        self.report_done(now.mono, out);
-    }
-
-    /// Reports that a shard led by this node has reached the placement decided in epoch `since`.
-    pub fn on_shard_settled(&mut self, now: Now, shard: ShardId, since: Epoch, out: &mut Outbox) {
-        let previous = self.shards_to_report.insert(shard, since);
-        if previous == Some(since) {
-            return; // The shard was reported before, and the retry timer repeats that.
-        }
-        self.update_retry_timer(now.mono);
-        self.report_settled(out);
-    }
-
-    /// What this node sends first on every link.
-    #[must_use]
-    pub fn hello(&self) -> &Hello {
-        &self.me
-    }
-
     /// Answers the clients whose changes the layout now shows.
     fn answer_fulfilled(&mut self, out: &mut Outbox) {
         if let Some(layout) = &self.layout {
             self.pending.answer_fulfilled(layout, &self.electorate, self.layout_at, out);
-        }
-    }
-
-    /// As the leader, completes the removal of members that are no longer needed: their keys and shards
-    /// have moved elsewhere, and they no longer vote in the metadata group.
-    fn release_drained(&mut self, out: &mut Outbox) {
-        let leads = self.leader == Some(self.me.node) && !self.electorate.voters.is_empty();
-        let Some(layout) = &self.layout else { return };
-        if !leads || !layout.is_settled() {
-            return;
-        }
-
-        let is_voter = |node: NodeId| pending::votes(&self.electorate, node);
-        let drained: Vec<NodeId> = layout.leaving().filter(|node| !is_voter(*node)).collect();
-        for node in drained {
-            // A refused proposal is repeated.
-            let _ = self.propose(ClusterCommand::MemberDrained { node }, out);
         }
     }
 
@@ -636,66 +582,6 @@ impl Cluster {
         self.release_drained(out);
     }
 
-    /// Reports the shards that have reached their placement, unless the layout already says so.
-    fn report_settled(&mut self, out: &mut Outbox) {
-        let Some(layout) = &self.layout else { return };
-        let needs_report = |shard: &ShardId, since: &mut Epoch| {
-            let listed = layout.shards.get(shard.0 as usize);
-            // If the shard has been placed anew since, the report would be about an old placement.
-            listed.is_some_and(|listed| !listed.settled && listed.since <= *since)
-        };
-        self.shards_to_report.retain(needs_report);
-
-        for (shard, since) in self.shards_to_report.clone() {
-            // If the leader cannot be reached, the report is repeated until the layout contains it.
-            let _ = self.propose(ClusterCommand::ShardSettled { shard, since }, out);
-        }
-    }
-
-    /// Reports that this node has done its part of a stage, unless the layout already says so.
-    fn report_done(&mut self, now: Mono, out: &mut Outbox) {
-        let moving = self.layout.as_ref().and_then(|layout| layout.moving.as_ref());
-        let Some(moving) = moving else { return };
-        let since = moving.since;
-
-        let is_unreported =
-            self.finished_stage == Some(since) && !moving.done.contains(&self.me.node);
-        if is_unreported && self.report_at <= now {
-            self.delay_report(now);
-            let command = ClusterCommand::MoveDone { node: self.me.node, since };
-            // If the leader cannot be reached, the report is repeated until the stage is over.
-            let _ = self.propose(command, out);
-        }
-    }
-
-    /// Makes a member of a large cluster wait before its next report; see [`REPORT_DELAY_PER_MEMBER`].
-    fn delay_report(&mut self, now: Mono) {
-        // A small cluster counts as having no members here, so its delay is zero.
-        let large = self.layout.as_ref().filter(|layout| layout.is_large(&Settings::default()));
-        let members = large.map_or(0, |layout| layout.members.len() as u64);
-        self.report_at = now + Micros(members * REPORT_DELAY_PER_MEMBER.0);
-    }
-
-    /// Whether this member was started with another address, weight, zone or release than the layout contains.
-    fn has_new_options(&self, layout: &Layout) -> bool {
-        let Hello { node, address, placement, release, .. } = &self.me;
-        layout.members.get(node).is_some_and(|member| {
-            member.address != *address
-                || member.placement != *placement
-                || member.release != *release
-        })
-    }
-
-    /// Reports how this member was started, until the layout says so.
-    fn report_own_options(&mut self, out: &mut Outbox) {
-        if self.membership().is_some_and(|layout| self.has_new_options(layout)) {
-            let Hello { node, address, placement, release, .. } = self.me.clone();
-            // A refused proposal is repeated.
-            let _ = self
-                .propose(ClusterCommand::UpdateMember { node, address, placement, release }, out);
-        }
-    }
-
     /// Keeps the retry timer running as long as there is something to repeat.
     fn update_retry_timer(&mut self, now: Mono) {
         let must_repeat = match self.membership() {
@@ -705,7 +591,7 @@ impl Cluster {
                     || layout.leaving().next().is_some()
                     || self.joining.is_merging()
                     || !self.pending.is_empty()
-                    || !self.shards_to_report.is_empty()
+                    || self.reports.has_settled_shards()
                     || self.has_new_options(layout)
             }
         };

@@ -62,10 +62,12 @@ mod links;
 mod messages;
 pub mod metadata;
 pub mod offline_recovery;
+mod open_error;
 mod opening;
 mod queues;
 mod raft_groups;
 mod readiness;
+mod refilling;
 mod renewal;
 mod settings;
 mod state;
@@ -117,7 +119,8 @@ use halt::Halted;
 
 pub use halt::Halt;
 pub use inspect::Inspector;
-pub use opening::{OpenError, check_release};
+pub use open_error::OpenError;
+pub use opening::check_release;
 pub use queues::Queue;
 pub use readiness::NotReady;
 pub use renewal::renew;
@@ -408,7 +411,7 @@ impl Node {
 
         self.with_admin(now, disk, Admin::review);
         self.cluster.remind_unadmitted(&mut self.out);
-        self.is_refilling = readiness::is_refilling(self);
+        self.is_refilling = refilling::is_refilling(self);
         self.checks.forget_old(now.mono, &self.groups);
         self.with_checks(now, disk, Checks::review);
 
@@ -440,28 +443,37 @@ impl Node {
                 let _ = self.cluster.propose(ClusterCommand::Sharding(change), &mut self.out);
             }
 
-            // Report that this node has done its part of the current stage of a move of partitions. Such a move also
-            // *refills* a node that has lost data, and that node counts as complete once the move ends. So it holds
-            // back its report until it has the keys of `causal` too.
-            let is_causal_refilled =
-                |layout: &Layout| !layout.awaits_causal_refill(self.cluster.hello().node);
-            if let Some(since) = self.keyspaces.eventual.stage_done()
-                && self.cluster.layout().is_some_and(is_causal_refilled)
-            {
-                self.cluster.on_stage_done(now, since, &mut self.out);
-                concerns_groups = true;
-            }
+            concerns_groups |= self.report_stage_done(now);
 
-            let is_idle = !concerns_groups
-                && self.groups.is_idle()
-                && !self.cluster.has_proposals()
-                && !self.metadata.wants_review()
-                && !self.keyspaces.strong.wants_review();
-            let groups_changed = !is_idle && self.settle_groups(now, disk);
+            let must_settle_groups = concerns_groups || self.groups_have_work();
+            let groups_changed = must_settle_groups && self.settle_groups(now, disk);
             if !groups_changed && users_status == self.requests.users().status() {
                 break;
             }
         }
+    }
+
+    /// Reports it if this node has done its part of the current stage of a move of partitions. Returns whether it has.
+    fn report_stage_done(&mut self, now: Now) -> bool {
+        let Some(since) = self.keyspaces.eventual.stage_done() else { return false };
+
+        // A move also *refills* a node that has lost data, and that node counts as complete once the move ends. So it
+        // holds back its report until it has the keys of `causal` too.
+        let is_causal_refilled =
+            |layout: &Layout| !layout.awaits_causal_refill(self.cluster.hello().node);
+        if !self.cluster.layout().is_some_and(is_causal_refilled) {
+            return false;
+        }
+
+        self.cluster.on_stage_done(now, since, &mut self.out);
+        true
+    }
+
+    fn groups_have_work(&self) -> bool {
+        !self.groups.is_idle()
+            || self.cluster.has_proposals()
+            || self.metadata.wants_review()
+            || self.keyspaces.strong.wants_review()
     }
 
     /// Starts the jobs of the store, and requests a sync. Halts if the store has failed.

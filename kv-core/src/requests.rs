@@ -19,8 +19,8 @@
 //! requests, messages and answers are all called *work*.
 //!
 //! The users are stored by the *metadata group*, a Raft group. The node *confirms* its copy by a read of that group,
-//! which shows that the copy has missed no change. Some work needs a confirmation that began after the work arrived. So
-//! the node numbers these reads, and each piece of work remembers the last number before its arrival, as `after_read`.
+//! which shows that the copy has missed no change. Some work needs a confirmation that began after the work arrived
+//! ([`ConfirmedBy`]).
 //!
 //! A keyspace then keeps the request [`in_flight`], and follows the same [`rules`] as the others. It may pass the
 //! request to another member ([`forwarding`]). Its algorithm may have to wait before it can write: for a read quorum,
@@ -40,7 +40,9 @@ mod waiting;
 mod withdrawals;
 mod work;
 
-use self::access::Access;
+use smallvec::SmallVec;
+
+use self::access::{Access, Rights};
 use self::forwarding::Received;
 pub(crate) use self::forwarding::{Answer, ForwardId};
 pub(crate) use self::in_flight::{InFlight, OpenRequest, Origin, Whose};
@@ -50,7 +52,7 @@ pub(crate) use self::waiting::DISK_WAITS_MAX;
 use self::waiting::{Reason, Waiting};
 use self::withdrawals::Withdrawals;
 pub(crate) use self::withdrawals::{Forward, UnappliedWrite, Withdraw};
-use self::work::NO_READ;
+use self::work::ConfirmedBy;
 pub(crate) use self::work::{ClientCall, Lookups, Pending, Work};
 use crate::io::Output;
 use crate::io::outbox::Outbox;
@@ -104,6 +106,13 @@ pub(crate) struct Lengths {
     pub others: usize,
 }
 
+/// What the checks have decided about some work.
+enum Verdict {
+    Begin,
+    Wait(Reason),
+    Refuse(RequestError),
+}
+
 // How work begins, and how answers leave.
 impl Requests {
     pub(crate) fn new(rules: AccessRules) -> Self {
@@ -124,73 +133,54 @@ impl Requests {
             return None;
         }
 
-        // The number of confirmations that have begun so far becomes the work's `after_read`.
-        self.advance(env, Pending::new(work, self.users.reads_begun()))
+        let confirmed_by = ConfirmedBy::ReadAfter(self.users.reads_begun());
+        self.begin_or_hold(env, Pending::new(work, confirmed_by))
     }
 
     /// Returns work that passes all checks. Otherwise the work is refused, or waits.
-    fn advance(&mut self, env: &mut Env<'_>, mut pending: Pending) -> Option<Pending> {
+    fn begin_or_hold(&mut self, env: &mut Env<'_>, mut pending: Pending) -> Option<Pending> {
         match self.check(env, &mut pending) {
-            Err(error) => {
-                pending.work.refuse(env.out, error);
-                None
-            }
-            Ok(Some(reason)) => {
-                self.wait(env, reason, pending);
-                None
-            }
-            Ok(None) => {
-                // The keyspace gets only the part of the request's timeout that the wait for the disk has left.
-                pending.deduct_wait(env.now);
-                // `begin` notes the caller. If the work is the answer to a read, `access` instead keeps it for the next
-                // poll, and there is nothing to return.
-                let work = self.access.begin(pending.work)?;
-                Some(Pending { work, ..pending })
-            }
+            Verdict::Begin => return self.begin(env.now, pending),
+            Verdict::Wait(reason) => self.wait(env, reason, pending),
+            Verdict::Refuse(error) => pending.work.refuse(env.out, error),
         }
+        None
     }
 
-    /// Checks all that must hold before work begins. Returns what the work must wait for, if anything.
-    fn check(
-        &self,
-        env: &mut Env<'_>,
-        pending: &mut Pending,
-    ) -> Result<Option<Reason>, RequestError> {
+    /// Notes the caller, and returns the work for its keyspace. The answer to a read is instead kept for the next poll.
+    fn begin(&mut self, now: Mono, mut pending: Pending) -> Option<Pending> {
+        // The keyspace gets only the part of the request's timeout that the wait for the disk has left.
+        pending.deduct_wait(now);
+        let work = self.access.begin(pending.work)?;
+        Some(Pending { work, ..pending })
+    }
+
+    /// Checks all that must hold before work begins.
+    fn check(&self, env: &mut Env<'_>, pending: &mut Pending) -> Verdict {
         // Work gets its deadline when it first waits for the disk. It has had no effect yet, so `Busy` is safe.
         if pending.deadline.is_some_and(|deadline| deadline <= env.now) {
-            return Err(RequestError::Busy);
+            return Verdict::Refuse(RequestError::Busy);
         }
 
         if let Work::Call(call) = &pending.work {
             if (env.awaits_folders)(&call.request) {
-                return Ok(Some(Reason::Folders));
+                return Verdict::Wait(Reason::Folders);
             }
             if let Some(error) = (env.refusal)(&call.request) {
-                return Err(error);
+                return Verdict::Refuse(error);
             }
         }
 
-        // A caller without the right is refused here. `false` means that this node's users may be out of date.
-        let is_allowed = self.access.allows(&pending.work, pending.after_read)?;
-        if !is_allowed {
-            return Ok(Some(Reason::Users));
+        match self.access.check(&pending.work, pending.confirmed_by) {
+            Rights::Granted => {}
+            Rights::Uncertain => return Verdict::Wait(Reason::Users),
+            Rights::Denied(error) => return Verdict::Refuse(error),
         }
 
-        // Without tables, all keys are in memory, and need not be looked up.
-        if !env.store.has_tables() && pending.waits.is_first_try() {
-            return Ok(None);
+        match fetch_keys(env, pending) {
+            Some(disk_read) => Verdict::Wait(Reason::Disk(disk_read)),
+            None => Verdict::Begin,
         }
-
-        let mut keys = (env.lookups)(&pending.work).keys;
-        if pending.work.is_broadcast() {
-            // A message with the writes of a causal replica only starts its disk reads, and does not wait for them
-            // here. Its writes wait in the backlog of `causal` instead, where they stay in order and are not asked for
-            // again. `take` leaves `keys` empty, so the call below finds nothing to wait for.
-            env.store.prefetch(core::mem::take(&mut keys), &mut Waits::default(), env.disk);
-        }
-
-        let awaited_read = env.store.prefetch(keys, &mut pending.waits, env.disk);
-        Ok(awaited_read.map(Reason::Disk))
     }
 
     /// Puts work aside, or refuses it if it cannot wait.
@@ -198,43 +188,59 @@ impl Requests {
     /// The wait for the disk counts towards the timeout of a request. The other waits have limits of their own, because
     /// a request that arrives while its node starts should succeed.
     fn wait(&mut self, env: &mut Env<'_>, reason: Reason, mut pending: Pending) {
-        let until = match reason {
+        let deadline = match reason {
             // The checks of the folders end this wait, and have a time limit of their own.
-            Reason::Folders => Mono(u64::MAX),
-            Reason::Users => {
-                // A read of the metadata group ends this wait, so `hurry` asks for one. If other work waits already,
-                // its read serves this work too, unless this work needs a read that begins after its own arrival.
-                let is_new_wait = pending.awaits_users_since.is_none();
-                if is_new_wait && (pending.work.needs_confirmation() || !self.waiting.has(reason)) {
-                    self.users.hurry();
-                }
-
-                let (limit, error) = self.access.wait_limit(env.settings);
-                let since = *pending.awaits_users_since.get_or_insert(env.now);
-                let until = since + limit;
-                if until <= env.now {
-                    return pending.work.refuse(env.out, error);
-                }
-                until
-            }
-            Reason::Disk(_) => {
-                // A backup may always wait: it reads one page at a time, and would fail if that were refused.
-                if self.waiting.has_too_many_for_disk(env.settings) && !pending.work.is_export() {
-                    return pending.work.refuse(env.out, RequestError::Busy);
-                }
-                pending.start_timeout(env.now, env.settings)
-            }
+            Reason::Folders => Ok(Mono::NEVER),
+            Reason::Users => self.start_wait_for_users(env, &mut pending),
+            Reason::Disk(_) => self.start_wait_for_disk(env, &mut pending),
         };
 
-        let bytes = (env.lookups)(&pending.work).bytes;
-        self.waiting.insert(reason, until, bytes, pending);
+        match deadline {
+            Ok(deadline) => {
+                let bytes = (env.lookups)(&pending.work).bytes;
+                self.waiting.insert(reason, deadline, bytes, pending);
+            }
+            Err(error) => pending.work.refuse(env.out, error),
+        }
+    }
+
+    /// Returns the deadline of the wait. Fails if the work has waited for the users too long already.
+    fn start_wait_for_users(
+        &mut self,
+        env: &Env<'_>,
+        pending: &mut Pending,
+    ) -> Result<Mono, RequestError> {
+        // A confirmation ends this wait, so `hurry` asks for one. If other work waits already, its confirmation serves
+        // this work too, unless this work needs one that begins after its own arrival.
+        let is_new_wait = pending.awaits_users_since.is_none();
+        if is_new_wait && (pending.work.needs_confirmation() || !self.waiting.has(Reason::Users)) {
+            self.users.hurry();
+        }
+
+        let (limit, error) = self.access.wait_limit(env.settings);
+        let since = *pending.awaits_users_since.get_or_insert(env.now);
+        let deadline = since + limit;
+        if deadline <= env.now { Err(error) } else { Ok(deadline) }
+    }
+
+    /// Returns the deadline of the wait. Fails if too much work waits for the disk.
+    fn start_wait_for_disk(
+        &self,
+        env: &Env<'_>,
+        pending: &mut Pending,
+    ) -> Result<Mono, RequestError> {
+        // A backup may always wait: it reads one page at a time, and would fail if that were refused.
+        if self.waiting.has_too_many_for_disk(env.settings) && !pending.work.is_export() {
+            return Err(RequestError::Busy);
+        }
+        Ok(pending.start_timeout(env.now, env.settings))
     }
 
     /// Takes back work that the node has run. Some work, such as a scan, finds out only while it runs that it needs a
     /// disk read, and then waits here for that read. Any other work is done, and is dropped.
     pub(crate) fn put_back(&mut self, env: &mut Env<'_>, pending: Pending) {
-        if let Some(read) = pending.waits.awaited() {
-            self.wait(env, Reason::Disk(read), pending);
+        if let Some(disk_read) = pending.waits.awaited() {
+            self.wait(env, Reason::Disk(disk_read), pending);
         }
     }
 
@@ -246,7 +252,7 @@ impl Requests {
         self.waiting.wake(Reason::Folders, may_go_on);
 
         while let Some(pending) = self.waiting.pop_due(env.now) {
-            if let Some(ready) = self.advance(env, pending) {
+            if let Some(ready) = self.begin_or_hold(env, pending) {
                 return Some(ready);
             }
         }
@@ -256,23 +262,41 @@ impl Requests {
     /// Returns the next output of the node. The rights for a read are checked again as its answer leaves.
     pub(crate) fn poll(&mut self, out: &mut Outbox) -> Option<Output> {
         loop {
-            // An answer whose rights cannot be checked yet waits like other work. With `NO_READ` as its `after_read`,
-            // it accepts any confirmation of the users, even one that began earlier.
-            let hold_answer =
-                |now, answer| self.waiting.insert_for_rights(now, Pending::new(answer, NO_READ));
+            // An answer whose rights cannot be checked yet waits like other work.
+            let hold_answer = |now, answer| {
+                self.waiting.insert_for_rights(now, Pending::new(answer, ConfirmedBy::AnyRead))
+            };
             let output = self.access.poll(out, hold_answer)?;
 
             // A write that another member has given back is not answered. It goes through the checks again.
             if let Output::Reply { id, result } = &output
                 && let Some(write) = self.withdrawals.on_reply(*id, result)
             {
-                let at_once = Mono(0);
-                self.waiting.insert_for_rights(at_once, write);
+                self.waiting.insert_for_rights(Mono::AT_ONCE, write);
             } else {
                 return Some(output);
             }
         }
     }
+}
+
+/// Begins to bring the keys of some work into memory. Returns the disk read that the work must wait for, if any.
+fn fetch_keys(env: &mut Env<'_>, pending: &mut Pending) -> Option<PrefetchId> {
+    // Without tables, all keys are in memory, and need not be looked up.
+    if !env.store.has_tables() && pending.waits.is_first_try() {
+        return None;
+    }
+
+    let keys = (env.lookups)(&pending.work).keys;
+    let awaited_keys = if pending.work.is_broadcast() {
+        // A message with the writes of a causal replica only starts its disk reads, and does not wait for them here.
+        // Its writes wait in the backlog of `causal` instead, where they stay in order and are not asked for again.
+        env.store.prefetch(keys, &mut Waits::default(), env.disk);
+        SmallVec::new()
+    } else {
+        keys
+    };
+    env.store.prefetch(awaited_keys, &mut pending.waits, env.disk)
 }
 
 // What ends a wait.
@@ -357,15 +381,16 @@ impl Requests {
         keyspaces: &mut dyn Withdraw,
         out: &mut Outbox,
     ) {
-        let is_allowed = |work: &Work| self.access.allows(work, NO_READ) == Ok(true);
+        let is_allowed =
+            |work: &Work| self.access.check(work, ConfirmedBy::AnyRead) == Rights::Granted;
         for (id, write) in self.withdrawals.collect(now, is_allowed, keyspaces, out) {
             self.access.forget(id);
             self.waiting.insert_for_rights(now, write);
         }
     }
 
-    pub(crate) fn on_prefetched(&mut self, read: PrefetchId) {
-        self.waiting.wake(Reason::Disk(read), |_| true);
+    pub(crate) fn on_prefetched(&mut self, disk_read: PrefetchId) {
+        self.waiting.wake(Reason::Disk(disk_read), |_| true);
     }
 
     /// Drops the waiting messages of a peer, as if they had been lost with the link. Also drops the writes that the

@@ -8,6 +8,7 @@
 //! and plans the backup as a queue of [`Step`]s. `next_page` then works through that queue. If the folder has lost the
 //! cluster's layout, the description is guessed from the keys that are found.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -99,6 +100,13 @@ pub enum Unusable {
     Version(ClusterVersion),
 }
 
+/// The layout of a folder that can be saved.
+enum FoundLayout {
+    Intact(Box<Layout>),
+    /// The layout cannot be read, but there are keys to save.
+    Lost(ReadFault),
+}
+
 /// Something that the backup has yet to return.
 #[derive(Debug)]
 enum Step {
@@ -125,25 +133,8 @@ impl StoppedNode {
             damage.map(|(damage, _)| format!("{damage}; everything after that place is missing"));
         node.contents.caveats.extend(damage.clone());
 
-        // An unreadable layout is not fatal if there are keys to save. In that case, `layout` is an `Err` with the
-        // fault, and the description is guessed further down.
-        let layout = match read::<Layout>(&node.store, LAYOUT, "the layout", disk) {
-            Ok(None) if has_lost_manifest(disk) => return Err(Unusable::NoManifest),
-            Ok(None) => return Err(damage.map_or(Unusable::NoCluster, Unusable::Unreadable)),
-            Ok(Some(layout)) if !Release::default().supports(layout.version) => {
-                return Err(Unusable::Version(layout.version));
-            }
-            Ok(Some(layout)) => Ok(layout),
-            Err(fault @ ReadFault::Unreadable(_)) if node.has_data(disk) => Err(fault),
-            Err(fault) => return Err(Unusable::Unreadable(describe(&fault, disk))),
-        };
-
-        let identity = read::<Identity>(&node.store, IDENTITY, "the identity", disk).ok().flatten();
-        let (name, incarnation) = match identity {
-            Some(identity) => (identity.name, identity.incarnation),
-            None => ("its node".into(), Incarnation(0)),
-        };
-        let me = Replica { node: NodeId::of_name(&name), incarnation };
+        let layout = node.find_layout(damage, disk)?;
+        let (name, me) = node.find_identity(disk);
         node.contents.node = name;
 
         let settings = read(&node.store, SETTINGS, "the settings", disk).unwrap_or_else(|fault| {
@@ -151,13 +142,13 @@ impl StoppedNode {
             None
         });
         match layout {
-            Ok(layout) => {
+            FoundLayout::Intact(layout) => {
                 let first = Progress::first(&layout, &settings.unwrap_or_default());
                 node.steps.push_back(Step::Page(first.page));
                 node.add_strong(0..layout.shards.len() as u32, me, disk);
                 node.note_missing_parts(&layout, me, disk);
             }
-            Err(fault) => {
+            FoundLayout::Lost(fault) => {
                 node.add_caveat(&fault, WITHOUT_LAYOUT, disk);
                 node.begin_without_layout(settings.unwrap_or_default(), me, disk);
             }
@@ -169,6 +160,37 @@ impl StoppedNode {
         let eventual = start_of(0)..start_of(*ring::PARTITIONS.end());
         node.add_keyspace("eventual", Part::Eventual, eventual, disk);
         Ok(node)
+    }
+
+    /// Reads the layout. `damage` describes what was found while the store was opened, if anything.
+    fn find_layout(
+        &self,
+        damage: Option<String>,
+        disk: &dyn Disk,
+    ) -> Result<FoundLayout, Unusable> {
+        match read::<Layout>(&self.store, LAYOUT, "the layout", disk) {
+            Ok(None) if has_lost_manifest(disk) => Err(Unusable::NoManifest),
+            Ok(None) => Err(damage.map_or(Unusable::NoCluster, Unusable::Unreadable)),
+            Ok(Some(layout)) if !Release::default().supports(layout.version) => {
+                Err(Unusable::Version(layout.version))
+            }
+            Ok(Some(layout)) => Ok(FoundLayout::Intact(Box::new(layout))),
+            Err(fault @ ReadFault::Unreadable(_)) if self.has_data(disk) => {
+                Ok(FoundLayout::Lost(fault))
+            }
+            Err(fault) => Err(Unusable::Unreadable(describe(&fault, disk))),
+        }
+    }
+
+    /// The node's name and identity, or placeholders if they cannot be read.
+    fn find_identity(&self, disk: &dyn Disk) -> (String, Replica) {
+        let identity = read::<Identity>(&self.store, IDENTITY, "the identity", disk).ok().flatten();
+        let (name, incarnation) = match identity {
+            Some(identity) => (identity.name, identity.incarnation),
+            None => ("its node".into(), Incarnation(0)),
+        };
+        let me = Replica { node: NodeId::of_name(&name), incarnation };
+        (name, me)
     }
 
     /// What the pages lack.

@@ -38,10 +38,6 @@ use crate::storage::{Batch, StoreError, Waits};
 /// The maximum number of bytes that may wait for a sync. Beyond that, writes are refused.
 const UNSYNCED_BYTES_MAX: u64 = 128 << 20;
 
-/// Stands for the epoch in `State::admission` while the node waits to be admitted again. `node/renewal.rs` stores it
-/// when the node gives up its membership, because its folder has lost durable data.
-const AWAITS_ADMISSION: Epoch = Epoch(0);
-
 impl State {
     /// The first write of an actor that this node lacks. The actor must be of the node's own shard.
     pub(super) fn next(&self, actor: Actor) -> CausalDot {
@@ -233,9 +229,7 @@ impl Claims {
         let admission = self.admission(env.layout);
         // `cleaned` is the latest settled generation after which the node has removed its former partitions.
         let empty = State { admission, cleaned: Generation::FIRST, ..State::default() };
-        // `Claims` begins with the default state, which has no admission.
-        let is_read = self.state.admission.is_some();
-        if !is_read {
+        if !self.state.is_loaded() {
             self.read_state(env, &empty)?;
         }
 
@@ -245,8 +239,7 @@ impl Claims {
         // The new admission has begun a new generation. If the folder knows that generation already, it is from another
         // history of the cluster, where the same dots name other writes. The node then starts empty, further below.
         let sharding = &env.layout.causal;
-        let awaited_admission =
-            self.state.admission == Some((env.layout.cluster, AWAITS_ADMISSION));
+        let awaited_admission = self.state.awaits_admission_to(env.layout.cluster);
         if awaited_admission && self.state.generation < sharding.generation {
             let kept = State {
                 admission,

@@ -60,7 +60,7 @@ struct Operation {
     partition: u16,
     deadline: Mono,
     reply_limit: ReplyLimit,
-    awaits: Awaited,
+    awaited: Awaited,
 
     /// Only for a complete scan, on the replica that serves it.
     barrier: Option<Barrier>,
@@ -155,7 +155,7 @@ impl Router {
             return None;
         }
 
-        let forward = match operation.awaits {
+        let forward = match operation.awaited {
             Awaited::Answer(to) => Some(Forward { to, correlation, about: None }),
             Awaited::Shards | Awaited::Writes => None,
         };
@@ -205,7 +205,7 @@ impl Router {
             partition,
             deadline: env.now.mono + timeout,
             reply_limit,
-            awaits: Awaited::Shards,
+            awaited: Awaited::Shards,
             barrier: None,
             has_waited: false,
             disk_waits: Waits::default(),
@@ -228,10 +228,10 @@ impl Router {
         local: &mut Replica,
         read: PrefetchId,
     ) {
-        let mut awaits = |operation: &mut Operation| {
+        let mut awaits_this_read = |operation: &mut Operation| {
             operation.waits_here() && operation.disk_waits.awaited() == Some(read)
         };
-        for operation in self.operations.extract(&mut awaits) {
+        for operation in self.operations.extract(&mut awaits_this_read) {
             self.route(env, local, operation);
         }
     }
@@ -241,7 +241,7 @@ impl Router {
         let origin = operation.origin;
         let correlation = local.new_correlation();
 
-        operation.awaits = match self.serve_or_choose(env, local, &mut operation) {
+        operation.awaited = match self.serve_or_choose(env, local, &mut operation) {
             Route::Wait(awaited) => awaited,
             Route::Forward(replica) => {
                 operation.forward(env, replica, correlation);
@@ -347,7 +347,7 @@ impl Router {
 
     /// Whether a request that this node has forwarded waits for the answer of a member.
     pub(super) fn awaits(&self, node: NodeId) -> bool {
-        self.operations.iter().any(|(_, operation)| operation.awaits == Awaited::Answer(node))
+        self.operations.iter().any(|(_, operation)| operation.awaited == Awaited::Answer(node))
     }
 
     /// Whether there is room for another open operation. Some is reserved for changes of the shards.
@@ -366,7 +366,7 @@ impl Router {
     ) {
         let Some(operation) = self.operations.get_mut(&correlation) else { return };
         // A late answer is ignored: the operation has ended, or no longer waits for this node.
-        if operation.awaits != Awaited::Answer(from) {
+        if operation.awaited != Awaited::Answer(from) {
             return;
         }
 
@@ -375,14 +375,14 @@ impl Router {
             self.operations.remove(&correlation);
         } else {
             // The two nodes disagree about the shards. The operation waits here again, until it is next routed.
-            operation.awaits = Awaited::Shards;
+            operation.awaited = Awaited::Shards;
         }
     }
 
     /// Stops waiting for the answers of a replica, because the link to it was lost.
     pub(super) fn on_link_down(&mut self, env: &mut Env<'_>, local: &mut Replica, peer: NodeId) {
         for operation in
-            self.operations.extract(&mut |operation| operation.awaits == Awaited::Answer(peer))
+            self.operations.extract(&mut |operation| operation.awaited == Awaited::Answer(peer))
         {
             self.retry(env, local, operation);
         }
@@ -393,7 +393,7 @@ impl Router {
         let is_silent = |node| !env.peers.may_answer(node);
         let mut is_over = |operation: &mut Operation| {
             operation.deadline <= env.now.mono
-                || matches!(operation.awaits, Awaited::Answer(node) if is_silent(node))
+                || matches!(operation.awaited, Awaited::Answer(node) if is_silent(node))
         };
         for operation in self.operations.extract(&mut is_over) {
             self.retry(env, local, operation);
@@ -483,7 +483,7 @@ impl Operation {
 
     /// Ends the operation with an error that says what it has waited for.
     fn give_up(self, out: &mut Outbox) {
-        let error = match self.awaits {
+        let error = match self.awaited {
             Awaited::Shards => Unavailable::NoShards.into(),
             Awaited::Writes if self.awaits_disk() => RequestError::Busy,
             Awaited::Writes => Unavailable::DependenciesMissing.into(),
@@ -545,7 +545,7 @@ impl Operation {
     }
 
     fn waits_here(&self) -> bool {
-        !matches!(self.awaits, Awaited::Answer(_))
+        !matches!(self.awaited, Awaited::Answer(_))
     }
 
     fn awaits_disk(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Changes of a layout, as pure functions: the layout before and a command give the layout after.
 //!
-//! [`changes`] checks a command, and [`apply`] carries it out. Every member runs them on each committed command.
+//! [`has_effect`] checks a command, and [`apply`] carries it out. Every member runs them on each committed command.
 //!
 //! The owners of partitions never change at once. A change starts a *move*, which has two stages: in `Copy`, members
 //! send keys to the new owners, and in `Switch`, reads go over to them. Each member reports when it has done its part,
@@ -71,7 +71,7 @@ pub fn found(
 /// # Errors
 ///
 /// If the command is invalid, conflicts with the layout, or must wait for a move to end.
-pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, RequestError> {
+pub fn has_effect(layout: &Layout, command: &ClusterCommand) -> Result<bool, RequestError> {
     match command {
         ClusterCommand::AddMember { name, incarnation, address, placement, release } => {
             let node = NodeId::of_name(name);
@@ -139,15 +139,15 @@ pub fn changes(layout: &Layout, command: &ClusterCommand) -> Result<bool, Reques
 ///
 /// # Errors
 ///
-/// If [`changes`] refuses the command.
+/// If [`has_effect`] refuses the command.
 pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>, RequestError> {
-    if !changes(before, command)? {
+    if !has_effect(before, command)? {
         return Ok(None);
     }
 
     let mut layout = before.clone();
-    // The epoch of the new layout. A member or a stage of a move that begins with this command has it as its `since`.
-    let next = Epoch(before.epoch.0 + 1);
+    // A member or a stage of a move that begins with this command has this epoch as its `since`.
+    let new_epoch = Epoch(before.epoch.0 + 1);
     match command {
         ClusterCommand::AddMember { name, incarnation, address, placement, release } => {
             let node = NodeId::of_name(name);
@@ -155,14 +155,14 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 name: name.clone(),
                 incarnation: *incarnation,
                 address: address.clone(),
-                since: next,
+                since: new_epoch,
                 // A member that returns with an empty folder during its removal is still leaving.
                 leaving: layout.members.get(&node).is_some_and(|member| member.leaving),
                 placement: placement.clone(),
                 release: release.clone(),
             };
             layout.members.insert(node, member);
-            member_changed(&mut layout, before, node, next);
+            member_changed(&mut layout, before, node, new_epoch);
         }
         ClusterCommand::UpdateMember { node, address, placement, release } => {
             if let Some(member) = layout.members.get_mut(node) {
@@ -170,7 +170,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 member.release.clone_from(release);
                 let previous = core::mem::replace(&mut member.placement, placement.clone());
                 if previous != *placement {
-                    move_partitions(&mut layout, next);
+                    move_partitions(&mut layout, new_epoch);
                     shard_placement::place(&mut layout, before);
                 }
             }
@@ -181,13 +181,13 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             } else if let Some(member) = layout.members.get_mut(node) {
                 member.leaving = true;
             }
-            member_changed(&mut layout, before, *node, next);
+            member_changed(&mut layout, before, *node, new_epoch);
         }
         ClusterCommand::MemberDrained { node } => {
             layout.members.remove(node);
         }
         ClusterCommand::SetReplicas(replicas) => {
-            move_to_replicas(&mut layout, *replicas, next);
+            move_to_replicas(&mut layout, *replicas, new_epoch);
             shard_placement::place(&mut layout, before);
         }
         ClusterCommand::ChangeAuth(change) => layout.auth = Arc::new(layout.auth.after(change)?),
@@ -197,14 +197,16 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
                 return Ok(Some(layout)); // The epoch stays.
             }
         }
-        ClusterCommand::RecoverShards(shards) => recovery::begin_eras(&mut layout, shards, next),
+        ClusterCommand::RecoverShards(shards) => {
+            recovery::begin_eras(&mut layout, shards, new_epoch)
+        }
         ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {
             let is_stage_complete = note_report(&mut layout, *node);
             if !is_stage_complete {
                 return Ok(Some(layout)); // The epoch stays.
             }
-            finish_stage(&mut layout, next);
+            finish_stage(&mut layout, new_epoch);
         }
         ClusterCommand::ShardSettled { shard, .. } => {
             let starts_other_moves = settle_shard(&mut layout, before, *shard);
@@ -214,7 +216,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
         }
     }
 
-    layout.epoch = next;
+    layout.epoch = new_epoch;
     Ok(Some(layout))
 }
 
@@ -231,8 +233,8 @@ fn settle_shard(layout: &mut Layout, before: &Layout, shard: ShardId) -> bool {
 }
 
 /// Places the data of all keyspaces anew, after a node was admitted or removed.
-fn member_changed(layout: &mut Layout, before: &Layout, node: NodeId, next: Epoch) {
-    move_partitions(layout, next);
+fn member_changed(layout: &mut Layout, before: &Layout, node: NodeId, new_epoch: Epoch) {
+    move_partitions(layout, new_epoch);
     shard_placement::place(layout, before);
     layout.causal = layout.sharding_after_change_of(node);
 }
@@ -286,38 +288,36 @@ fn stage(layout: &Layout) -> Option<Stage> {
 }
 
 /// Divides the ring among the members that stay and begins to copy, unless a move is switching over.
-fn move_partitions(layout: &mut Layout, next: Epoch) {
+fn move_partitions(layout: &mut Layout, new_epoch: Epoch) {
     if stage(layout) != Some(Stage::Switch) {
-        move_to_replicas(layout, layout.replicas, next);
+        move_to_replicas(layout, layout.replicas, new_epoch);
     }
 }
 
 /// Begins a move after which each partition has this many replicas. From now on, `layout.ring` is the target of the
 /// move, and `layout.moving` has the ring that the data comes from.
-fn move_to_replicas(layout: &mut Layout, replicas: u64, next: Epoch) {
+fn move_to_replicas(layout: &mut Layout, replicas: u64, new_epoch: Epoch) {
     invariant!(
         stage(layout) != Some(Stage::Switch),
         "a move keeps its target once reads switch over"
     );
 
-    let replicas_before = core::mem::replace(&mut layout.replicas, replicas);
-    let source = layout.moving.as_ref().map_or(&layout.ring, |moving| &moving.ring);
-    let target = ring_for_members(layout, Some(source));
-    let before = core::mem::replace(&mut layout.ring, target);
-    let before_epoch = core::mem::replace(&mut layout.ring_epoch, next);
-
-    // A move that is still copying keeps its source, and begins again with the new target. So `before`,
-    // `replicas_before` and `before_epoch` are used only if no move is under way.
-    let moving = layout.moving.get_or_insert(Move {
-        ring: before,
-        replicas: replicas_before,
-        ring_epoch: before_epoch,
+    // A move that is still copying keeps its source, and begins again with the new target.
+    let mut moving = layout.moving.take().unwrap_or_else(|| Move {
+        ring: layout.ring.clone(),
+        replicas: layout.replicas,
+        ring_epoch: layout.ring_epoch,
         stage: Stage::Copy,
-        since: next,
+        since: new_epoch,
         done: BTreeSet::new(),
     });
-    moving.since = next;
+    moving.since = new_epoch;
     moving.done.clear();
+
+    layout.replicas = replicas;
+    layout.ring = ring_for_members(layout, Some(&moving.ring));
+    layout.ring_epoch = new_epoch;
+    layout.moving = Some(moving);
 }
 
 /// The ring for the members that stay. If data must move anyway, `source` is the ring that it moves from.
@@ -343,7 +343,7 @@ fn have_all_reported(layout: &Layout, moving: &Move) -> bool {
 }
 
 /// Advances a move from copying to switching over, or ends it. Another follows if the members have changed meanwhile.
-fn finish_stage(layout: &mut Layout, next: Epoch) {
+fn finish_stage(layout: &mut Layout, new_epoch: Epoch) {
     invariant!(
         layout.moving.as_ref().is_some_and(|moving| have_all_reported(layout, moving)),
         "a stage ends only when all members have done their part"
@@ -352,13 +352,13 @@ fn finish_stage(layout: &mut Layout, next: Epoch) {
     match moving.stage {
         Stage::Copy => {
             moving.stage = Stage::Switch;
-            moving.since = next;
+            moving.since = new_epoch;
             moving.done.clear();
         }
         Stage::Switch => {
             layout.moving = None;
             if !ring_fits_members(layout) {
-                move_partitions(layout, next);
+                move_partitions(layout, new_epoch);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Decides which node founds the cluster, when several nodes are started with the same list of founders.
 //!
 //! A node that wants to found begins a numbered *round*, and sends `Found` to the others. Each may answer `Promised`.
-//! With the promises of a majority, the node founds the cluster, and the others join it. This file also notices a
-//! cluster that was founded by mistake, and explains to operators what a node without a cluster waits for.
+//! With the promises of a majority, the node founds the cluster, and the others join it. [`second_cluster`] notices a
+//! cluster that was founded by mistake, and [`waiting`] explains what a node without a cluster waits for.
 //!
 //! Silence never means that there is no cluster. A listed node founds one only when a majority of the
 //! list, itself included, has no data and has promised to let it. A promise is durable before it is
@@ -24,8 +24,10 @@
 //! its last layout, and waits until its cluster admits it again. Such a *survivor* proves that there is a cluster, so
 //! nobody who has heard from it founds one.
 
+mod second_cluster;
+mod waiting;
+
 use alloc::collections::BTreeSet;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -35,11 +37,9 @@ use crate::format::node::Promise;
 use crate::io::Founding;
 use crate::io::outbox::Outbox;
 use crate::model::error::JoinConflict;
-use crate::model::event::EventKind;
-use crate::model::id::{BootCount, Epoch, LogPosition, NodeId, Replica};
-use crate::model::message::Hello;
+use crate::model::id::{Epoch, LogPosition, NodeId, Replica};
 use crate::model::message::cluster::ClusterMessage;
-use crate::model::ring::layout::{Layout, Member};
+use crate::model::ring::layout::Layout;
 use crate::model::time::{Micros, Mono};
 use crate::primitives::codec;
 use crate::primitives::hash;
@@ -47,14 +47,7 @@ use crate::storage::disk::Disk;
 use crate::storage::{Batch, Store};
 
 /// The head start that the first node of a list gets, before the others try to found the cluster.
-const FIRST_WAIT: Micros = Micros::from_millis(1_000);
-
-/// For this long after its first start, a node also believes a peer outside its list that shows an older cluster. The
-/// members of such a cluster dial the node at once, so a short time is enough.
-const NEW_FOR: Micros = Micros::from_millis(60_000);
-
-/// How long a node waits for its cluster before it records an event that says for whom.
-const REPORT_AFTER: Micros = Micros::from_millis(1_000);
+const HEAD_START: Micros = Micros::from_millis(1_000);
 
 /// A node in the list of founders.
 #[derive(Clone, Debug)]
@@ -144,6 +137,15 @@ impl Ballot {
         self.promise_at = None;
     }
 
+    /// The first node of the list asks at once. The others give it a head start, and then ask one after the other.
+    fn delay_before_asking(&self, me: NodeId, free_nodes: &[NodeId]) -> Micros {
+        if self.is_first(me) {
+            return Micros(0);
+        }
+        let nodes_ahead = free_nodes.iter().take_while(|node| **node != me).count() as u64;
+        Micros(HEAD_START.0 + RETRY_INTERVAL.0 * nodes_ahead)
+    }
+
     fn majority(&self) -> usize {
         self.nodes.len() / 2 + 1
     }
@@ -180,15 +182,8 @@ impl Cluster {
             return false;
         }
 
-        // The first node of the list asks at once. The others give it a head start, and then ask one after the other.
-        let position = free.iter().take_while(|node| **node != me).count() as u64;
-        let wait = if ballot.is_first(me) {
-            Micros(0)
-        } else {
-            Micros(FIRST_WAIT.0 + RETRY_INTERVAL.0 * position)
-        };
         let ready_since = *ballot.ready_since.get_or_insert(now);
-        if now < ready_since + wait {
+        if now < ready_since + ballot.delay_before_asking(me, &free) {
             return false;
         }
         if ballot.is_won() {
@@ -207,115 +202,6 @@ impl Cluster {
         }
         // A node that is alone on its list has won already.
         ballot.is_won()
-    }
-}
-
-// Noticing that there is another cluster.
-impl Cluster {
-    /// Notes whether a listed node is in a cluster. Its hello says so even if it cannot send anything else, for example
-    /// because its disk hangs.
-    pub fn on_hello(&mut self, peer: &Hello) {
-        let ballot = &mut self.joining.ballot;
-
-        // The peer may have restarted with another folder, so what its earlier layouts have shown no longer holds.
-        ballot.elsewhere.remove(&peer.node);
-        ballot.best_survivor.take_if(|survivor| survivor.node == peer.node);
-        let has_no_other_cluster = peer.cluster.is_none() || peer.cluster == self.me.cluster;
-        if ballot.older == Some(peer.node) && has_no_other_cluster {
-            ballot.older = None;
-        }
-
-        // The first listed node normally founds the cluster. If it is in another one, and this new cluster was founded
-        // without it, then its cluster is taken to be the older one.
-        if let Some((mine, theirs)) = self.layout.as_ref().zip(peer.cluster)
-            && ballot.marks_new_cluster()
-            && mine.cluster != theirs
-            && ballot.is_first(peer.node)
-            && !mine.members.contains_key(&peer.node)
-        {
-            ballot.older = Some(peer.node);
-        }
-
-        if peer.cluster.is_some() && ballot.is_listed(peer.node) {
-            ballot.in_cluster.insert(peer.node);
-        } else {
-            ballot.in_cluster.remove(&peer.node);
-        }
-    }
-
-    /// Whether a peer should be in this node's cluster, by its layout or its list of founders, but is in another.
-    ///
-    /// A node that has just been admitted stays in its old cluster until it hears of that. So a member counts only once
-    /// it is no longer trusted.
-    #[must_use]
-    pub fn is_in_other_cluster(&self, peer: &Hello, is_trusted: bool) -> bool {
-        let Some(mine) = self.membership() else { return false };
-        let ballot = &self.joining.ballot;
-
-        let has_other_cluster = peer.cluster.is_some_and(|theirs| theirs != mine.cluster);
-        let is_just_admitted = is_trusted && mine.is_member(peer.node, peer.incarnation);
-        let belongs_here = mine.members.contains_key(&peer.node)
-            || ballot.elsewhere.contains(&peer.node)
-            || ballot.is_listed(peer.node);
-        has_other_cluster && !is_just_admitted && belongs_here
-    }
-
-    /// Takes in a layout that is not meant to be adopted, but only shows which cluster its sender has. That cluster may
-    /// turn out to be older than this node's. Returns false, and does nothing, if the layout is meant to be adopted.
-    ///
-    /// `has_objects` says whether this node stores any key of `eventual`.
-    pub fn note_other_cluster(
-        &mut self,
-        now: Mono,
-        from: NodeId,
-        theirs: &Layout,
-        has_objects: impl FnOnce() -> bool,
-    ) -> bool {
-        let is_new_node = self.me.boot == BootCount(1)
-            && now < self.joining.opened + NEW_FOR
-            && !self.joining.has_data();
-        let me = &self.me;
-        let ballot = &mut self.joining.ballot;
-
-        // A layout of this node's cluster, or one that lists this node, is meant to be adopted, unless a survivor has
-        // sent it to show that there is a cluster. A survivor's layout lists the survivor itself as `GIVEN_UP`.
-        let is_from_survivor = theirs.is_member(from, Member::GIVEN_UP);
-        let concerns_this_node =
-            me.cluster == Some(theirs.cluster) || theirs.is_member(me.node, me.incarnation);
-        if concerns_this_node {
-            return is_from_survivor;
-        }
-
-        let is_listed = ballot.is_listed(from);
-        if let Some(mine) = &self.layout {
-            ballot.elsewhere.insert(from);
-
-            // The other cluster can be the older one only if it lists this node, with a data folder that is gone.
-            let had_this_node = theirs.members.contains_key(&me.node);
-            // The first sign that it is older: this cluster is new, and was founded without the sender.
-            let may_be_second = (ballot.marks_new_cluster() && is_listed)
-                || (is_new_node && ballot.saw_empty_majority);
-            let was_founded_without_sender = may_be_second && !mine.members.contains_key(&from);
-            // The second sign: this cluster is empty. That decides if each cluster has the other's members. This node
-            // can tell that its cluster is empty only if it would have a copy of every key.
-            let has_all_keys =
-                mine.members.len() as u64 <= mine.replicas && mine.causal.shards.len() < 2;
-            let is_empty = || is_listed && has_all_keys && !self.holds_keys && !has_objects();
-
-            if had_this_node && (was_founded_without_sender || is_empty()) {
-                ballot.older = Some(from);
-            }
-        } else if is_from_survivor {
-            let survivor = Survivor { epoch: theirs.epoch, node: from };
-            ballot.best_survivor = ballot.best_survivor.max(Some(survivor));
-        }
-        true
-    }
-
-    /// The name of a node that has an older cluster, beside which this node's was founded.
-    #[must_use]
-    pub fn older_cluster(&self) -> Option<String> {
-        self.joining.ballot.older.map(|node| self.name_of(node))
     }
 }
 
@@ -536,139 +422,6 @@ impl Cluster {
         }
         for (&node, _) in self.linked.iter().filter(|(_, peer)| peer.cluster.is_none()) {
             out.send(node, None, self.layout_at, ClusterMessage::Invite { size: self.size() });
-        }
-    }
-}
-
-// Explaining what a node without a cluster waits for.
-impl Cluster {
-    /// Records an event that says for whom this node waits: once it has waited for a while, and whenever
-    /// that changes.
-    pub(super) fn report_waiting(&mut self, now: Mono, out: &mut Outbox) {
-        let reason = self.waits_for();
-        let is_news = self.joining.ballot.reported_wait != reason;
-        if self.joining.opened + REPORT_AFTER <= now && is_news {
-            self.joining.ballot.reported_wait.clone_from(&reason);
-            out.event(EventKind::Waiting { reason });
-        }
-    }
-
-    /// Whom a node without a cluster waits for, and what to do if it waits for too long.
-    #[must_use]
-    pub fn waits_for(&self) -> String {
-        let ballot = &self.joining.ballot;
-        if let Some(reason) = &self.joining.refusal {
-            return format!("it was refused: {reason}");
-        }
-        if self.joining.is_unreached {
-            return format!(
-                "it states the address of a member, but the others do not reach it at {}: if it is that \
-                 member, check --listen and the network; otherwise correct --name and --advertise",
-                self.me.address
-            );
-        }
-
-        if let Some(reason) = self.waits_after_loss() {
-            return reason;
-        }
-        if let Some(member) = self.known_member() {
-            let member = self.name_of(member);
-            return format!(
-                "it is waiting for {member}'s cluster to admit it; most of that cluster's voters \
-                 must be running"
-            );
-        }
-
-        if let Some(Promise { founder, .. }) = ballot.promise {
-            let name = self.name_of(founder);
-            if self.linked.contains_key(&founder) {
-                return format!("it is waiting for {name}, which is founding the cluster");
-            }
-            return format!(
-                "it is waiting for {name}, which may have founded the cluster but cannot be \
-                 reached: start {name}, with an empty data folder if the original is lost"
-            );
-        }
-
-        self.waits_for_other_nodes()
-    }
-
-    /// What a node waits for if it knows of no cluster and has promised nothing.
-    fn waits_for_other_nodes(&self) -> String {
-        let ballot = &self.joining.ballot;
-        let free = self.free_nodes();
-        let list = |nodes: &mut dyn Iterator<Item = NodeId>| {
-            nodes.map(|node| self.name_of(node)).collect::<Vec<_>>().join(", ")
-        };
-
-        if ballot.nodes.is_empty() && self.linked.is_empty() {
-            return String::from(
-                "it is waiting for the nodes given by --join or --cluster, none of which can be \
-                 reached: start them, or correct the option",
-            );
-        }
-        if ballot.nodes.is_empty() {
-            return format!(
-                "it is waiting for a cluster to join, but {} cannot offer one: start the members \
-                 of the cluster, or wait for the node that restores a backup. Only if there is \
-                 no cluster yet, start one node with neither --join nor --restore",
-                list(&mut self.linked.keys().copied())
-            );
-        }
-        if free.len() >= ballot.majority() {
-            return String::from("the listed nodes are about to found the cluster");
-        }
-
-        let mut missing = ballot.listed_ids().filter(|node| !free.contains(node));
-        format!(
-            "it is waiting for {}: {} of the {} listed nodes must be running to found the cluster \
-             (now running, including this one: {})",
-            list(&mut missing),
-            ballot.majority(),
-            ballot.nodes.len(),
-            free.len()
-        )
-    }
-
-    /// What a node waits for if it is a survivor, or reaches only survivors. `None` otherwise.
-    fn waits_after_loss(&self) -> Option<String> {
-        // If a recovery is needed, it should use the survivor with the latest layout.
-        let me_as_survivor = self
-            .joining
-            .former
-            .as_ref()
-            .map(|layout| Survivor { epoch: layout.epoch, node: self.me.node });
-        let best = me_as_survivor.max(self.joining.ballot.best_survivor);
-        let is_member =
-            |peer: &&Hello| peer.cluster.is_some() || self.joining.known_member == Some(peer.node);
-        let member = self.linked.values().find(is_member);
-
-        let cause = if self.waits_for_readmission() {
-            "its data folder was outdated, so it waits for its cluster to admit it again"
-        } else if best.is_some() && member.is_none() {
-            "the members that it reaches have outdated folders"
-        } else {
-            return None;
-        };
-
-        Some(match (member, best) {
-            (Some(member), _) => {
-                format!("{cause}. If this lasts, run kv status at {}", self.name_of(member.node))
-            }
-            (None, Some(best)) => format!(
-                "{cause}. Start all other members. If they all wait too, stop {}, run kv recover DIR on its data folder, and start it again",
-                self.name_of(best.node)
-            ),
-            (None, None) => format!("{cause}. Start all other members"),
-        })
-    }
-
-    fn name_of(&self, node: NodeId) -> String {
-        let listed = self.joining.ballot.nodes.iter().find(|listed| listed.id == node);
-        let hello = self.linked.values().chain([&self.me]).find(|hello| hello.node == node);
-        match listed.map(|listed| &listed.name).or_else(|| hello.map(|hello| &hello.name)) {
-            Some(name) => crate::primitives::text::line(name),
-            None => format!("{node}"),
         }
     }
 }

@@ -7,32 +7,25 @@
 //! A node that has lost data gives up its identity, and keeps the rest in a *renewed* folder. It joins like a new node,
 //! but only the cluster of its *former* layout. A node that was *restored* from a backup founds a cluster alone.
 //!
-//! A merge begins when an operator asks n1 to add n2. n1 sends `Invite`. If n2 is the one to give up its cluster, it
-//! answers with `Join`. Otherwise, n2 sends an `Invite` back, and n1 answers with `Join`.
-//!
-//! Two clusters merge only if one of them has a single member, which joins the other. It brings its keys of `eventual`
-//! along. Keys of `strong` or `causal` would be lost, so a node that has any (`holds_keys`) is refused. If both
-//! clusters have a single member, the one without users joins, or else the one with the greater cluster id.
-//!
-//! A cluster with users never joins another. While authentication is on, a cluster merges only with a node that one of
-//! its own members was asked to add. Otherwise, anybody could start a node, write keys to it, and bring them in.
+//! [`admission`] is the side of the member that is asked, and [`merging`] joins two clusters.
+
+mod admission;
+mod merging;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
 use alloc::sync::Arc;
 
 use super::founding::Ballot;
-use super::{Adoption, BadClaim, CHANGE_TIMEOUT, Cluster, PendingChange, change};
+use super::{Adoption, Cluster, change};
 use crate::format::backup::Description;
 use crate::io::Founding;
 use crate::io::outbox::Outbox;
 use crate::model::auth::Auth;
-use crate::model::error::{Conflict, JoinConflict, RequestError, Unavailable};
+use crate::model::error::{Conflict, JoinConflict, RequestError};
 use crate::model::event::EventKind;
-use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId, Replica, RequestId};
+use crate::model::id::{ClusterId, Epoch, Generation, LogPosition, NodeId};
 use crate::model::message::Hello;
-use crate::model::message::cluster::{ClusterCommand, ClusterMessage, ClusterSize};
+use crate::model::message::cluster::{ClusterMessage, ClusterSize};
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::ring::sharding::ShardingChange;
 use crate::model::time::{Mono, Now};
@@ -202,110 +195,8 @@ impl Cluster {
     }
 }
 
-/// Admitting or refusing a node. A *namesake* is a node that has the name of a member, but is another node.
+/// Asking for admission, and being refused.
 impl Cluster {
-    /// Handles the request of a node to be admitted: refuses it, or proposes to add the node. The node asks again until
-    /// it gets a layout that contains it. `size` describes the cluster that the asking node is in now.
-    pub fn on_join(
-        &mut self,
-        now: Mono,
-        who: &Hello,
-        size: ClusterSize,
-        reachable: &BTreeSet<NodeId>,
-        out: &mut Outbox,
-    ) {
-        // `LogPosition::START` is always durable, so a refusal leaves without waiting for a sync.
-        let refuse = |reason: RequestError, out: &mut Outbox| {
-            out.send(who.node, None, LogPosition::START, ClusterMessage::JoinRefused(reason));
-        };
-
-        let Some(layout) = self.membership() else {
-            return refuse(Unavailable::NotMember.into(), out);
-        };
-        if layout.is_member(who.node, who.incarnation) {
-            // The node was admitted, but has not learned of that. The layout leaves once it is durable, at `layout_at`.
-            let layout = Box::new(layout.clone());
-            out.send(who.node, None, self.layout_at, ClusterMessage::Adopt(layout));
-            return;
-        }
-
-        if self.older_cluster().is_some() {
-            return; // This cluster was founded by mistake, and must not grow.
-        }
-        let linked_incarnation = self.linked.get(&who.node).map(|hello| hello.incarnation);
-        if reachable.contains(&who.node) && linked_incarnation != Some(who.incarnation) {
-            return; // The request is from an earlier folder of that node. An answer would reach the present one.
-        }
-
-        let is_namesake = self.namesakes.includes(layout, who.node, who.incarnation, &who.address);
-        if is_namesake {
-            // Without a leader, the layout may be old, and an operator may have removed the member since.
-            let reason = if self.has_leader() {
-                JoinConflict::NameTaken { name: who.name.as_str().into() }.into()
-            } else {
-                Unavailable::NoMetadataLeader.into()
-            };
-            self.note_namesake(now, who);
-            return refuse(reason, out);
-        }
-        if let Some(reason) = self.reason_to_refuse(who, size) {
-            return refuse(reason.into(), out);
-        }
-        if self.joining.is_merging() {
-            return refuse(Unavailable::Merging.into(), out);
-        }
-
-        let command = ClusterCommand::AddMember {
-            name: who.name.clone(),
-            incarnation: who.incarnation,
-            address: who.address.clone(),
-            placement: who.placement.clone(),
-            release: who.release.clone(),
-        };
-        if let Err(error) = self.propose(command, out) {
-            refuse(error, out);
-        }
-    }
-
-    /// Sends the layout to each linked node that has a member's address, but a new data folder and no cluster.
-    ///
-    /// A hello only shows how a node was when the link came up. The node may have founded a cluster of its own since,
-    /// and must then learn that this one exists.
-    pub fn remind_unadmitted(&self, out: &mut Outbox) {
-        let Some(layout) = self.membership() else { return };
-        let awaits_admission =
-            |peer: &&Hello| peer.cluster.is_none() && super::claims_place(layout, peer);
-        for peer in self.linked.values().filter(awaits_admission) {
-            let message = ClusterMessage::Adopt(Box::new(layout.clone()));
-            out.send(peer.node, None, self.layout_at, message);
-        }
-    }
-
-    /// Remembers that a node was refused because a member has its name.
-    pub fn note_namesake(&mut self, now: Mono, who: &Hello) {
-        if let Some(layout) = &self.layout {
-            self.namesakes.note(now, layout, who);
-        }
-    }
-
-    /// Checks a node that claims to be a member with a new data folder. The shell has dialled the member's address, and
-    /// `found` is the node that has answered there.
-    ///
-    /// # Errors
-    ///
-    /// If it claims the place of a member, but is not the node that was `found`. The failed claim is remembered.
-    pub fn check_claim(
-        &mut self,
-        now: Mono,
-        who: &Hello,
-        found: Option<Replica>,
-    ) -> Result<(), BadClaim> {
-        match &self.layout {
-            Some(layout) => self.namesakes.check_claim(now, layout, who, found),
-            None => Ok(()),
-        }
-    }
-
     /// Whether a peer that has dialled this node may have a link yet.
     ///
     /// A new node that was told where to join accepts a member of a cluster only after it has a link to that cluster.
@@ -324,12 +215,6 @@ impl Cluster {
         self.joining.is_unreached = true;
     }
 
-    /// The names of the members whose namesakes were refused lately, each with the address of the latest one.
-    #[must_use]
-    pub fn namesakes(&self, now: Mono) -> BTreeMap<String, String> {
-        self.membership().map(|layout| self.namesakes.recent(now, layout)).unwrap_or_default()
-    }
-
     /// Whether this node is in no cluster, and was refused because a member has its name.
     #[must_use]
     pub fn is_namesake(&self) -> bool {
@@ -338,34 +223,6 @@ impl Cluster {
                 self.joining.refusal,
                 Some(RequestError::Conflict(Conflict::Join(JoinConflict::NameTaken { .. })))
             )
-    }
-
-    /// Why a node cannot be admitted as it is, if there is a reason. `size` describes the cluster that it is in now.
-    fn reason_to_refuse(&self, who: &Hello, size: ClusterSize) -> Option<JoinConflict> {
-        let layout = self.membership()?;
-        // A node without a cluster reports zero members.
-        let is_merge = size.members > 0;
-        if size.members > 1 {
-            return Some(JoinConflict::SeveralMembers);
-        }
-        // A node that was removed from this very cluster may return with its users.
-        if size.has_users && who.cluster != Some(layout.cluster) {
-            return Some(JoinConflict::HasUsers);
-        }
-        if is_merge && size.holds_keys {
-            return Some(JoinConflict::HoldsKeys);
-        }
-        let is_invited = self.pending.contains(&PendingChange::Merge(who.node));
-        if is_merge && layout.auth.enabled && !is_invited {
-            return Some(JoinConflict::NotInvited);
-        }
-        if who.cluster.is_some() && size.partitions != self.partitions {
-            return Some(JoinConflict::Partitions {
-                newcomer: size.partitions,
-                cluster: self.partitions,
-            });
-        }
-        None
     }
 
     /// Handles a refusal to admit this node. `theirs` is the cluster of the node that has refused.
@@ -390,124 +247,6 @@ impl Cluster {
         if self.joining.refusal.as_ref() != Some(&reason) {
             self.joining.refusal = Some(reason.clone());
             out.event(EventKind::JoinRefused { by: from, reason });
-        }
-    }
-}
-
-/// Merging two clusters.
-impl Cluster {
-    /// Handles an invitation to merge this node's cluster with that of another node, which has the id `theirs`.
-    pub fn on_invite(
-        &mut self,
-        now: Now,
-        from: NodeId,
-        theirs: Option<ClusterId>,
-        size: ClusterSize,
-        out: &mut Outbox,
-    ) {
-        let mine = self.size();
-        if let Some(conflict) = self.reason_to_decline(mine, theirs, size) {
-            let reason = RequestError::from(conflict);
-            let message = ClusterMessage::JoinRefused(reason.clone());
-            out.send(from, None, LogPosition::START, message);
-            // The client may have sent its request to either node.
-            self.refuse_merges(from, &reason, out);
-        } else if theirs.is_some_and(|theirs| self.yields_to(mine, theirs, size)) {
-            self.joining.merging = Some(Merge { via: from, until: now.mono + CHANGE_TIMEOUT });
-            self.ask_to_join(from, out);
-            self.update_retry_timer(now.mono);
-        } else {
-            // The other node is the one to join, so the invitation goes back.
-            out.send(from, None, self.layout_at, ClusterMessage::Invite { size: mine });
-        }
-    }
-
-    /// Why this node's cluster cannot merge with the one that has invited it, if there is a reason.
-    fn reason_to_decline(
-        &self,
-        mine: ClusterSize,
-        theirs: Option<ClusterId>,
-        their_size: ClusterSize,
-    ) -> Option<JoinConflict> {
-        let theirs = match theirs {
-            Some(cluster) if their_size.members > 0 => cluster,
-            _ => return Some(JoinConflict::InviterWithoutCluster),
-        };
-        if self.layout.is_some() && mine.partitions != their_size.partitions {
-            return Some(JoinConflict::Partitions {
-                newcomer: mine.partitions,
-                cluster: their_size.partitions,
-            });
-        }
-        if mine.members > 1 && their_size.members > 1 {
-            return Some(JoinConflict::SeveralMembers);
-        }
-
-        if self.yields_to(mine, theirs, their_size) {
-            if mine.has_users && self.me.cluster != Some(theirs) {
-                return Some(JoinConflict::HasUsers);
-            }
-            if mine.holds_keys {
-                return Some(JoinConflict::HoldsKeys);
-            }
-        }
-        None
-    }
-
-    /// Refuses the requests of clients to merge with the cluster of another node.
-    fn refuse_merges(&mut self, other: NodeId, reason: &RequestError, out: &mut Outbox) {
-        for id in self.pending.take(&PendingChange::Merge(other)) {
-            out.refuse(id, reason.clone());
-        }
-    }
-
-    /// Whether this node's cluster joins the other one, and not the other way round.
-    fn yields_to(&self, mine: ClusterSize, theirs: ClusterId, their_size: ClusterSize) -> bool {
-        match (mine.members, their_size.members) {
-            // This node has no cluster to give up.
-            (0, _) => true,
-            // Of two single nodes, the one without users joins, or else the one with the greater cluster id.
-            (1, 1) if mine.has_users != their_size.has_users => their_size.has_users,
-            (1, 1) => self.me.cluster.is_some_and(|own| theirs < own),
-            (1, _) => true,
-            _ => false,
-        }
-    }
-
-    /// Handles a client's request to merge with the cluster of a peer, by inviting that peer.
-    pub(super) fn request_merge(
-        &mut self,
-        now: Now,
-        id: RequestId,
-        peer: NodeId,
-        out: &mut Outbox,
-    ) {
-        let Some(layout) = self.membership() else {
-            let was_removed = self.layout.is_some();
-            return out.refuse(
-                id,
-                if was_removed { Unavailable::Removed } else { Unavailable::NotMember },
-            );
-        };
-        let Some(hello) = self.linked.get(&peer) else {
-            return out.refuse(id, Unavailable::PeerUnreachable);
-        };
-        if layout.is_member(peer, hello.incarnation) {
-            return out.refuse(id, Conflict::AlreadyMember);
-        }
-
-        let invite = ClusterMessage::Invite { size: self.size() };
-        out.send(peer, None, self.layout_at, invite);
-        self.pending.insert(now.mono, id, PendingChange::Merge(peer));
-        self.update_retry_timer(now.mono);
-    }
-
-    /// Asks again to join the other cluster, or gives up if the time is over.
-    pub(super) fn repeat_merge(&mut self, now: Now, out: &mut Outbox) {
-        match self.joining.merging {
-            Some(merge) if merge.until <= now.mono => self.joining.merging = None,
-            Some(merge) => self.ask_to_join(merge.via, out),
-            None => {}
         }
     }
 

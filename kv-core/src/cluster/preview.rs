@@ -26,7 +26,7 @@ pub struct Share {
 ///
 /// # Errors
 ///
-/// If [`change::changes`] refuses the command.
+/// If [`change::has_effect`] refuses the command.
 pub fn preview(
     layout: &Layout,
     command: &ClusterCommand,

@@ -91,6 +91,14 @@ impl FromStr for Micros {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Mono(pub u64);
 
+impl Mono {
+    /// A deadline that has always passed.
+    pub(crate) const AT_ONCE: Self = Self(0);
+
+    /// A deadline that never comes.
+    pub(crate) const NEVER: Self = Self(u64::MAX);
+}
+
 impl Add<Micros> for Mono {
     type Output = Self;
 

@@ -10,14 +10,15 @@
 //! *renews* the folder, which gives it a new incarnation, and opens it again to wait for readmission.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::de::DeserializeOwned;
 
 use super::metadata::{self, Metadata};
-use super::{Admin, Keyspaces, Node, Requests, SettingsInForce, StoreMaintenance, Watchdog};
+use super::{
+    Admin, Keyspaces, Node, OpenError, Requests, SettingsInForce, StoreMaintenance, Watchdog,
+};
 use crate::causal::Causal;
 use crate::cluster::Cluster;
 use crate::cluster::change::NAME_BYTES;
@@ -32,7 +33,7 @@ use crate::model::event::EventKind;
 use crate::model::id::{BootCount, Incarnation, LogPosition, NodeId};
 use crate::model::message::Hello;
 use crate::model::message::folder::Start;
-use crate::model::release::{ClusterVersion, Release};
+use crate::model::release::Release;
 use crate::model::ring::PARTITIONS;
 use crate::model::ring::layout::{Layout, Member, SHARDS};
 use crate::model::settings::{Setting, Settings, SettingsDocument};
@@ -47,117 +48,8 @@ use crate::raft::consistency_checks::Checks;
 use crate::raft::groups::Groups;
 use crate::storage::disk::Disk;
 use crate::storage::pinned_snapshots::Pins;
-use crate::storage::{self, Batch, Opening, Store};
+use crate::storage::{Batch, Opening, Store};
 use crate::strong::{self, Strong};
-
-const LOG_OUTDATED: &str = "the log is older than the tables";
-
-/// Why a node cannot be opened.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OpenError {
-    /// The store cannot be opened.
-    Storage(storage::OpenError),
-    /// The folder belongs to a node with another name. Nothing changed.
-    OtherNode {
-        /// The name in the folder.
-        found: String,
-        /// The name under which it was opened.
-        expected: String,
-    },
-    /// The boot parameters are invalid. Nothing changed.
-    Invalid(String),
-    /// A record about the node itself is intact but cannot be decoded, so it is from another release.
-    Unreadable(&'static str),
-    /// A record about the node itself is damaged. Nothing changed.
-    Damaged(&'static str, storage::Unreadable),
-    /// A segment of the log is a copy from before a crash, and the tables are newer.
-    LogOutdated,
-    /// The identity and this start could not be written to the log.
-    Write(storage::StoreError),
-    /// This release does not support the version of the folder's cluster. Nothing changed.
-    Version {
-        /// The version of the cluster.
-        version: ClusterVersion,
-        /// The release that was started.
-        release: Release,
-    },
-    /// A backup was loaded only in part. Nothing changed.
-    RestoreInterrupted,
-    /// The folder has lost durable data, for this reason, and its node has other members. The shell must go on as
-    /// after [`Halt::Outdated`](super::Halt::Outdated).
-    Outdated(String),
-}
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Storage(error) => write!(f, "{error}"),
-            Self::OtherNode { found, expected } => write!(
-                f,
-                "the data folder belongs to node {found}, not {expected}; nothing was changed. \
-                 Start the node as {found}, or give {expected} its own folder"
-            ),
-            Self::Invalid(message) | Self::Outdated(message) => f.write_str(message),
-            Self::Unreadable(what) => write!(
-                f,
-                "the data folder was written by another release ({what} cannot be read); nothing \
-                 was changed. Start the release that wrote it. If that is older than 0.4.0, \
-                 docs/upgrades.md lists the releases to go through"
-            ),
-            Self::Damaged(what, fault) => write!(
-                f,
-                "{what} cannot be read: {fault}. Nothing was changed. Restore an undamaged copy of \
-                 the file, or move the data folder away and start the node under the same name \
-                 with an empty one"
-            ),
-            Self::Version { version, release: Release { name, newest, .. } }
-                if newest < version =>
-            {
-                write!(
-                    f,
-                    "its cluster was upgraded to version {version}, which release {name} does not \
-                 support; nothing was changed. Start the release that the other members run"
-                )
-            }
-            Self::Version { version, release: Release { oldest, .. } } => write!(
-                f,
-                "its cluster has version {version}, but this program needs at least version \
-                 {oldest}; nothing was changed. Start all members with release 0.4.0, run kv \
-                 upgrade finalize, and then return to this program. Before version 3, begin with \
-                 the steps in docs/upgrades.md"
-            ),
-            Self::LogOutdated => write!(
-                f,
-                "{LOG_OUTDATED}, so it may lack acknowledged writes. Put the newer log back, or \
-                 restore a backup. If there is neither, kv recover saves what is left"
-            ),
-            Self::RestoreInterrupted => f.write_str(
-                "it contains only part of a backup; nothing was changed. Start the node with \
-                 --restore again",
-            ),
-            Self::Write(error) => write!(f, "the data folder cannot be written: {error}"),
-        }
-    }
-}
-
-impl core::error::Error for OpenError {}
-
-impl OpenError {
-    /// What the folder has lost, if that is the problem. A disk that cannot be read at the moment has lost nothing.
-    pub(super) fn loss(&self) -> Option<String> {
-        match self {
-            Self::Storage(storage::OpenError::Damaged(damage)) => Some(damage.to_string()),
-            Self::Storage(storage::OpenError::ManifestDamaged) => {
-                Some("both copies of the manifest are damaged".into())
-            }
-            Self::LogOutdated => Some(LOG_OUTDATED.into()),
-            Self::Damaged(what, fault) if fault.error.is_none() => {
-                Some(format!("{what} cannot be read: {fault}"))
-            }
-            _ => None,
-        }
-    }
-}
 
 /// Opens a node. If its folder has lost data that other members may have, the error is [`OpenError::Outdated`].
 pub(super) fn open(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenError> {
@@ -218,13 +110,8 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     let (record, start_at) =
         record_start(&mut store, disk, &identity, layout.as_ref(), boot.entropy)?;
 
-    // Every message names its sender, so none may leave before the identity is durable.
     let Identity { incarnation, boot: boot_count, .. } = identity;
-    let mut out = Outbox::new(me, incarnation, now);
-    out.hold_messages_until(start_at);
-    if let Some(layout) = &layout {
-        out.send_as_member_of(layout.cluster, start_at);
-    }
+    let mut out = new_outbox(&identity, layout.as_ref(), start_at, now);
     out.event(EventKind::Opened { incarnation, boot: boot_count, records: recovery.records });
     if let Some(cut) = recovery.cut {
         out.event(EventKind::LogCut { at: cut.at, bytes: cut.bytes });
@@ -280,6 +167,21 @@ fn open_folder(boot: &Boot, now: Now, disk: &mut dyn Disk) -> Result<Node, OpenE
     node.requests.users_mut().expect_input(node.review_at);
     resume(&mut node, now, start_at, disk)?;
     Ok(node)
+}
+
+/// Every message names its sender, so the new outbox lets none leave before the identity is durable, at `start_at`.
+fn new_outbox(
+    identity: &Identity,
+    layout: Option<&Layout>,
+    start_at: LogPosition,
+    now: Now,
+) -> Outbox {
+    let mut out = Outbox::new(NodeId::of_name(&identity.name), identity.incarnation, now);
+    out.hold_messages_until(start_at);
+    if let Some(layout) = layout {
+        out.send_as_member_of(layout.cluster, start_at);
+    }
+    out
 }
 
 /// Writes the identity and this start to the log. Returns the record of all starts, and the log position at which
@@ -414,15 +316,6 @@ fn open_groups(node: &mut Node, now: Now, disk: &mut dyn Disk) -> Result<(), Ope
     Ok(node.checks.open(now.mono, &mut node.groups, &node.store, &*disk)?)
 }
 
-impl From<raft::OpenError> for OpenError {
-    fn from(error: raft::OpenError) -> Self {
-        match error {
-            raft::OpenError::Unreadable(fault) => Self::Damaged("a Raft log", fault),
-            raft::OpenError::Malformed(what) => Self::Unreadable(what),
-        }
-    }
-}
-
 /// Continues as a member, or takes the first step towards becoming one. This start is durable at `start_at`.
 fn resume(
     node: &mut Node,
@@ -453,7 +346,7 @@ fn resume(
             &mut node.out,
         );
     }
-    node.is_refilling = super::readiness::is_refilling(node);
+    node.is_refilling = super::refilling::is_refilling(node);
 
     if let Some(layout) = node.cluster.membership().cloned() {
         node.peers.adopt(now, &layout, &node.settings);

@@ -12,10 +12,11 @@ use alloc::format;
 
 use thiserror::Error;
 
-use super::{METADATA, Node, NodeView};
+use super::{Node, NodeView};
+use crate::cluster::Cluster;
 use crate::model::error::Code;
 use crate::model::id::{GroupId, NodeId, ShardId};
-use crate::model::message::raft::Membership;
+use crate::model::ring::layout::Layout;
 use crate::model::settings::Setting;
 use crate::model::time::Micros;
 use crate::peers::Peers;
@@ -107,32 +108,55 @@ impl NodeView {
 
 /// Finds the first reason why a node is not ready.
 pub(super) fn check(node: &Node) -> Result<(), NotReady> {
-    let Node { watchdog, halted, cluster, peers, groups, checks, keyspaces, .. } = node;
+    let layout = check_membership(&node.cluster)?;
+    check_condition(node)?;
+    check_links(node, layout)?;
+    if node.is_refilling {
+        return Err(NotReady::Refilling);
+    }
+    if let Some(member) = too_slow_member(node, layout) {
+        return Err(NotReady::TooFar { to: layout.name_of(member).into() });
+    }
+    check_replicas(node, layout)
+}
+
+/// Returns the layout, if this node is a member that stays.
+fn check_membership(cluster: &Cluster) -> Result<&Layout, NotReady> {
     let Some(layout) = cluster.membership() else {
-        // A node that has a layout but is no member of it was removed.
-        return Err(match cluster.layout() {
-            None => NotReady::Joining { waits_for: cluster.waits_for().into() },
-            Some(_) => NotReady::Removed,
-        });
+        let was_removed = cluster.layout().is_some();
+        if was_removed {
+            return Err(NotReady::Removed);
+        }
+        return Err(NotReady::Joining { waits_for: cluster.waits_for().into() });
     };
 
     // Requests that are open when the removal ends will fail, so clients must go elsewhere before that.
-    if layout.leaving().any(|node| node == cluster.hello().node) {
+    if layout.leaving().any(|member| member == cluster.hello().node) {
         return Err(NotReady::Leaving);
     }
-    if watchdog.is_stopping() || halted.is_some() {
+    Ok(layout)
+}
+
+/// Checks that the node goes on running, and that its disk works.
+fn check_condition(node: &Node) -> Result<(), NotReady> {
+    if node.watchdog.is_stopping() || node.halted.is_some() {
         return Err(NotReady::Stopping);
     }
-    if watchdog.is_stalled() {
+    if node.watchdog.is_stalled() {
         return Err(NotReady::DiskStalled);
     }
-    // This node's cluster was founded by mistake, beside one that existed already.
-    if cluster.older_cluster().is_some() {
+    Ok(())
+}
+
+/// Checks that the node is in the right cluster, and reaches enough of its members.
+fn check_links(node: &Node, layout: &Layout) -> Result<(), NotReady> {
+    let Node { cluster, peers, .. } = node;
+    let was_founded_by_mistake = cluster.older_cluster().is_some();
+    if was_founded_by_mistake {
         return Err(NotReady::TwoClusters);
     }
 
-    let reachable = peers.reachable();
-    let reached = reachable.len();
+    let reached = peers.reachable().len();
     let members = layout.members.len();
     // Exactly half of the members is enough: if the cluster splits in the middle, no other node reaches more.
     let reaches_under_half = 2 * reached < members;
@@ -142,13 +166,12 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
         }
         return Err(NotReady::Disconnected { reached, members });
     }
+    Ok(())
+}
 
-    if node.is_refilling {
-        return Err(NotReady::Refilling);
-    }
-    if let Some(member) = too_slow_member(node, members) {
-        return Err(NotReady::TooFar { to: layout.name_of(member).into() });
-    }
+/// Checks that the node's copies of the data and of the users are right and up to date.
+fn check_replicas(node: &Node, layout: &Layout) -> Result<(), NotReady> {
+    let Node { peers, groups, checks, keyspaces, .. } = node;
 
     // The replicas of a Raft group regularly compare hashes of their data. This finds one that has come out wrong.
     if let Some(group) = groups.iter().find(|group| checks.agreement(group.id()).is_wrong()) {
@@ -160,7 +183,7 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
             ShardId::of_group(group.id()).map_or(NotReady::MetadataBehind, NotReady::ShardBehind)
         );
     }
-    if keyspaces.causal.is_behind(layout, |node| peers.gossip().is_trusted(node)) {
+    if keyspaces.causal.is_behind(layout, |member| peers.gossip().is_trusted(member)) {
         return Err(NotReady::CausalBehind);
     }
     // With authentication on, a node that cannot confirm its copy of the users stops serving keys.
@@ -170,54 +193,29 @@ pub(super) fn check(node: &Node) -> Result<(), NotReady> {
     Ok(())
 }
 
-/// Whether a node has come back as a new incarnation, and lacks a copy or a vote that it should have.
-///
-/// The caller stores the result in `Node::is_refilling`. The next call reads it there, to tell whether a refill has
-/// already begun.
-pub(super) fn is_refilling(node: &Node) -> bool {
-    let me = node.cluster.hello().replica();
-    let Some(layout) = node.cluster.membership() else { return false };
-
-    // A former voter is an earlier incarnation of this node, which a group has not replaced yet.
-    let has_former_voter = |group: &Group| {
-        let Membership { voters, outgoing, .. } = group.membership();
-        voters.iter().chain(outgoing).any(|voter| voter.node == me.node && *voter != me)
-    };
-    let lacks_copy = || {
-        let metadata = node.groups.get(METADATA).and_then(Group::committed_membership);
-        let lacks_metadata = metadata.is_none_or(|membership| !membership.contains(me));
-        let lacks_strong =
-            layout.shards.iter().any(|shard| !shard.settled && shard.replicas.contains(&me.node));
-        let lacks_causal = layout.causal.shard_of(me.node).is_some()
-            && !layout.causal.progress.contains_key(&me.node);
-        lacks_metadata || lacks_strong || lacks_causal
-    };
-
-    // Any new member lacks copies at first. So a missing copy only prolongs a refill, and does not begin one.
-    layout.is_refilling(me.node)
-        || node.groups.iter().any(has_former_voter)
-        || (node.is_refilling && lacks_copy())
-}
-
 /// A member that this node needs, and whose link is up but too slow for a request, while other nodes do better.
 /// A link is too slow if a round trip takes over three quarters of the request timeout.
-fn too_slow_member(node: &Node, members: usize) -> Option<NodeId> {
+fn too_slow_member(node: &Node, layout: &Layout) -> Option<NodeId> {
     let Node { peers, groups, settings, .. } = node;
     let limit = Micros(settings.span(Setting::RequestTimeoutMs).0 / 4 * 3);
-    let far = || peers.round_trips().filter(|(_, took)| limit < *took).map(|(node, _)| node);
-    let first_far = far().next()?;
+    let far_members =
+        || peers.round_trips().filter(|(_, took)| limit < *took).map(|(member, _)| member);
+    let first_far = far_members().next()?;
 
-    // If most members are far, clients gain by going elsewhere only if the trouble is this node's own. The node then
-    // seems *impaired*: it performs worse than the other members say they do.
-    let near = peers.reachable().iter().filter(|member| far().all(|node| node != **member)).count();
-    if 2 * near < members {
+    let is_near = |member: &&NodeId| far_members().all(|far| far != **member);
+    let most_are_far = 2 * peers.reachable().iter().filter(is_near).count() < layout.members.len();
+    if most_are_far {
+        // Clients gain by going elsewhere only if the trouble is this node's own. The node then seems *impaired*: it
+        // performs worse than the other members say they do.
         return peers.performance().seems_impaired().then_some(first_far);
     }
 
-    // Otherwise, the near members are enough, except where a far one leads a Raft group. A leader that is itself
-    // impaired (not "preferred") does not count: it is about to hand over, and no other node serves better until then.
-    let leads = |node| groups.iter().filter_map(Group::leader).any(|leader| leader.node == node);
-    far().find(|node| leads(*node) && peers.view().prefers(*node))
+    // The near members are enough, except where a far one leads a Raft group. A leader that is itself impaired does not
+    // count: it is about to hand over, and no other node serves better until then.
+    let leads =
+        |member| groups.iter().filter_map(Group::leader).any(|leader| leader.node == member);
+    let will_keep_leading = |member| peers.view().prefers(member);
+    far_members().find(|member| leads(*member) && will_keep_leading(*member))
 }
 
 /// Whether a group counts on this node's replica, and the replica lags although it could catch up. A replica

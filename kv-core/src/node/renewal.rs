@@ -26,7 +26,7 @@ use crate::format::keys::{
 };
 use crate::format::node::Identity;
 use crate::model::causality::Seen;
-use crate::model::id::{BootCount, Epoch, FileId, Incarnation, NodeId, Replica, ShardId};
+use crate::model::id::{BootCount, FileId, Incarnation, NodeId, Replica, ShardId};
 use crate::model::ring::layout::{Layout, Member};
 use crate::model::settings::SettingsDocument;
 use crate::model::time::Mono;
@@ -182,11 +182,13 @@ pub(super) fn end_incarnation(
         batch.remove_range(CLOCKS, end_of(*CLOCKS));
     }
 
-    if let Some(state) = unless_lost(read::<State>(store, disk, CAUSAL, "the state of causal"))? {
-        // For `causal`, epoch 0 means that the node waits to be admitted again.
-        let admission = state.admission.map(|(cluster, _)| (cluster, Epoch(0)));
-        let seen = if seen_writes == SeenWrites::Keep { state.seen } else { Seen::default() };
-        batch.put_record(CAUSAL, &State { admission, seen, ..state });
+    if let Some(mut state) = unless_lost(read::<State>(store, disk, CAUSAL, "the state of causal"))?
+    {
+        state.give_up_membership();
+        if seen_writes == SeenWrites::Forget {
+            state.seen = Seen::default();
+        }
+        batch.put_record(CAUSAL, &state);
     }
     Ok(())
 }

@@ -36,7 +36,7 @@ use super::Answer;
 use crate::io::outbox::Outbox;
 use crate::model::event::{DropReason, EventKind};
 use crate::model::id::{BootCount, Epoch, Incarnation, LogPosition, NodeId, Replica};
-use crate::model::message::folder::{FolderCheck, Mark};
+use crate::model::message::folder::{FolderCheck, Mark, Start};
 use crate::model::message::{Envelope, Hello, Lane, Message};
 use crate::model::release::ClusterVersion;
 use crate::model::request::Request;
@@ -78,7 +78,7 @@ pub struct FolderChecks {
     links: BTreeMap<NodeId, Link>,
     /// The members that have shown another history. An entry outlasts its link, because such a node usually stops at
     /// once, and goes when the member returns with this node's history.
-    forked: BTreeMap<NodeId, Hello>,
+    known_strays: BTreeMap<NodeId, Hello>,
     /// The links that have just been opened, and that [`Self::next_link`] has yet to hand to the protocols.
     newly_opened: Vec<NodeId>,
     /// The members that have not checked this node's folder since it started, each with its incarnation at that start.
@@ -170,7 +170,7 @@ impl FolderChecks {
             phase,
             start_wait: START_WAIT,
             links: BTreeMap::new(),
-            forked: BTreeMap::new(),
+            known_strays: BTreeMap::new(),
             newly_opened: Vec::new(),
             unheard,
             witnesses: BTreeMap::new(),
@@ -274,7 +274,7 @@ impl FolderChecks {
         if let Some(Link { peer, state: LinkState::Forked }) = self.links.remove(&node)
             && env.layout.is_some_and(|layout| layout.members.contains_key(&node))
         {
-            self.forked.insert(node, peer);
+            self.known_strays.insert(node, peer);
         }
         self.save(env, disk);
     }
@@ -298,13 +298,12 @@ impl FolderChecks {
     /// Handles a peer's check, and so decides the state of its link. Ask for the [verdict](Self::verdict) afterwards.
     pub fn on_check(&mut self, env: &mut Env<'_>, from: Replica, check: &FolderCheck) {
         let link = self.links.get(&from.node).filter(|link| link.peer.replica() == from);
-        let Some((&Link { state, .. }, start)) = link.zip(check.past.starts.last()) else {
+        let Some((&Link { state, .. }, current_start)) = link.zip(check.past.starts.last()) else {
             // The sender has no link in this incarnation, or its past lacks even the current start.
             env.out.dropped(from.node, DropReason::ProtocolViolation);
             return;
         };
 
-        // `proof` is the peer's mark of this node's folder, if that mark shows the folder to be outdated.
         let proof = self.proof_against_own_folder(env, from, check);
 
         // A link has two queues, its *lanes*. Each check arrives once on each, and only one copy is answered.
@@ -319,34 +318,44 @@ impl FolderChecks {
             return;
         }
 
-        let mark = self.record.mark(from);
-        let is_peer_outdated = mark.is_some_and(|mark| !check.past.includes(mark));
+        match self.judge(from, check, proof) {
+            LinkState::Passed => self.pass(env.now, from, current_start),
+            new_state => {
+                if new_state == LinkState::Outdated && state != LinkState::Outdated {
+                    env.out.event(EventKind::PeerOutdated(from.node));
+                }
+                self.set_state(from.node, new_state);
+            }
+        }
+        self.end_start_if_checked(env);
+    }
+
+    /// The state that a peer's check gives its link. `proof` is the peer's proof that this node's folder is outdated.
+    fn judge(&self, from: Replica, check: &FolderCheck, proof: Option<Mark>) -> LinkState {
+        let is_peer_outdated =
+            self.record.mark(from).is_some_and(|mark| !check.past.includes(mark));
         // A running node ignores an accusation by a peer that is still starting, because that peer's own folder is
         // still in doubt.
         let is_believed = self.is_starting() || !check.is_starting;
-        if proof.is_some() && is_peer_outdated && !is_injected(Bug::StrayBelieved) {
-            self.set_state(from.node, LinkState::Forked);
-        } else if is_believed && let Some(proof) = proof {
-            self.set_state(from.node, LinkState::Accuses(proof));
-        } else if is_peer_outdated {
-            if state != LinkState::Outdated {
-                env.out.event(EventKind::PeerOutdated(from.node));
-            }
-            self.set_state(from.node, LinkState::Outdated);
-        } else if check.is_starting {
-            self.set_state(from.node, LinkState::Starting);
-        } else {
-            // Both folders have passed. From now on, the mark refers to the peer's current start.
-            let seq = mark.map_or(0, |mark| mark.seq);
-            self.record.set_mark(from, Mark { boot: start.boot, start: start.id, seq });
-            self.save_later(env.now);
-            match self.phase {
-                Phase::Running => self.open(from.node),
-                Phase::Opening | Phase::Waiting => self.set_state(from.node, LinkState::Passed),
-            }
-        }
 
-        self.end_start_if_checked(env);
+        match proof {
+            Some(_) if is_peer_outdated && !is_injected(Bug::StrayBelieved) => LinkState::Forked,
+            Some(proof) if is_believed => LinkState::Accuses(proof),
+            _ if is_peer_outdated => LinkState::Outdated,
+            _ if check.is_starting => LinkState::Starting,
+            _ => LinkState::Passed,
+        }
+    }
+
+    /// Goes on with a link whose two folders have passed. From now on, the mark refers to the peer's current start.
+    fn pass(&mut self, now: Mono, peer: Replica, current_start: &Start) {
+        let seq = self.record.mark(peer).map_or(0, |mark| mark.seq);
+        self.record.set_mark(peer, Mark { boot: current_start.boot, start: current_start.id, seq });
+        self.save_later(now);
+        match self.phase {
+            Phase::Running => self.open(peer.node),
+            Phase::Opening | Phase::Waiting => self.set_state(peer.node, LinkState::Passed),
+        }
     }
 
     /// The peer's mark of this node's folder, if the folder does not include it.
@@ -385,7 +394,7 @@ impl FolderChecks {
         };
         let members = env.layout.map_or(0, |layout| layout.members.len());
         let agreeing = count(LinkState::Open) + count(LinkState::Passed);
-        let forked = count(LinkState::Forked);
+        let forked_members = count(LinkState::Forked);
 
         // The first accusation decides, unless a majority agrees with this node and the accuser may be a stray. This
         // node counts towards that majority (the `+ 1`), but at least one other member must agree with it.
@@ -399,7 +408,7 @@ impl FolderChecks {
                 && member(&by).is_none_or(|member| member.address != peer.address);
             if has_majority && may_be_stray {
                 *state = LinkState::Dismissed;
-            } else if forked > 0 {
+            } else if forked_members > 0 {
                 // One member has another history, and a further node accuses this one: this node is the stray.
                 return Some(Verdict::Stray);
             } else {
@@ -409,7 +418,7 @@ impl FolderChecks {
             }
         }
 
-        let most_are_forked = members < 2 * forked;
+        let most_are_forked = members < 2 * forked_members;
         if most_are_forked { Some(Verdict::Stray) } else { None }
     }
 
@@ -417,15 +426,16 @@ impl FolderChecks {
     /// cluster were each recovered without the other.
     pub fn set_forked(&mut self, node: NodeId, is_forked: bool) {
         if is_forked && let Some(peer) = self.peer(node).cloned() {
-            self.forked.insert(node, peer);
+            self.known_strays.insert(node, peer);
         } else {
-            self.forked.remove(&node);
+            self.known_strays.remove(&node);
         }
     }
 
     /// The nodes whose folders have another history than this node's.
     pub fn strays<'a>(&'a self, layout: &'a Layout) -> impl Iterator<Item = &'a Hello> {
-        let noted = self.forked.values().filter(|peer| layout.members.contains_key(&peer.node));
+        let noted =
+            self.known_strays.values().filter(|peer| layout.members.contains_key(&peer.node));
         self.links
             .values()
             .filter(|link| matches!(link.state, LinkState::Forked | LinkState::Dismissed))
@@ -558,7 +568,7 @@ impl FolderChecks {
     fn open(&mut self, node: NodeId) {
         self.set_state(node, LinkState::Open);
         self.newly_opened.push(node);
-        self.forked.remove(&node);
+        self.known_strays.remove(&node);
 
         // Witnesses are needed only while some member has yet to check this node's folder.
         self.unheard.remove(&node);

@@ -18,8 +18,11 @@
 //!
 //! Left out: the round trips of large clusters, in which heartbeats travel in only one direction.
 
+mod impairment;
+
 use alloc::vec::Vec;
 
+use self::impairment::{GRACE_PERIOD, Impairment};
 use super::delays::{Delays, LOSS, REPEATS, Seconds};
 use super::round_trips::{RETRANSMISSION_MS, RoundTrips, millis};
 use crate::model::id::NodeId;
@@ -34,16 +37,8 @@ const MARGIN_MS: u32 = 25;
 /// For how long the times that another member has reported count.
 const REPORT_LIFETIME: Micros = Micros::from_millis(10_000);
 
-/// How long a member must do worse before it is impaired. Meanwhile, the others may report the same trouble.
-const GRACE_PERIOD: Micros = Micros::from_millis(1_500);
-
 /// For how long a member takes samples. There is a limit because the slower member may never count as impaired.
 const SAMPLING_PERIOD: Micros = Micros::from_millis(15_000);
-
-/// For how long an impaired member must work well before it may lead again. That time doubles with each relapse, up to
-/// [`PROBATION_MAX`], because leading may be the cause.
-const PROBATION: Micros = Micros::from_millis(30_000);
-const PROBATION_MAX: Micros = Micros::from_millis(960_000);
 
 /// In how many of the last 32 seconds a member may hold back writes without becoming the straggler.
 const HOLDS_MAX: u32 = 3;
@@ -378,56 +373,6 @@ impl Performance {
 fn is_much_slower(slow: Millis, fast: Millis, rest: Millis) -> bool {
     let is_known = fast > 0;
     is_known && u32::from(slow) > 2 * u32::from(fast) + u32::from(rest) + MARGIN_MS
-}
-
-/// Turns the comparisons of single rounds into a verdict that seldom changes.
-#[derive(Clone, Debug, Default)]
-struct Impairment {
-    is_impaired: bool,
-    /// The result of the last comparison.
-    does_worse: bool,
-    /// When the member last did as well as the others, if it has since it started.
-    good_at: Option<Mono>,
-    /// When the member last did worse, while it was impaired.
-    bad_at: Mono,
-    /// For how long after `bad_at` the member stays impaired.
-    probation: Micros,
-}
-
-impl Impairment {
-    /// Takes in the result of a comparison. `does_worse` is `None` if fewer than two other members have reported.
-    fn update(&mut self, now: Mono, does_worse: Option<bool>) {
-        self.does_worse = does_worse == Some(true);
-
-        if !self.does_worse {
-            // The grace period counts from `good_at`. A member that has never been compared has not shown yet that it
-            // does well, so `good_at` stays `None`, and it gets no grace period.
-            let was_ever_compared = does_worse.is_some() || self.good_at.is_some();
-            if was_ever_compared {
-                self.good_at = Some(now);
-            }
-            if now - self.bad_at >= self.probation {
-                self.is_impaired = false;
-            }
-        } else if self.is_impaired {
-            // The probation begins again.
-            self.bad_at = now;
-        } else if self.good_at.is_none_or(|at| GRACE_PERIOD < now - at) {
-            self.impair(now);
-        }
-    }
-
-    /// Makes the member impaired. If it was impaired not long ago, its probation is twice as long as the last one.
-    fn impair(&mut self, now: Mono) {
-        let is_relapse = (now - self.bad_at).0 < 2 * PROBATION_MAX.0;
-        self.probation = if is_relapse {
-            Micros(2 * self.probation.0).clamp(PROBATION, PROBATION_MAX)
-        } else {
-            PROBATION
-        };
-        self.is_impaired = true;
-        self.bad_at = now;
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Access: no request begins, and no answer to a read leaves, unless the caller's rights allow it at that moment.
 //!
-//! `Requests` asks [`Access::allows`] before a request begins, and passes all outputs through [`Access::poll`]. A write
+//! `Requests` asks [`Access::check`] before a request begins, and passes all outputs through [`Access::poll`]. A write
 //! is never refused once it may have taken effect.
 //!
 //! The node checks rights by its own copy of the users, which may be out of date. So at both points, a request waits
@@ -21,7 +21,7 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;
 
 use super::known_users::{DOUBT_MAX, UsersStatus};
-use super::work::{ClientCall, Work};
+use super::work::{ClientCall, ConfirmedBy, Work};
 use crate::io::Output;
 use crate::io::outbox::Outbox;
 use crate::model::auth::{Auth, Caller};
@@ -45,6 +45,15 @@ pub(super) struct Access {
 
     /// The answers that have waited for the users, and may now leave.
     answers: VecDeque<Output>,
+}
+
+/// The result of checking a caller's rights.
+#[derive(PartialEq, Eq)]
+pub(super) enum Rights {
+    Granted,
+    /// This node's users may be out of date, so the work must wait.
+    Uncertain,
+    Denied(RequestError),
 }
 
 /// A request that has begun, and has not been answered.
@@ -97,26 +106,23 @@ impl Access {
         core::mem::replace(&mut self.users_status, users_status)
     }
 
-    /// Returns `true` if work may begin, and `false` if it must wait for the users. Fails if its caller lacks the
-    /// right.
-    ///
-    /// The reads of the metadata group are numbered. `after_read` is the number of the last one that began before the
-    /// work arrived, so only a higher number confirms the users for this work.
-    pub(super) fn allows(&self, work: &Work, after_read: u64) -> Result<bool, RequestError> {
+    /// Checks whether the caller of some work has the right to it.
+    pub(super) fn check(&self, work: &Work, confirmed_by: ConfirmedBy) -> Rights {
         let call = match work {
             Work::Call(call) if is_checked(call) => call,
             // The answer to a read that was held back. Its rights are checked when it leaves.
-            Work::Answer(..) => return Ok(self.users_status.serves_keys()),
-            _ => return Ok(true),
+            Work::Answer(..) if !self.users_status.serves_keys() => return Rights::Uncertain,
+            _ => return Rights::Granted,
         };
 
-        let is_certain = self.is_certain(call.request.needs_users(), after_read);
+        let is_certain = self.is_certain(call.request.needs_users(), confirmed_by);
         // A refusal needs only recent users, not confirmed ones. So a request that waits for the users to be confirmed
         // is checked already now. Otherwise, a caller without rights could keep the metadata group busy with reads.
-        if is_certain || self.users_status.serves_keys() {
-            self.permissions(&call.caller).check(&call.request)?;
+        let may_refuse = is_certain || self.users_status.serves_keys();
+        if may_refuse && let Err(error) = self.permissions(&call.caller).check(&call.request) {
+            return Rights::Denied(error);
         }
-        Ok(is_certain)
+        if is_certain { Rights::Granted } else { Rights::Uncertain }
     }
 
     /// Remembers the caller of work that is allowed, and returns the work. If the work is the answer to a read, it is
@@ -182,7 +188,7 @@ impl Access {
     }
 
     /// Whether the users are as certain as a request `needs` them to be.
-    fn is_certain(&self, needs: Certainty, after_read: u64) -> bool {
+    fn is_certain(&self, needs: Certainty, confirmed_by: ConfirmedBy) -> bool {
         if !self.users_status.is_current {
             return false;
         }
@@ -190,8 +196,7 @@ impl Access {
             Certainty::Current => true,
             Certainty::Recent => self.users_status.is_recent,
             Certainty::Confirmed => {
-                let is_confirmed_since_arrival = after_read < self.users_status.last_read;
-                is_confirmed_since_arrival || self.is_public()
+                confirmed_by.is_met(self.users_status.last_read) || self.is_public()
             }
         }
     }

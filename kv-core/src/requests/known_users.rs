@@ -121,7 +121,7 @@ impl KnownUsers {
             None
         } else if self.others.is_empty() {
             // Without other members, no layout can be missed, even during a pause.
-            Some(Mono(u64::MAX))
+            Some(Mono::NEVER)
         } else {
             Some(self.runs_until)
         }

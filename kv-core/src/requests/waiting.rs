@@ -51,7 +51,7 @@ impl Position {
 struct Entry {
     pending: Box<Pending>,
 
-    /// When the work is checked again. Waking it sets this to zero.
+    /// When the work is checked again. Waking it sets this to `Mono::AT_ONCE`.
     until: Mono,
 
     /// The memory that the work takes, for the limit on what waits for the disk.
@@ -100,10 +100,10 @@ impl Waiting {
     /// Makes the chosen work with this reason due at once.
     pub(super) fn wake(&mut self, reason: Reason, is_chosen: impl Fn(&Work) -> bool) {
         for (&position, entry) in self.entries.range_mut(Position::all_with(reason)) {
-            // Work that is due at time zero has been woken already.
-            if Mono(0) < entry.until && is_chosen(&entry.pending.work) {
+            let is_awake = entry.until == Mono::AT_ONCE;
+            if !is_awake && is_chosen(&entry.pending.work) {
                 self.deadlines.remove(&(entry.until, position));
-                entry.until = Mono(0);
+                entry.until = Mono::AT_ONCE;
                 self.deadlines.insert((entry.until, position));
             }
         }

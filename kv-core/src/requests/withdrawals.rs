@@ -20,7 +20,7 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::work::{ClientCall, NO_READ, Pending, Work};
+use super::work::{ClientCall, ConfirmedBy, Pending, Work};
 use super::{Origin, Whose, forwarding};
 use crate::io::outbox::Outbox;
 use crate::model::Keyspace;
@@ -185,8 +185,7 @@ impl UnappliedWrite {
         let Self { request, deadline, reply_limit, .. } = self;
         let call =
             ClientCall { id, caller: caller.clone(), request: Box::new(request), reply_limit };
-        // The node confirms its users by reads of the metadata group. With `NO_READ`, any such read will do.
-        Pending { deadline: Some(deadline), ..Pending::new(Work::Call(call), NO_READ) }
+        Pending { deadline: Some(deadline), ..Pending::new(Work::Call(call), ConfirmedBy::AnyRead) }
     }
 }
 

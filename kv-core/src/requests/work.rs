@@ -30,8 +30,24 @@ use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
 use crate::storage::{Key, Waits, pinned_snapshots};
 
-/// The reads of the metadata group are numbered from 1. With this as its `after_read`, work accepts any of them.
-pub(super) const NO_READ: u64 = 0;
+/// Which reads of the metadata group can confirm the users for some work. The reads are numbered from 1 as they begin.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ConfirmedBy {
+    AnyRead,
+
+    /// Only a read with a higher number, which has thus begun after the work arrived.
+    ReadAfter(u64),
+}
+
+impl ConfirmedBy {
+    /// Whether the users are confirmed. `last_read` is the number of the last read that has succeeded, or 0.
+    pub(super) fn is_met(self, last_read: u64) -> bool {
+        match self {
+            Self::AnyRead => last_read > 0,
+            Self::ReadAfter(earlier_read) => last_read > earlier_read,
+        }
+    }
+}
 
 /// A request of a client.
 #[derive(Clone, Debug)]
@@ -73,9 +89,7 @@ pub(crate) struct Pending {
     /// When the work first had to wait for up-to-date users. That wait has a time limit of its own.
     pub(super) awaits_users_since: Option<Mono>,
 
-    /// The number of the last read of the metadata group that began before the work arrived. Only a later read can
-    /// confirm the users for this work.
-    pub(super) after_read: u64,
+    pub(super) confirmed_by: ConfirmedBy,
 }
 
 /// The keys that some work reads from the store, and the memory that it takes while it waits for them.
@@ -93,8 +107,14 @@ impl Lookups {
 }
 
 impl Pending {
-    pub(super) fn new(work: Work, after_read: u64) -> Self {
-        Self { work, waits: Waits::default(), deadline: None, awaits_users_since: None, after_read }
+    pub(super) fn new(work: Work, confirmed_by: ConfirmedBy) -> Self {
+        Self {
+            work,
+            waits: Waits::default(),
+            deadline: None,
+            awaits_users_since: None,
+            confirmed_by,
+        }
     }
 
     /// Starts the timeout of the work, unless that runs already. Returns the deadline.

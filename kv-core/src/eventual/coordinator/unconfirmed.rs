@@ -69,7 +69,7 @@ impl Unconfirmed {
     /// When the oldest copy becomes a hint. That is at once if there are too many.
     pub(super) fn next_deadline(&self) -> Option<Mono> {
         let oldest = self.0.values().next()?;
-        Some(if self.0.len() > COPIES_MAX { Mono(0) } else { oldest.expires })
+        Some(if self.0.len() > COPIES_MAX { Mono::AT_ONCE } else { oldest.expires })
     }
 
     /// Turns the copies whose time is up into hints.

@@ -60,20 +60,27 @@ pub(crate) struct Hints {
 /// Some keys of one partition that are being delivered.
 #[derive(Clone, Debug)]
 struct Delivery {
-    correlation: CorrelationId,
     partition: PartitionId,
     /// The keys, each with the outline of the object that is delivered.
     objects: Vec<(Bytes, Object)>,
     /// The owners that get them.
     owners: Vec<NodeId>,
-    /// The owners that have not answered the current attempt.
-    awaited: BTreeSet<NodeId>,
-    /// Whether all answers to the current attempt say that the owner lacks nothing.
-    nothing_is_missing: bool,
-    attempts: u32,
-    /// When to give up.
-    expires: Mono,
     purpose: Purpose,
+    attempt: Attempt,
+}
+
+/// One round of asking the owners of a delivery what they lack.
+#[derive(Clone, Debug)]
+struct Attempt {
+    /// Counted from 1 in each delivery.
+    number: u32,
+    correlation: CorrelationId,
+    /// The owners that have not answered.
+    awaited: BTreeSet<NodeId>,
+    /// Whether all answers so far say that the owner lacks nothing.
+    nothing_is_missing: bool,
+    /// When to give up the delivery.
+    expires: Mono,
 }
 
 /// Why keys are delivered.
@@ -90,24 +97,56 @@ enum Purpose {
     },
 }
 
+impl Attempt {
+    fn first(now: Mono, correlation: CorrelationId, owners: &[NodeId]) -> Self {
+        Self {
+            number: 1,
+            correlation,
+            awaited: owners.iter().copied().collect(),
+            nothing_is_missing: true,
+            expires: now + TIMEOUT,
+        }
+    }
+}
+
 impl Delivery {
-    /// A delivery before its first attempt. Each attempt sets the correlation id, the awaited owners and the timeout.
-    fn new(
+    /// Makes the first attempt of a new delivery.
+    fn begin(
+        env: &mut Env<'_>,
+        replica: &mut Replica,
         partition: PartitionId,
         objects: Vec<(Bytes, Object)>,
         owners: Vec<NodeId>,
         purpose: Purpose,
     ) -> Self {
-        Self {
-            correlation: 0,
+        let attempt = Attempt::first(env.now.mono, replica.new_correlation(), &owners);
+        let delivery = Self { partition, objects, owners, purpose, attempt };
+        delivery.ask_what_is_missing(env, replica);
+        delivery
+    }
+
+    fn attempt_again(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
+        let fresh = Attempt::first(env.now.mono, replica.new_correlation(), &self.owners);
+        self.attempt = Attempt { number: self.attempt.number + 1, ..fresh };
+        self.ask_what_is_missing(env, replica);
+    }
+
+    /// Sends the outlines to all owners.
+    fn ask_what_is_missing(&self, env: &mut Env<'_>, replica: &mut Replica) {
+        let partition = self.partition;
+        // The outlines must not leave before the writes that they name are durable here.
+        let after = env.store.end();
+        let versions = Versions {
+            correlation: self.attempt.correlation,
             partition,
-            objects,
-            owners,
-            awaited: BTreeSet::new(),
-            nothing_is_missing: true,
-            attempts: 0,
-            expires: Mono(0),
-            purpose,
+            seen: replica.seen_for_owners(env.layout, partition),
+            objects: self.objects.clone(),
+            // The owners compare only the listed keys, and not a whole range as in anti-entropy.
+            covers: None,
+        };
+        for &owner in &self.owners {
+            let message = AntiEntropy::Versions(versions.clone());
+            replica.traffic.send(env, owner, Some(partition), after, message);
         }
     }
 }
@@ -115,7 +154,7 @@ impl Delivery {
 // Keeping hints.
 impl Hints {
     pub(crate) fn next_deadline(&self) -> Option<Mono> {
-        self.delivery.as_ref().map(|delivery| delivery.expires)
+        self.delivery.as_ref().map(|delivery| delivery.attempt.expires)
     }
 
     /// How many writes wait for each owner that has missed some, in the order of ids.
@@ -125,7 +164,7 @@ impl Hints {
 
     /// Ends a delivery whose owners have not answered in time. The hints stay, for a later delivery.
     pub(super) fn give_up_if_late(&mut self, now: Mono) {
-        self.delivery.take_if(|delivery| delivery.expires <= now);
+        self.delivery.take_if(|delivery| delivery.attempt.expires <= now);
     }
 
     /// Ends the current delivery, because a link was lost or the owners have changed. The unowned partitions are queued
@@ -253,9 +292,9 @@ impl Hints {
         };
         let objects = keys.into_iter().map(outline).collect();
 
+        let purpose = Purpose::Missed(owner);
         self.delivery =
-            Some(Delivery::new(partition, objects, [owner].into(), Purpose::Missed(owner)));
-        self.ask_what_is_missing(env, replica);
+            Some(Delivery::begin(env, replica, partition, objects, [owner].into(), purpose));
     }
 
     /// Begins to hand over the next objects of a partition that this node does not own, if there are any.
@@ -283,8 +322,8 @@ impl Hints {
         if !owners.is_empty() && !objects.is_empty() {
             let objects = objects.into_iter().map(|(key, object)| (key, object.outline()));
             let purpose = Purpose::Unowned { next, reaches_all_owners };
-            self.delivery = Some(Delivery::new(partition, objects.collect(), owners, purpose));
-            self.ask_what_is_missing(env, replica);
+            self.delivery =
+                Some(Delivery::begin(env, replica, partition, objects.collect(), owners, purpose));
             self.inject_early_removal(env, replica);
         }
     }
@@ -299,31 +338,6 @@ impl Hints {
         }
     }
 
-    /// Asks all owners of the current delivery what they lack.
-    fn ask_what_is_missing(&mut self, env: &mut Env<'_>, replica: &mut Replica) {
-        let correlation = replica.new_correlation();
-        invariant!(self.delivery.is_some(), "owners are asked only during a delivery");
-        let Some(delivery) = &mut self.delivery else { return };
-        delivery.correlation = correlation;
-        delivery.attempts += 1;
-        delivery.nothing_is_missing = true;
-        delivery.expires = env.now.mono + TIMEOUT;
-        delivery.awaited = delivery.owners.iter().copied().collect();
-
-        let partition = delivery.partition;
-        let objects = delivery.objects.clone();
-        let owners = delivery.owners.clone();
-        // The outlines must not leave before the writes that they name are durable here.
-        let after = env.store.end();
-        let seen = replica.seen_for_owners(env.layout, partition);
-        // With `covers: None`, the owners compare only the listed keys, and not a whole range as in anti-entropy.
-        let versions = Versions { correlation, partition, seen, objects, covers: None };
-        for owner in owners {
-            let message = AntiEntropy::Versions(versions.clone());
-            replica.traffic.send(env, owner, Some(partition), after, message);
-        }
-    }
-
     /// Handles an owner's answer. The caller has just sent that owner what it lacks.
     pub(super) fn on_missing(
         &mut self,
@@ -334,22 +348,23 @@ impl Hints {
         lacks_nothing: bool,
     ) {
         let Some(delivery) = &mut self.delivery else { return };
-        if delivery.correlation != correlation {
+        let attempt = &mut delivery.attempt;
+        if attempt.correlation != correlation {
             return;
         }
 
-        delivery.nothing_is_missing &= lacks_nothing;
-        delivery.awaited.remove(&from);
-        if !delivery.awaited.is_empty() {
+        attempt.nothing_is_missing &= lacks_nothing;
+        attempt.awaited.remove(&from);
+        if !attempt.awaited.is_empty() {
             return;
         }
 
-        if !delivery.nothing_is_missing {
+        if !attempt.nothing_is_missing {
             // Ask again, to confirm what was just sent. If the attempts are used up, an owner cannot store anything,
             // for example because its disk is full. The delivery then stays open until its timeout, which serves as a
             // pause.
-            if delivery.attempts < ATTEMPTS_MAX {
-                self.ask_what_is_missing(env, replica);
+            if attempt.number < ATTEMPTS_MAX {
+                delivery.attempt_again(env, replica);
             }
             return;
         }
@@ -423,13 +438,13 @@ impl Hints {
             self.missed.values().all(|keys| !keys.is_empty()),
             "a delivery is due only to an owner that has missed a write"
         );
-        if let Some(Delivery { awaited, owners, attempts, .. }) = &self.delivery {
+        if let Some(Delivery { owners, attempt, .. }) = &self.delivery {
             invariant!(
-                awaited.iter().all(|node| owners.contains(node)),
+                attempt.awaited.iter().all(|node| owners.contains(node)),
                 "a delivery waits only for its owners"
             );
             invariant!(
-                (1..=ATTEMPTS_MAX).contains(attempts),
+                (1..=ATTEMPTS_MAX).contains(&attempt.number),
                 "a delivery is tried a limited number of times"
             );
         }

@@ -138,6 +138,28 @@ pub(crate) struct Written {
     pub(crate) context: Context,
 }
 
+/// A write while its keys are added one by one. Nothing of it is in the log yet.
+struct Draft {
+    partition: PartitionId,
+    dot: Dot,
+    limits: ObjectLimits,
+    changes: Changes,
+    /// The keys so far, with their new objects before pruning.
+    objects: Vec<(Bytes, Object)>,
+    /// The context for the reply, which is that of the first key.
+    reply_context: Option<Context>,
+    /// The events to record if the write succeeds.
+    pruning_events: Vec<EventKind>,
+}
+
+/// What merging an object into this node's copy has done.
+enum Merge {
+    /// The merged copy was added to the changes.
+    Changed,
+    /// The object has nothing new. The copy or partition clock which shows that is at this log position.
+    AlreadyKnown(LogPosition),
+}
+
 impl Replica {
     /// Writes new values under one dot, in one log record. There are several `writes` only for a batch.
     ///
@@ -156,60 +178,21 @@ impl Replica {
 
         let mut changes = Changes::default();
         let dot = self.next_dot(env, partition, &mut changes.batch);
-        let mut objects = Vec::new();
-        let mut first_context = None;
-        let mut pruning_events = Vec::new();
-
+        let mut draft = Draft {
+            partition,
+            dot,
+            limits,
+            changes,
+            objects: Vec::new(),
+            reply_context: None,
+            pruning_events: Vec::new(),
+        };
         for write in writes {
-            let key = write.key.clone();
             let context = self.checked_context(partition, dot.actor, write, seen.take())?;
-            let found = match load(env, partition, &key) {
-                Ok(found) => found.map(|(object, _)| object),
-                Err(fault) => return Err(Failure { error: fault.into(), unreadable: Some(key) }),
-            };
-            let before = Summary::of(&key, found.as_ref());
-            let mut object = without_expired(env, found.unwrap_or_default());
-
-            // Merging can leave a key with more siblings than allowed. It still takes writes that add no sibling.
-            let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
-
-            // The stored copy may have been pruned. The other owners must learn all that it has replaced, so widen it.
-            // `has_unseen` says that the key has a sibling that the client has not seen, which this write will keep.
-            let has_unseen = object.siblings().any(|(dot, _)| !context.covers(dot));
-            let may_lack_pairs = has_unseen || object.reaches(limits.clock_threshold);
-            if may_lack_pairs && let Some(partition_clock) = self.stored_clock(partition) {
-                object = object.widened(partition_clock);
-            }
-
-            add_value(env, &mut object, write, &context, dot)?;
-
-            // Only the stored copy is pruned: another owner's clock may not cover the same pairs.
-            let stored = self.pruned(env, partition, &object, limits.clock_threshold);
-            let dropped_pairs = object.clock().pairs() - stored.clock().pairs();
-            if dropped_pairs > 0 {
-                let event = EventKind::ClockPruned { key: hash::of(&key), pairs: dropped_pairs };
-                pruning_events.push(event);
-            }
-            // If the vector is still too long, the partition clock lacks its pairs. Note them for the next *census*,
-            // the background work that extends that clock.
-            if stored.reaches(limits.clock_threshold) {
-                self.note_uncovered(partition, &stored);
-            }
-            changes.put(partition, &key, before, &stored);
-
-            // The reply has the new context of the first key. That is the object's clock, unless the clock covers
-            // siblings that the client has not seen: the client's next write would then replace those unseen.
-            first_context.get_or_insert_with(|| {
-                if has_unseen {
-                    context.after_write(&key, dot)
-                } else {
-                    Context::of(&key, object.clock().clone())
-                }
-            });
-            objects.push((key, object));
-            check_siblings(&objects, siblings_max)?;
+            self.add_key(env, &mut draft, write, context)?;
         }
 
+        let Draft { changes, objects, reply_context, pruning_events, .. } = draft;
         let at = self.apply(env, &changes).map_err(error_for_client)?;
         // Only now that the record is in the log does the dot's counter count as used.
         self.counters.confirm(partition, dot.counter, at);
@@ -223,8 +206,76 @@ impl Replica {
             env.out.event(event);
         }
 
-        let context = first_context.unwrap_or_default();
+        let context = reply_context.unwrap_or_default();
         Ok((Written { objects, dot, context }, at))
+    }
+
+    /// Adds the new object of one key to a write.
+    fn add_key(
+        &mut self,
+        env: &mut Env<'_>,
+        draft: &mut Draft,
+        write: &KeyWrite,
+        context: Context,
+    ) -> Result<(), Failure<RequestError>> {
+        let Draft { partition, dot, limits, .. } = *draft;
+        let key = write.key.clone();
+        let found = match load(env, partition, &key) {
+            Ok(found) => found.map(|(object, _)| object),
+            Err(fault) => return Err(Failure { error: fault.into(), unreadable: Some(key) }),
+        };
+        let before = Summary::of(&key, found.as_ref());
+        let mut object = without_expired(env, found.unwrap_or_default());
+
+        // Merging can leave a key with more siblings than allowed. It still takes writes that add no sibling.
+        let siblings_max = limits.siblings_max.max(object.siblings().count() as u64);
+
+        // The stored copy may have been pruned. The other owners must learn all that it has replaced, so widen it.
+        // `has_unseen` says that the key has a sibling that the client has not seen, which this write will keep.
+        let has_unseen = object.siblings().any(|(sibling, _)| !context.covers(sibling));
+        let may_lack_pairs = has_unseen || object.reaches(limits.clock_threshold);
+        if may_lack_pairs && let Some(partition_clock) = self.stored_clock(partition) {
+            object = object.widened(partition_clock);
+        }
+
+        add_value(env, &mut object, write, &context, dot)?;
+        self.put_pruned(env, draft, &key, before, &object);
+
+        // The reply has the new context of the first key. That is the object's clock, unless the clock covers
+        // siblings that the client has not seen: the client's next write would then replace those unseen.
+        draft.reply_context.get_or_insert_with(|| {
+            if has_unseen {
+                context.after_write(&key, dot)
+            } else {
+                Context::of(&key, object.clock().clone())
+            }
+        });
+        draft.objects.push((key, object));
+        Ok(check_siblings(&draft.objects, siblings_max)?)
+    }
+
+    /// Adds the copy to store. Only that copy is pruned: another owner's clock may not cover the same pairs.
+    fn put_pruned(
+        &mut self,
+        env: &Env<'_>,
+        draft: &mut Draft,
+        key: &Bytes,
+        before: Summary,
+        object: &Object,
+    ) {
+        let Draft { partition, limits, .. } = *draft;
+        let stored = self.pruned(env, partition, object, limits.clock_threshold);
+        let dropped_pairs = object.clock().pairs() - stored.clock().pairs();
+        if dropped_pairs > 0 {
+            let event = EventKind::ClockPruned { key: hash::of(key), pairs: dropped_pairs };
+            draft.pruning_events.push(event);
+        }
+        // If the vector is still too long, the partition clock lacks its pairs. Note them for the next *census*,
+        // the background work that extends that clock.
+        if stored.reaches(limits.clock_threshold) {
+            self.note_uncovered(partition, &stored);
+        }
+        draft.changes.put(partition, key, before, &stored);
     }
 
     /// Names the next write in a partition. If that needs a new reservation of counters, adds it to `batch`.
@@ -297,33 +348,34 @@ impl Replica {
         objects: &[(Bytes, Object)],
     ) -> Result<LogPosition, Failure<Refusal>> {
         let mut changes = Changes::default();
-        let mut after = LogPosition::START;
+        let mut known_at = LogPosition::START;
         for (key, object) in objects {
-            let merged = self.merge_into(env, key, object, &mut changes);
-            let known_at =
-                merged.map_err(|error| Failure { error, unreadable: Some(key.clone()) })?;
-            after = after.max(known_at.unwrap_or_default());
-        }
-
-        if !changes.batch.is_empty() {
-            // The new record is at the end of the log, so its position covers all those collected above.
-            after = self.write_objects(env, &changes)?;
-            for (key, _) in objects {
-                self.restores.cancel(key);
+            match self.merge_into(env, key, object, &mut changes) {
+                Ok(Merge::Changed) => {}
+                Ok(Merge::AlreadyKnown(at)) => known_at = known_at.max(at),
+                Err(error) => return Err(Failure { error, unreadable: Some(key.clone()) }),
             }
         }
-        Ok(after)
+        if changes.batch.is_empty() {
+            return Ok(known_at);
+        }
+
+        // The new record is at the end of the log, so its position covers `known_at` too.
+        let written_at = self.write_objects(env, &changes)?;
+        for (key, _) in objects {
+            self.restores.cancel(key);
+        }
+        Ok(written_at)
     }
 
-    /// Adds the merged copy to `changes`, and returns `None`. If the object has nothing new for this node, adds
-    /// nothing, and returns the log position up to which the node's own copy or partition clock must be durable.
+    /// Merges an object into this node's copy, and adds the result to `changes` if it differs.
     fn merge_into(
         &self,
         env: &mut Env<'_>,
         key: &Bytes,
         object: &Object,
         changes: &mut Changes,
-    ) -> Result<Option<LogPosition>, Refusal> {
+    ) -> Result<Merge, Refusal> {
         let partition = env.layout.ring.partition_of(key);
         // An unreadable copy must not be replaced: it may contain writes that no other replica has.
         let mine = load(env, partition, key).map_err(|_| Refusal::Unreadable)?;
@@ -337,14 +389,14 @@ impl Replica {
             Some((mut mine, at)) => {
                 let has_changed = mine.merge(&object);
                 if !has_changed {
-                    return Ok(Some(at));
+                    return Ok(Merge::AlreadyKnown(at));
                 }
                 Cow::Owned(mine)
             }
             // The node holds nothing, the object has no value, and the partition clock covers all its writes. Storing
             // the object would only add a needless tombstone.
             None if !partition_clock.is_empty() && object.is_obsolete(&partition_clock) => {
-                return Ok(Some(clock_at));
+                return Ok(Merge::AlreadyKnown(clock_at));
             }
             None => object,
         };
@@ -358,7 +410,7 @@ impl Replica {
 
         let threshold = env.settings.get(Setting::ClockThreshold);
         changes.put(partition, key, before, &self.pruned(env, partition, &merged, threshold));
-        Ok(None)
+        Ok(Merge::Changed)
     }
 
     /// Stores what is left of an object after some of its values have expired.

@@ -24,81 +24,20 @@
 //! A watch sends nothing itself. Its *owner* takes each request as a `Step`, and hands back the answer with the step's
 //! `Slot`, which says whether the request was for changes or a check.
 
+mod subject;
+
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+pub use self::subject::Subject;
 use super::{Answer, End, RETRY_PAUSE, Slot, Step};
-use crate::model::auth::KeyRange;
 use crate::model::error::{Code, RequestError, Unavailable};
-use crate::model::id::{Revision, ShardId};
-use crate::model::request::strong::{
-    Detail, Freshness, KeyChange, Range, StrongReply, StrongRequest,
-};
+use crate::model::id::Revision;
+use crate::model::request::strong::{KeyChange, StrongReply};
 use crate::model::request::{Reply, Request};
 use crate::model::settings::Settings;
 use crate::model::time::{Micros, Mono};
-
-/// What to follow.
-#[derive(Clone, Debug)]
-#[allow(missing_docs, reason = "the other fields are described by their types")]
-pub struct Subject {
-    pub shard: ShardId,
-    pub keys: KeyRange,
-    /// Whether each change comes with the record that it has replaced.
-    pub previous: bool,
-    /// Whether a revision in several parts is first read as a [`News::Preview`].
-    pub previews: bool,
-    /// The most changes in one answer.
-    pub limit: u32,
-    /// How long a request waits for a change. The position advances this often even without one.
-    pub wait: Micros,
-}
-
-impl Subject {
-    /// A subject without previous records and previews, and with the usual limit.
-    #[must_use]
-    pub fn new(shard: ShardId, keys: KeyRange, wait: Micros) -> Self {
-        Self { shard, keys, previous: false, previews: false, limit: 100, wait }
-    }
-
-    /// The request for the changes after a revision. `waits` says whether it waits for a change if there is none yet.
-    #[must_use]
-    pub fn changes(&self, after: Revision, waits: bool) -> Request {
-        let Self { shard, previous, limit, .. } = *self;
-        let keys = self.keys.clone();
-        let request =
-            StrongRequest::Watch { shard, keys, previous, waits, after: Some(after), limit };
-        let timeout = if waits { Some(self.wait) } else { None };
-        Request::Strong { request, timeout }
-    }
-
-    /// The request for a part of a revision that is too large for one answer.
-    fn part(&self, revision: Revision, from: u32) -> Request {
-        let Self { shard, previous, .. } = *self;
-        let request =
-            StrongRequest::ChangesOf { shard, keys: self.keys.clone(), previous, revision, from };
-        Request::Strong { request, timeout: None }
-    }
-
-    /// A request that returns at once, without any changes. With `after`, it fails if the changes after that revision
-    /// are no longer kept. Without, it returns the revision that the replica has applied.
-    fn probe(&self, after: Option<Revision>) -> StrongRequest {
-        let Self { shard, previous, .. } = *self;
-        let keys = self.keys.clone();
-        StrongRequest::Watch { shard, keys, previous, waits: false, after, limit: 0 }
-    }
-
-    /// The read that finds the head. It counts one watched key, so it needs no other rights than the watch.
-    fn head(&self) -> StrongRequest {
-        let range = Range { detail: Detail::Count, ..Range::of(KeyRange::of_key(&self.keys.from)) };
-        StrongRequest::Range {
-            shard: self.shard,
-            range: Box::new(range),
-            freshness: Freshness::Linearizable,
-        }
-    }
-}
 
 /// What an answer has brought.
 #[derive(Clone, Debug)]
@@ -133,7 +72,7 @@ pub struct ShardWatch {
     subject: Subject,
     /// Every change up to this revision was reported. A watch that begins at the head has `None` until the head is
     /// known.
-    after: Option<Revision>,
+    position: Option<Revision>,
     /// The latest revision that the shard is known to have.
     head: Revision,
     /// Set while the next revision is read in parts.
@@ -178,7 +117,7 @@ impl ShardWatch {
     pub fn open(subject: Subject, after: Option<Revision>, timeout: Option<Micros>) -> Self {
         let following = Self::following(subject, Revision(0));
         let phase = Phase::Opening(timeout);
-        Self { after, phase, next_changes: None, next_check: AT_ONCE, ..following }
+        Self { position: after, phase, next_changes: None, next_check: AT_ONCE, ..following }
     }
 
     /// Continues after a revision that the caller has read itself.
@@ -186,7 +125,7 @@ impl ShardWatch {
     pub fn following(subject: Subject, after: Revision) -> Self {
         Self {
             subject,
-            after: Some(after),
+            position: Some(after),
             head: after,
             divided: None,
             phase: Phase::Following,
@@ -200,7 +139,7 @@ impl ShardWatch {
     /// The revision up to which all changes were reported.
     #[must_use]
     pub fn position(&self) -> Revision {
-        self.after.unwrap_or_default()
+        self.position.unwrap_or_default()
     }
 
     /// Sets how long later requests wait for a change.
@@ -252,9 +191,9 @@ impl ShardWatch {
 
         let Some(pause) = self.next_check.take() else { return };
         let (request, timeout) = match self.phase {
-            Phase::Opening(timeout) => (self.subject.head(), timeout),
-            Phase::Checking(timeout) => (self.subject.probe(self.after), timeout),
-            Phase::ReadingHead => (self.subject.head(), None),
+            Phase::Opening(timeout) => (self.subject.read_head(), timeout),
+            Phase::Checking(timeout) => (self.subject.probe(self.position), timeout),
+            Phase::ReadingHead => (self.subject.read_head(), None),
             Phase::ReachingHead if self.waits_for_change => (self.subject.probe(None), None),
             // A request for changes that does not wait is answered soon, and `on_changes` then schedules the check
             // again.
@@ -315,7 +254,7 @@ impl ShardWatch {
     /// Moves the position to `upto`, and schedules the next request for changes.
     fn on_changes(&mut self, changes: Vec<KeyChange>, upto: Revision) -> News {
         if self.position() < upto {
-            self.after = Some(upto);
+            self.position = Some(upto);
             self.head = self.head.max(upto);
         }
 
@@ -402,7 +341,7 @@ impl ShardWatch {
             (Phase::Opening(_) | Phase::Checking(_), Err(error)) => return Err(error.into()),
             (Phase::Opening(timeout), Ok(head)) => {
                 self.head = head;
-                self.after = self.after.or(Some(head));
+                self.position = self.position.or(Some(head));
                 self.check_in_phase(Phase::Checking(timeout));
             }
             (Phase::Checking(_), Ok(_)) => {
