@@ -198,7 +198,7 @@ pub fn apply(before: &Layout, command: &ClusterCommand) -> Result<Option<Layout>
             }
         }
         ClusterCommand::RecoverShards(shards) => {
-            recovery::begin_eras(&mut layout, shards, new_epoch)
+            recovery::begin_eras(&mut layout, shards, new_epoch);
         }
         ClusterCommand::Finalize(version) => layout.version = *version,
         ClusterCommand::MoveDone { node, .. } => {

@@ -67,24 +67,45 @@ pub(super) struct HandOff {
     cursor: Option<Vec<u8>>,
     /// The clocks that remain to be sent after the objects.
     clocks: Vec<UnsentClock>,
-    /// Identifies the current batch.
-    correlation: CorrelationId,
-    /// The current batch: the message for each new owner that has not confirmed it.
-    awaited: BTreeMap<NodeId, EventualMessage>,
-    /// The size of the objects in the current batch, in bytes.
-    bytes: u64,
+    batch: Batch,
     /// Keeps the hand-off within the setting `move_bytes_per_second`.
     throttle: Throttle,
     /// The log must be durable up to here before the current batch leaves.
-    after: LogPosition,
+    depends_on: LogPosition,
     /// When to send the next batch, or the current one again.
     next_send_at: Mono,
-    /// Whether the last read of the objects has failed. The next one then follows after a pause, and not at once.
-    read_failed: bool,
     /// How many objects each new owner has confirmed so far.
     confirmed_objects: BTreeMap<NodeId, u64>,
     /// The disk read that the next batch waits for, if any.
     waits: Waits,
+}
+
+/// What is being sent now: some objects, or one clock.
+#[derive(Clone, Debug, Default)]
+struct Batch {
+    correlation: CorrelationId,
+    /// The message for each new owner that has not confirmed the batch.
+    awaited: BTreeMap<NodeId, EventualMessage>,
+    /// The size of the objects, in bytes.
+    bytes: u64,
+    /// Whether the batch is empty because a read has failed.
+    read_failed: bool,
+}
+
+impl Batch {
+    fn is_confirmed(&self) -> bool {
+        self.awaited.is_empty()
+    }
+
+    /// How long to wait after sending. If nobody has to confirm anything, the next batch follows at once, unless the
+    /// objects could not be read.
+    fn pause(&self) -> Micros {
+        if self.is_confirmed() && !self.read_failed {
+            return Micros(0);
+        }
+        let factor = (1 + self.bytes / BATCH_BYTES).min(RESEND_FACTOR_MAX);
+        Micros(RESEND_TIMEOUT.0 * factor)
+    }
 }
 
 /// The clock that this node had of a partition when the stage began.
@@ -96,16 +117,14 @@ struct UnsentClock {
     next_key: Bytes,
 }
 
-/// The objects to send to each new owner, with their keys.
-type Batches = BTreeMap<NodeId, Vec<(Bytes, Object)>>;
-
 /// The next objects of a hand-off, as read from the store.
 #[derive(Default)]
 struct NextObjects {
-    batches: Batches,
+    /// The objects to send to each new owner, with their keys.
+    by_owner: BTreeMap<NodeId, Vec<(Bytes, Object)>>,
     bytes: u64,
     /// The log position that the objects depend on.
-    after: LogPosition,
+    depends_on: LogPosition,
     /// Where to continue in the store, or `None` at its end.
     next: Option<Vec<u8>>,
 }
@@ -147,11 +166,11 @@ impl NextObjects {
             }
 
             let Some(object) = stored.decode()? else { continue };
-            read.after = read.after.max(stored.at);
+            read.depends_on = read.depends_on.max(stored.at);
             for owner in receivers {
                 read.bytes += stored.encoded.len() as u64;
                 let entry = (Bytes::copy_from_slice(stored.key), object.clone());
-                read.batches.entry(owner).or_default().push(entry);
+                read.by_owner.entry(owner).or_default().push(entry);
             }
         }
         Ok(read)
@@ -183,15 +202,12 @@ impl HandOff {
             .collect();
         Some(Self {
             clocks,
-            bytes: 0,
+            batch: Batch::default(),
             throttle: Throttle::default(),
             since: moving.since,
             cursor: is_copying.then(|| object_key(PartitionId(0), &[]).to_vec()),
-            correlation: 0,
-            awaited: BTreeMap::new(),
-            after: LogPosition::START,
+            depends_on: LogPosition::START,
             next_send_at: env.now.mono,
-            read_failed: false,
             confirmed_objects: BTreeMap::new(),
             waits: Waits::default(),
         })
@@ -203,7 +219,7 @@ impl HandOff {
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.cursor.is_none() && self.clocks.is_empty() && self.awaited.is_empty()
+        self.cursor.is_none() && self.clocks.is_empty() && self.batch.is_confirmed()
     }
 
     /// The epoch in which the stage began, once this node has done its part.
@@ -225,10 +241,8 @@ impl HandOff {
         }
 
         // The last batch is confirmed, so prepare the next one: objects while there are any, and then clocks.
-        if self.awaited.is_empty() {
-            self.correlation = replica.new_correlation();
-            self.read_failed = false;
-            self.bytes = 0;
+        if self.batch.is_confirmed() {
+            self.batch = Batch { correlation: replica.new_correlation(), ..Batch::default() };
             // `prepare_objects` puts a cursor back, unless it has reached the end of the store.
             match self.cursor.take() {
                 Some(cursor) => self.prepare_objects(env, replica, cursor),
@@ -252,14 +266,14 @@ impl HandOff {
         from: NodeId,
         correlation: CorrelationId,
     ) {
-        if self.correlation != correlation {
+        if self.batch.correlation != correlation {
             return;
         }
 
-        if let Some(EventualMessage::HandOff { objects, .. }) = self.awaited.remove(&from) {
+        if let Some(EventualMessage::HandOff { objects, .. }) = self.batch.awaited.remove(&from) {
             *self.confirmed_objects.entry(from).or_default() += objects.len() as u64;
         }
-        if self.awaited.is_empty() {
+        if self.batch.is_confirmed() {
             self.next_send_at = env.now.mono;
         }
 
@@ -285,7 +299,7 @@ impl HandOff {
             let receivers_of = |partition| receivers(env.layout, replica.id(), partition);
             NextObjects::read(objects, disk, objects_max, scan_budget, receivers_of)
         });
-        let NextObjects { batches, bytes, after, next } = match read {
+        let NextObjects { by_owner, bytes, depends_on, next } = match read {
             Poll::Ready(Ok(read)) => read,
             Poll::Pending => {
                 self.cursor = Some(cursor);
@@ -295,23 +309,23 @@ impl HandOff {
                 // Objects may be missing from here on. The hand-off continues when they can be read again.
                 env.out.read_fault(&damage);
                 self.cursor = Some(cursor);
-                self.read_failed = true;
+                self.batch.read_failed = true;
                 return;
             }
         };
 
         self.throttle.record(bytes, env.now.mono, env.settings.get(Setting::MoveBytesPerSecond));
-        self.bytes = bytes;
-        self.after = self.after.max(after);
+        self.batch.bytes = bytes;
+        self.depends_on = self.depends_on.max(depends_on);
         self.cursor = next;
 
-        for (owner, objects) in batches {
+        for (owner, objects) in by_owner {
             let message = EventualMessage::HandOff {
-                correlation: self.correlation,
+                correlation: self.batch.correlation,
                 epoch: self.since,
                 objects,
             };
-            self.awaited.insert(owner, message);
+            self.batch.awaited.insert(owner, message);
         }
     }
 
@@ -331,7 +345,7 @@ impl HandOff {
         let Poll::Ready(Some(Page { objects, next: end })) = page else {
             // The read waits for the disk, or has failed. Either way, it is tried again.
             self.clocks.push(UnsentClock { partition, seen, next_key: covered.start });
-            self.read_failed = page.is_ready(); // A read that is ready, but has no page, has failed.
+            self.batch.read_failed = page.is_ready(); // A read that is ready, but has no page, has failed.
             return;
         };
 
@@ -341,35 +355,28 @@ impl HandOff {
         }
 
         // The list may show any write so far, so the whole log must be durable before it leaves.
-        self.after = env.store.end();
+        self.depends_on = env.store.end();
         // An outline is the versions of an object, without its values.
         let objects = objects.into_iter().map(|(key, object)| (key, object.outline())).collect();
         let covers = Some(Covered { end, ..covered });
-        let versions = Versions { correlation: self.correlation, partition, seen, objects, covers };
+        let versions =
+            Versions { correlation: self.batch.correlation, partition, seen, objects, covers };
         let message = EventualMessage::HandOffClock { epoch: self.since, versions };
-        self.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
+        self.batch.awaited.extend(receivers.into_iter().map(|owner| (owner, message.clone())));
     }
 
     /// Sends the current batch to the owners that have not confirmed it, and plans the next attempt.
     fn send_batch(&mut self, env: &mut Env<'_>) {
-        // If nobody has to confirm anything, continue at once, unless the objects could not be read.
-        let is_immediate = self.awaited.is_empty() && !self.read_failed;
-        let pause = if is_immediate {
-            Micros(0)
-        } else {
-            let factor = (1 + self.bytes / BATCH_BYTES).min(RESEND_FACTOR_MAX);
-            Micros(RESEND_TIMEOUT.0 * factor)
-        };
-        self.next_send_at = env.now.mono + pause;
+        self.next_send_at = env.now.mono + self.batch.pause();
 
-        for (&node, message) in &self.awaited {
+        for (&node, message) in &self.batch.awaited {
             if !self.confirmed_objects.contains_key(&node) {
                 // The node has confirmed nothing yet. It accepts nothing until it knows of the move, so send the
                 // layout.
                 let layout = ClusterMessage::Adopt(Box::new(env.layout.clone()));
                 env.out.send(node, None, LogPosition::START, layout);
             }
-            env.out.send(node, None, self.after, message.clone());
+            env.out.send(node, None, self.depends_on, message.clone());
         }
     }
 }

@@ -170,11 +170,12 @@ impl Metadata {
     /// If a hundred nodes join at once, the node thus writes one layout and not a hundred.
     pub(super) fn take_committed(&mut self, env: &mut Env<'_>) -> (Vec<Entry>, Option<Layout>) {
         let mut entries = Vec::new();
-        let mut after = None;
+        let mut new_layout = None;
         while let Some(entry) = env.groups.next_committed(METADATA) {
-            let before = after.as_ref().or_else(|| env.cluster.layout());
-            match before.map_or(Ok(None), |before| layout_after(before, &entry)) {
-                Ok(layout) => after = layout.or(after),
+            let latest = new_layout.as_ref().or_else(|| env.cluster.layout());
+            match latest.map_or(Ok(None), |latest| layout_after(latest, &entry)) {
+                Ok(Some(changed)) => new_layout = Some(changed),
+                Ok(None) => {}
                 // This entry and the later ones wait until the leader has sent a layout that includes its effect.
                 Err(fault) => {
                     self.report_undecodable(entry.id.index, &fault, env.out);
@@ -184,7 +185,7 @@ impl Metadata {
             }
             entries.push(entry);
         }
-        (entries, after)
+        (entries, new_layout)
     }
 
     /// What the snapshot that waits to be installed means for the layout. `None` if there is none, or it is unreadable.
@@ -258,12 +259,13 @@ pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Ba
     Group::remove(METADATA, batch);
 
     let me = env.cluster.hello().replica();
-    let end = env.store.end();
+    let log_end = env.store.end();
     let founded = super::layout_switch::is_founder(layout, me);
-    let mut opened = empty(me, layout, end);
+    let mut opened = empty(me, layout, log_end);
     if founded {
-        let first = EntryId { term: Term(1), index: FOUNDED_AT };
-        opened = Opened::starting_after(METADATA, me, first, Membership::of([me]), end);
+        let founding_entry = EntryId { term: Term(1), index: FOUNDED_AT };
+        opened =
+            Opened::starting_after(METADATA, me, founding_entry, Membership::of([me]), log_end);
     }
 
     let mut group = Group::open(opened, limits(env.settings, Some(layout)), entropy, env.now);
@@ -274,9 +276,9 @@ pub(super) fn begin(env: &Env<'_>, layout: &Layout, entropy: u64, batch: &mut Ba
     group
 }
 
-/// A replica without entries, which waits for a snapshot. `end` is where the node's log ends.
-fn empty(me: Replica, layout: &Layout, end: LogPosition) -> Opened {
-    Opened::new(METADATA, me, Membership::default(), end).in_era(layout.era())
+/// A replica without entries, which waits for a snapshot. `log_end` is where the node's own log ends.
+fn empty(me: Replica, layout: &Layout, log_end: LogPosition) -> Opened {
+    Opened::new(METADATA, me, Membership::default(), log_end).in_era(layout.era())
 }
 
 pub(super) fn is_leader(groups: &Groups) -> bool {
@@ -322,10 +324,10 @@ pub(super) fn transfer_to_first_listed(now: Mono, groups: &mut Groups, cluster: 
         Some((group.id(), *voters.find(|voter| voter.node == first)?))
     };
 
-    for (group, first) in founded.filter_map(first_as_voter).collect::<Vec<_>>() {
-        if let Some(group) = groups.touch(group) {
+    for (id, voter) in founded.filter_map(first_as_voter).collect::<Vec<_>>() {
+        if let Some(group) = groups.touch(id) {
             // A failed transfer is repeated.
-            let _ = group.transfer(now, first);
+            let _ = group.transfer(now, voter);
         }
     }
 }

@@ -82,6 +82,30 @@ struct Holding {
     seen: Clock,
 }
 
+impl Recovery {
+    /// Each answer may stop at another key. The page ends before the earliest of them, so that all answers cover it.
+    /// `None` if all answers reach the end of the partition.
+    fn page_end(&self) -> Option<Bytes> {
+        let answer_ends = self.answers.iter().filter_map(|part| part.next.clone());
+        answer_ends.min().map(|position| position.key)
+    }
+
+    /// Takes in the clocks of a page's answers, and returns how that page changes this node's clock. The first page
+    /// discards the clock, and the last page adopts that of the others.
+    fn advance_clock(&mut self, answers: &[ScanPart], is_last_page: bool) -> ClockChange {
+        // Keep only the clocks that come with the first page. A later clock may cover new writes to pages that this
+        // node has copied already, and would declare those writes deleted.
+        let is_first_page = self.their_clock.is_none();
+        let their_clock = self.their_clock.get_or_insert_with(|| merge_clocks(answers));
+
+        let adopts_clock = is_last_page && !self.is_unowned && !their_clock.is_empty();
+        ClockChange {
+            loss: is_first_page.then_some(Loss::AnyWrites),
+            new_clock: adopts_clock.then(|| their_clock.clone()),
+        }
+    }
+}
+
 impl Recoveries {
     /// Notes that a partition cannot be read completely.
     pub(super) fn add(&mut self, partition: PartitionId) {
@@ -223,18 +247,11 @@ impl Recoveries {
     fn replace_page(&mut self, env: &mut Env<'_>, replica: &mut Replica, mut recovery: Recovery) {
         let partition = recovery.partition;
 
-        // Each answer may stop at another key. The page ends at the earliest of them, so that all answers cover it.
-        // `None` means that all answers reach the end of the partition.
-        let next = recovery
-            .answers
-            .iter()
-            .filter_map(|part| part.next.clone())
-            .min()
-            .map(|position| position.key);
-        let range = range_of(partition, &recovery.start, next.as_deref());
+        let page_end = recovery.page_end();
+        let range = range_of(partition, &recovery.start, page_end.as_deref());
 
         let my_page = env.store.attempt(&mut recovery.waits, &*env.disk, |store, disk| {
-            read(store, disk, &range, OnDamage::Fail)
+            read_objects(store, disk, &range, OnDamage::Fail)
         });
         let Poll::Ready(my_page) = my_page else {
             // Wait for the disk, which gets as much time as the other owners had.
@@ -242,13 +259,9 @@ impl Recoveries {
             return;
         };
 
-        // Keep only the clocks that come with the first page. A later clock may cover new writes to pages that this
-        // node has copied already, and would declare those writes deleted.
         let answers = core::mem::take(&mut recovery.answers);
-        let is_first_page = recovery.their_clock.is_none();
-        if is_first_page {
-            recovery.their_clock = Some(merge_clocks(&answers));
-        }
+        let is_last_page = page_end.is_none();
+        let clock_change = recovery.advance_clock(&answers, is_last_page);
 
         // Of a damaged page, this node keeps what it can still read. It uses no clock there, because it cannot tell a
         // write that was replaced from one that is lost.
@@ -257,7 +270,8 @@ impl Recoveries {
             Ok(objects) => Holding { objects, seen: recovery.my_clock.clone() },
             Err(fault) => {
                 env.out.read_fault(&fault);
-                let Ok(objects) = read(env.store, &*env.disk, &range, OnDamage::Skip) else {
+                let Ok(objects) = read_objects(env.store, &*env.disk, &range, OnDamage::Skip)
+                else {
                     // The node lacks the resources to read its disk. It tries again later.
                     return;
                 };
@@ -265,16 +279,8 @@ impl Recoveries {
             }
         };
         let before = mine.objects.clone();
-        let objects = merge_page(mine, answers, next.as_ref());
+        let objects = merge_page(mine, answers, page_end.as_ref());
 
-        // The first page discards this node's clock, and the last page adopts the clock of the others.
-        let is_last_page = next.is_none();
-        let adopts_clock = is_last_page && !recovery.is_unowned;
-        let adopted = if adopts_clock { recovery.their_clock.clone() } else { None };
-        let clock_change = ClockChange {
-            loss: is_first_page.then_some(Loss::AnyWrites),
-            new_clock: adopted.filter(|clock| !clock.is_empty()),
-        };
         let is_written = write_page(env, replica, partition, &range, &objects, clock_change);
         if !is_written {
             return;
@@ -289,7 +295,7 @@ impl Recoveries {
         let changed: Vec<Bytes> = changed_keys(&before, &objects).cloned().collect();
         record_recovered(env, replica, partition, &changed);
 
-        match next {
+        match page_end {
             Some(start) => self.request_page(env, replica, Recovery { start, ..recovery }),
             None => replica.rebuild_tree(partition),
         }
@@ -368,7 +374,7 @@ fn changed_keys<'a>(
 }
 
 /// Reads the objects in a range, either all of them or only those that are not damaged.
-fn read(
+fn read_objects(
     store: &Store,
     disk: &dyn Disk,
     StoreRange { start, end }: &StoreRange,

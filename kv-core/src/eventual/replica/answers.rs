@@ -35,7 +35,7 @@ use crate::model::message::eventual::{EventualMessage, Refusal};
 use crate::model::request::eventual::watch::WatchRequest;
 use crate::model::request::{RECORD_BYTES, ReplyLimit};
 use crate::model::ring::layout::Layout;
-use crate::model::version::Object;
+use crate::model::version::{Clock, Object};
 use crate::primitives::injected_bugs::{Bug, is_injected};
 use crate::requests::{Answer, Origin};
 use crate::storage::disk::Disk;
@@ -90,6 +90,78 @@ impl<'a> Source<'a> {
             scan_budget: waits.step_size(env.settings.limit(PASSED_MAX)),
             partitions_max: waits.step_size(env.layout.ring.partitions().into()),
         }
+    }
+}
+
+/// A part of a scan while it is being read, with what it has used of its limits.
+struct PartReader<'a> {
+    range: &'a ScanRange,
+    on_damage: OnDamage,
+    part: ScanPart,
+    /// The log position that must be durable before the part leaves the node.
+    depends_on: LogPosition,
+    bytes: usize,
+    /// How many more removed keys may be skipped.
+    scan_budget: usize,
+}
+
+impl PartReader<'_> {
+    fn add_clock(&mut self, partition: PartitionId, seen: Clock, seen_at: LogPosition) {
+        // If damaged objects are left out, the clock must not be sent. The receiver would find their writes in the
+        // clock but not in the part, and conclude that they were deleted.
+        if !seen.is_empty() && self.on_damage == OnDamage::Fail {
+            self.part.seen.push((partition, seen));
+            self.depends_on = self.depends_on.max(seen_at);
+        }
+    }
+
+    /// Adds the objects of a partition. If a limit is reached, returns where the next part begins.
+    fn add_objects(
+        &mut self,
+        store: &Store,
+        disk: &dyn Disk,
+        partition: PartitionId,
+    ) -> Result<Option<Position>, ReadFault> {
+        let range = self.range;
+        let first_key: &[u8] =
+            if partition == range.start.partition { &range.start.key } else { &[] };
+        let prefix = object_key(partition, &range.prefix);
+        let start = object_key(partition, first_key);
+        let mut objects = Objects::new(store.scan_prefix(&prefix, &start), self.on_damage);
+
+        while let Some(step) = objects.step(disk, &mut self.scan_budget)? {
+            let stored = match step {
+                Step::Found(stored) => stored,
+                Step::Paused(last_skipped) => {
+                    // The scan has used up its budget on removed keys. A zero byte makes the next possible key.
+                    let (_, key) = parse_object_key(last_skipped).ok_or(UNDECODABLE)?;
+                    return Ok(Some(Position { partition, key: [key, &[0]].concat().into() }));
+                }
+            };
+
+            let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
+            if self.is_full() {
+                return Ok(Some(position));
+            }
+
+            // `decode` gives `None` for a damaged object that `on_damage` allows to skip.
+            let Some(object) = stored.decode()? else { continue };
+            let object = if range.values { object } else { object.with_empty_values() };
+            self.bytes += stored.encoded.len();
+            self.depends_on = self.depends_on.max(stored.at);
+            self.part.objects.push((position, object));
+        }
+        Ok(None)
+    }
+
+    fn is_full(&self) -> bool {
+        let objects_max = self.range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end());
+        self.part.objects.len() >= objects_max as usize || self.bytes >= PART_BYTES
+    }
+
+    /// Ends the part. `next` is where the following one begins, unless the range is complete.
+    fn finish(self, next: Option<Position>) -> (ScanPart, LogPosition) {
+        (ScanPart { next, ..self.part }, self.depends_on)
     }
 }
 
@@ -227,22 +299,25 @@ impl Replica {
     /// Reads the objects in a range, partition by partition, until the range ends or a limit is reached.
     fn read_part(
         &self,
-        Source { layout, wanted, mut scan_budget, partitions_max }: Source<'_>,
+        Source { layout, wanted, scan_budget, partitions_max }: Source<'_>,
         store: &Store,
         disk: &dyn Disk,
         range: &ScanRange,
         on_damage: OnDamage,
     ) -> Result<(ScanPart, LogPosition), ReadFault> {
-        let mut part = ScanPart::default();
-        let mut after = LogPosition::START;
-        let mut bytes = 0;
+        let mut reader = PartReader {
+            range,
+            on_damage,
+            part: ScanPart::default(),
+            depends_on: LogPosition::START,
+            bytes: 0,
+            scan_budget,
+        };
 
-        let limit = range.limit.clamp(*PART_OBJECTS.start(), *PART_OBJECTS.end()) as usize;
         let partitions = range.start.partition.0..range.end.min(layout.ring.partitions());
         for (number, partition) in partitions.map(PartitionId).enumerate() {
             if number == partitions_max {
-                part.next = Some(Position { partition, key: Bytes::new() });
-                break;
+                return Ok(reader.finish(Some(Position { partition, key: Bytes::new() })));
             }
 
             // During a move, both old and new owners count as owners, because the sender may read from either.
@@ -257,49 +332,12 @@ impl Replica {
             }
 
             let (seen, seen_at) = self.seen_for_reads(partition);
-            // If damaged objects are left out, the clock must not be sent. The receiver would find their writes in the
-            // clock but not in the part, and conclude that they were deleted.
-            if !seen.is_empty() && on_damage == OnDamage::Fail {
-                part.seen.push((partition, seen));
-                after = after.max(seen_at);
-            }
-
-            let first_key = if partition == range.start.partition {
-                range.start.key.clone()
-            } else {
-                Bytes::new()
-            };
-            let prefix = object_key(partition, &range.prefix);
-            let start = object_key(partition, &first_key);
-            let mut objects = Objects::new(store.scan_prefix(&prefix, &start), on_damage);
-
-            while let Some(step) = objects.step(disk, &mut scan_budget)? {
-                let stored = match step {
-                    Step::Found(stored) => stored,
-                    Step::Paused(key) => {
-                        // The scan has used up its budget on removed keys, and `key` is the last one that it passed.
-                        // The next part begins right after it: appending a zero byte gives the next possible key.
-                        let (_, key) = parse_object_key(key).ok_or(UNDECODABLE)?;
-                        part.next = Some(Position { partition, key: [key, &[0]].concat().into() });
-                        return Ok((part, after));
-                    }
-                };
-
-                let position = Position { partition, key: Bytes::copy_from_slice(stored.key) };
-                if part.objects.len() >= limit || bytes >= PART_BYTES {
-                    part.next = Some(position);
-                    return Ok((part, after));
-                }
-
-                // `decode` gives `None` for a damaged object that `on_damage` allows to skip.
-                let Some(object) = stored.decode()? else { continue };
-                let object = if range.values { object } else { object.with_empty_values() };
-                bytes += stored.encoded.len();
-                after = after.max(stored.at);
-                part.objects.push((position, object));
+            reader.add_clock(partition, seen, seen_at);
+            if let Some(next) = reader.add_objects(store, disk, partition)? {
+                return Ok(reader.finish(Some(next)));
             }
         }
-        Ok((part, after))
+        Ok(reader.finish(None))
     }
 }
 

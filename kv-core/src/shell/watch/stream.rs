@@ -107,11 +107,19 @@ struct Watch {
     /// Follows the shard, and knows the position of the watch.
     shard: ShardWatch,
     creation: Creation,
-    /// When the watch last reported anything. `None` while it confirms its position, after which it owes a sign of
-    /// life.
-    reported_at: Option<Mono>,
+    last_report: LastReport,
     /// The size of the previews of the next revision so far.
     measured: u64,
+}
+
+/// When a watch last reported anything to the client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LastReport {
+    /// The watch is still being created.
+    Never,
+    At(Mono),
+    /// The watch is idle, and confirms its position. After that, it owes a sign of life.
+    TooLongAgo,
 }
 
 /// A watch that is being created.
@@ -143,9 +151,10 @@ impl Watch {
     /// This runs when the node answers an idle watch, about once per interval. If a whole interval of silence were
     /// required, an answer that came slightly early would delay the sign of life by another interval.
     fn confirm_if_idle(&mut self, now: Mono) {
-        let is_due = self.reported_at.is_some_and(|at| (now - at).0 > IDLE_INTERVAL.0 / 2);
+        let is_due =
+            matches!(self.last_report, LastReport::At(at) if (now - at).0 > IDLE_INTERVAL.0 / 2);
         if self.creation.notifies && is_due && !self.shard.is_ahead_of_shard() {
-            self.reported_at = None;
+            self.last_report = LastReport::TooLongAgo;
             self.shard.confirm();
         }
     }
@@ -173,7 +182,7 @@ impl WatchStream {
         let unused_id =
             (self.next_id..u64::MAX).find(|id| !self.watches.contains_key(id)).unwrap_or(0);
         shard.steps(unused_id, &mut self.steps);
-        let watch = Watch { shard, creation, reported_at: None, measured: 0 };
+        let watch = Watch { shard, creation, last_report: LastReport::Never, measured: 0 };
         self.pending = Some(PendingWatch { unused_id, watch });
     }
 
@@ -261,7 +270,7 @@ impl WatchStream {
                     self.next_id = id + 1;
                 }
                 self.report(StreamEvent::Created { id, head: watch.shard.head() });
-                self.watches.insert(id, Watch { reported_at: Some(now), ..watch });
+                self.watches.insert(id, Watch { last_report: LastReport::At(now), ..watch });
                 return self.on_news(now, id, news);
             }
             Err(end) => return Err(end),
@@ -331,7 +340,7 @@ impl WatchStream {
         changes: Vec<KeyChange>,
         was_unfinished: bool,
     ) {
-        let Some(Watch { shard, reported_at, .. }) = self.watches.get_mut(&id) else { return };
+        let Some(Watch { shard, last_report, .. }) = self.watches.get_mut(&id) else { return };
         let upto = shard.position();
 
         if self.unfinished.is_some() {
@@ -342,10 +351,9 @@ impl WatchStream {
             return;
         }
 
-        // The watch has begun a confirmation because it was idle, and that confirmation is done now.
-        let owes_sign_of_life = reported_at.is_none() && shard.is_confirmed();
+        let owes_sign_of_life = *last_report == LastReport::TooLongAgo && shard.is_confirmed();
         if was_unfinished || !changes.is_empty() || owes_sign_of_life {
-            *reported_at = Some(now);
+            *last_report = LastReport::At(now);
             self.steps.push_back(Step::Report(StreamEvent::Changed { id, changes, upto }));
         }
         shard.steps(id, &mut self.steps);
