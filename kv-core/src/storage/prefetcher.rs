@@ -325,10 +325,12 @@ impl Prefetcher {
         waits.bytes += bytes_of(&reads).max(AHEAD_MIN);
 
         // The reads of new work queue behind those of work that has already begun.
-        let ask = |read| {
-            if is_first_try { self.reads.ask_for_new_scan(read) } else { self.reads.ask(read) }
+        let last = if is_first_try {
+            self.reads.ask_for_new_scan(&reads)
+        } else {
+            reads.into_iter().map(|read| self.reads.ask(read)).max()
         };
-        if let Some(last) = reads.into_iter().map(ask).max() {
+        if let Some(last) = last {
             waits.wait_for(last);
         }
     }

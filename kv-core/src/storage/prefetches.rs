@@ -4,8 +4,9 @@
 //! read, it happens once.
 //!
 //! Reads start in the order in which they were asked for, with one exception. A scan needs several reads, and keeps
-//! their bytes in memory until it ends. So the first read of a *new* scan does not start while a scan that has *begun*
-//! has a read in the queue. Otherwise, many scans would push each other's bytes out of memory, and none would end.
+//! their bytes in memory until it ends. So a *new* scan does not begin while a scan that has *begun* has a read in the
+//! queue. Otherwise, many scans would push each other's bytes out of memory, and none would end. A new scan may ask for
+//! a part of each table at once. It has begun as soon as the first of these reads starts, and the others then follow.
 
 use alloc::collections::BTreeMap;
 
@@ -63,7 +64,7 @@ pub(super) struct Prefetches {
     /// How many of the reads in `queued` are for scans.
     queued_for_scans: usize,
     /// The waiting reads of new scans.
-    new_scans: BTreeMap<PrefetchId, Prefetch>,
+    new_scans: BTreeMap<PrefetchId, ReadOfNewScan>,
     /// The reads that the shell is carrying out.
     running: BTreeMap<PrefetchId, Prefetch>,
     /// The total length of all open reads.
@@ -74,6 +75,14 @@ pub(super) struct Prefetches {
     running_bytes: u64,
     /// The id of the newest read.
     last: PrefetchId,
+}
+
+/// A read that waits for its scan to begin.
+#[derive(Clone, Copy, Debug)]
+struct ReadOfNewScan {
+    read: Prefetch,
+    /// Identifies the scan: the id of the newest read before those of the scan.
+    asked_after: PrefetchId,
 }
 
 impl Prefetches {
@@ -88,30 +97,41 @@ impl Prefetches {
     pub(super) fn ask(&mut self, read: Prefetch) -> PrefetchId {
         // Every read enters `new_scans` first, and moves to `queued` here. So a read that a new scan had asked for
         // earlier moves too, and no longer has to wait for the scans that have begun.
-        let id = self.ask_for_new_scan(read);
-        if let Some(read) = self.new_scans.remove(&id) {
-            self.queued.insert(id, read);
-            if !read.is_block {
-                self.queued_for_scans += 1;
-                self.scan_bytes += read.length;
-            }
-        }
+        let id = self.open(ReadOfNewScan { read, asked_after: self.last });
+        self.move_to_queue(id);
         id
     }
 
-    /// Like [`Self::ask`], for a read with which a scan begins.
-    pub(super) fn ask_for_new_scan(&mut self, read: Prefetch) -> PrefetchId {
-        if let Some(id) = self.ids.get(&read) {
+    /// Like [`Self::ask`], for the reads with which a scan begins. Returns the newest of their ids.
+    pub(super) fn ask_for_new_scan(&mut self, reads: &[Prefetch]) -> Option<PrefetchId> {
+        let asked_after = self.last;
+        reads.iter().map(|&read| self.open(ReadOfNewScan { read, asked_after })).max()
+    }
+
+    /// Adds a read to `new_scans`, unless it is open already or too many others are. Returns the id to wait for.
+    fn open(&mut self, new: ReadOfNewScan) -> PrefetchId {
+        if let Some(id) = self.ids.get(&new.read) {
             return *id;
         }
 
         if self.ids.len() < OPEN_MAX {
             self.last.0 += 1;
-            self.ids.insert(read, self.last);
-            self.new_scans.insert(self.last, read);
-            self.open_bytes += read.length;
+            self.ids.insert(new.read, self.last);
+            self.new_scans.insert(self.last, new);
+            self.open_bytes += new.read.length;
         }
         self.last
+    }
+
+    /// Moves a read to `queued`, if it is in `new_scans`.
+    fn move_to_queue(&mut self, id: PrefetchId) {
+        let Some(ReadOfNewScan { read, .. }) = self.new_scans.remove(&id) else { return };
+
+        self.queued.insert(id, read);
+        if !read.is_block {
+            self.queued_for_scans += 1;
+            self.scan_bytes += read.length;
+        }
     }
 
     /// Whether there is room to read ahead. Beyond `bytes_max`, the blocks of the open reads would push each other out
@@ -127,7 +147,9 @@ impl Prefetches {
 
     /// Whether a read is queued or running.
     pub(super) fn is_open(&self, id: PrefetchId) -> bool {
-        [&self.running, &self.queued, &self.new_scans].iter().any(|reads| reads.contains_key(&id))
+        self.running.contains_key(&id)
+            || self.queued.contains_key(&id)
+            || self.new_scans.contains_key(&id)
     }
 
     /// Starts the next read, if there is one and the limits allow it.
@@ -147,10 +169,7 @@ impl Prefetches {
         let first_queued = self.queued.keys().next();
         let is_older = |new_scan| first_queued.is_none_or(|queued| new_scan < queued);
         if self.queued_for_scans == 0 && self.new_scans.keys().next().is_some_and(is_older) {
-            let (id, read) = self.new_scans.pop_first()?;
-            // With this read, the scan has begun, so its bytes count from now on.
-            self.scan_bytes += read.length;
-            return Some((id, read));
+            self.begin_oldest_scan();
         }
 
         let (id, read) = self.queued.pop_first()?;
@@ -158,6 +177,16 @@ impl Prefetches {
             self.queued_for_scans -= 1;
         }
         Some((id, read))
+    }
+
+    /// Moves all reads of the oldest new scan to `queued`.
+    fn begin_oldest_scan(&mut self) {
+        let oldest_scan = self.new_scans.values().next().map(|new| new.asked_after);
+        while let Some((&id, new)) = self.new_scans.first_key_value()
+            && Some(new.asked_after) == oldest_scan
+        {
+            self.move_to_queue(id);
+        }
     }
 
     /// Ends a read, and returns it. `None` if no such read is running.
@@ -205,6 +234,23 @@ mod tests {
             reads.end(reads.oldest().unwrap());
             assert_eq!(core::iter::from_fn(|| reads.start()).count(), 1);
         }
+    }
+
+    #[test]
+    fn a_new_scan_waits_for_those_that_have_begun_only_once() {
+        let part = |offset| Prefetch { is_block: false, ..read(offset) };
+        let mut reads = Prefetches::new(u64::MAX);
+        let next_offset = |reads: &mut Prefetches| reads.start().unwrap().1.offset;
+
+        reads.ask_for_new_scan(&[part(1), part(2)]);
+        reads.ask_for_new_scan(&[part(3)]);
+        reads.ask(part(10));
+        assert_eq!(next_offset(&mut reads), 10);
+        assert_eq!(next_offset(&mut reads), 1);
+
+        // The first scan has now begun, so a later read overtakes only the second.
+        reads.ask(part(11));
+        assert_eq!([(); 3].map(|()| next_offset(&mut reads)), [2, 11, 3]);
     }
 
     #[test]
