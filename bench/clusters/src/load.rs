@@ -225,8 +225,8 @@ impl Load {
 }
 
 impl Worker {
-    /// Carries out the next operation.
-    pub(crate) async fn work(&mut self) -> Result<()> {
+    /// Carries out the next operation. Returns the number of the chosen key, which a put of a new key does not use.
+    pub(crate) async fn work(&mut self) -> Result<u64> {
         let Self { client, load, random, value } = self;
         // Choose the step. In a mix, the number is the percentage of the first of the two steps.
         let step = match load.operation {
@@ -247,7 +247,7 @@ impl Worker {
                 random.next() % load.data.keys
             }
             OperationMix::MixA | OperationMix::MixB | OperationMix::MixC | OperationMix::MixE => {
-                mixes::choose_key(random)
+                mixes::choose_key(random, load.data.keys)
             }
         };
         if !matches!(step, Step::Read | Step::Scan) {
@@ -255,13 +255,14 @@ impl Worker {
         }
 
         // The last argument of `put` says whether the key is new.
-        match step {
+        let done = match step {
             Step::Put => client.put(&key(number), value, false).await,
             Step::PutNew => client.put(&format!("new{:016x}", random.next()), value, true).await,
             Step::Update => client.etcd()?.update(&key(number), value).await,
             Step::Read => client.read(&key(number)).await,
             Step::Scan => client.scan(&key(number), 1 + random.next() % mixes::SCAN_MAX).await,
-        }
+        };
+        done.map(|()| number)
     }
 }
 
@@ -283,7 +284,7 @@ async fn run_client(mut worker: Worker, shared: Rc<Shared>) {
         let took = u64::try_from(start.elapsed().as_micros()).unwrap_or(LONGEST);
 
         match done {
-            Ok(()) => {
+            Ok(_) => {
                 shared.total.update(|total| total + 1);
                 if shared.measuring.get() {
                     shared.latencies.borrow_mut().saturating_record(took);
@@ -299,14 +300,46 @@ async fn run_client(mut worker: Worker, shared: Rc<Shared>) {
     }
 }
 
+/// Remembers which keys have been written. Its clones share that knowledge.
+#[derive(Clone)]
+pub(crate) struct WrittenKeys {
+    /// Whether the key of each number has a value.
+    is_written: Rc<RefCell<Vec<bool>>>,
+}
+
+impl WrittenKeys {
+    /// Begins with this many keys, none of which is written.
+    pub(crate) fn none_of(keys: u64) -> Self {
+        Self { is_written: Rc::new(RefCell::new(vec![false; keys as usize])) }
+    }
+
+    pub(crate) fn add(&self, number: u64) {
+        self.is_written.borrow_mut()[number as usize] = true;
+    }
+
+    fn contains(&self, number: u64) -> bool {
+        self.is_written.borrow()[number as usize]
+    }
+}
+
 /// Writes every key once. This also warms up the servers.
 pub(crate) async fn fill(connector: &Connector, data: Data) -> Result<()> {
+    fill_gaps(connector, data, &WrittenKeys::none_of(data.keys)).await
+}
+
+/// Writes each key that has not been written yet.
+pub(crate) async fn fill_gaps(
+    connector: &Connector,
+    data: Data,
+    written: &WrittenKeys,
+) -> Result<()> {
     let tasks = LocalSet::new();
     // The number of the next key that no client has taken yet.
     let next = Rc::new(Cell::new(0));
     let mut fillers = Vec::new();
     for mut client in connector.clients(FILLERS).await? {
         let next = Rc::clone(&next);
+        let written = written.clone();
         fillers.push(tasks.spawn_local(async move {
             // This runs when the task starts. By then, each earlier task has taken a key, so each gets its own seed.
             let mut random = Random(next.get() << 32);
@@ -316,6 +349,10 @@ pub(crate) async fn fill(connector: &Connector, data: Data) -> Result<()> {
                 if number >= data.keys {
                     return Ok::<_, anyhow::Error>(());
                 }
+                if written.contains(number) {
+                    continue;
+                }
+
                 random.fill(&mut value);
                 put_with_retries(&mut client, &key(number), &value).await?;
             }

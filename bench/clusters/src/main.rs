@@ -12,10 +12,10 @@
 //! | etcd | two of three replicas | is linearizable |
 //! | Redis | the primary and a replica | asks only the primary |
 //!
-//! The main ("lasting") comparison takes ten minutes per system. With `--short`, the systems alternate in brief rounds
-//! instead, so that other programs on the machine affect all of them. Before each measurement, the benchmark checks
-//! how many syncs per second the disk can do. If this rate changes by more than a factor of two, the comparison does
-//! not count.
+//! The main ("lasting") comparison loads each system for 22 minutes. With `--short`, the systems alternate in brief
+//! rounds instead, so that other programs on the machine affect all of them. Before each measurement, the benchmark
+//! checks how many syncs per second the disk can do. If this rate changes by more than a factor of two, the comparison
+//! does not count.
 //!
 //! kv and etcd use the same election timeout.
 //!
@@ -28,6 +28,7 @@
 //! | `mixes.rs` | chooses keys as YCSB does |
 //! | `slow_reads.rs` | delays the reads of files |
 //! | `lasting.rs`, `timeline.rs`, `plot.rs` | run the main comparison, record it over time, and draw it |
+//! | `history.rs` | makes kv and etcd keep the same history in the main comparison |
 //! | `failover.rs`, `queue.rs` | measure the last two rows of the main comparison |
 //! | `rounds.rs` | runs the short measurements, alternating between the systems |
 //! | `measure.rs` | reads processor time, memory and traffic from the kernel |
@@ -40,6 +41,7 @@ mod backup;
 mod capacity;
 mod client;
 mod failover;
+mod history;
 mod import;
 mod lasting;
 mod load;

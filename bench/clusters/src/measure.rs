@@ -82,6 +82,34 @@ pub(crate) fn device_bytes(folder: &Path) -> Result<f64> {
     Ok(SECTOR_BYTES * sectors)
 }
 
+/// What a folder holds, with all folders in it.
+#[derive(Default)]
+pub(crate) struct FolderSize {
+    /// The disk space of the files.
+    pub(crate) bytes: u64,
+    pub(crate) files: u64,
+}
+
+/// Measures the folder of a running node. It skips whatever the node removes meanwhile.
+pub(crate) fn folder_size(folder: &Path) -> FolderSize {
+    const BLOCK_BYTES: u64 = 512;
+
+    let mut size = FolderSize::default();
+    let Ok(entries) = fs::read_dir(folder) else { return size };
+    for entry in entries.flatten() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        if metadata.is_dir() {
+            let inner = folder_size(&entry.path());
+            size.bytes += inner.bytes;
+            size.files += inner.files;
+        } else {
+            size.bytes += metadata.blocks() * BLOCK_BYTES;
+            size.files += 1;
+        }
+    }
+    size
+}
+
 /// The number of established TCP connections to these ports.
 pub(crate) fn connections(ports: &Range<u16>) -> Result<usize> {
     let table = fs::read_to_string("/proc/net/tcp")?;

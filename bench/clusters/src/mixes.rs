@@ -39,10 +39,10 @@ pub(crate) fn choose_step(random: &mut Random, percent: u64, usual: Step, other:
     if random.next() % 100 < percent { usual } else { other }
 }
 
-/// Chooses the number of a key. A few keys are far more popular than the rest.
-pub(crate) fn choose_key(random: &mut Random) -> u64 {
+/// Chooses the number of one of this many keys. A few keys are far more popular than the rest.
+pub(crate) fn choose_key(random: &mut Random, keys: u64) -> u64 {
     // The rank is scrambled, so that popular keys are not neighbours.
-    Random(rank(random)).next() % DATA.keys
+    Random(rank(random)).next() % keys
 }
 
 /// Draws a rank from the Zipfian distribution. The most frequent one is 0.

@@ -4,7 +4,7 @@
 //! the data, and the `Plan`, which lists the systems, operations and numbers of clients to measure.
 //!
 //! A keyspace is compared with other systems in one of two ways. The main, or *lasting*, comparison loads each system
-//! for ten minutes. A comparison *in rounds* takes many measurements of a few seconds, and alternates between the
+//! for 22 minutes. A comparison *in rounds* takes many measurements of a few seconds, and alternates between the
 //! systems. The *baseline* is another build of kv, which is measured like one more system.
 
 use std::path::{Path, PathBuf};
@@ -19,6 +19,8 @@ use crate::{backup, lasting, mixes, overload, slow_reads};
 
 /// The memory budget in MiB for the benchmarks whose data must outgrow it.
 const SMALL_BUDGET_MIB: u32 = 256;
+/// The history of the main comparison with `--quick`.
+const QUICK_HISTORY: Duration = Duration::from_mins(1);
 
 /// A keyspace of kv.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -79,8 +81,8 @@ pub(crate) struct Options {
     /// Take a fraction of the time, with less precise results
     #[arg(long, global = true)]
     pub(crate) quick: bool,
-    /// The memory budget of kv's processes [default: 2048 for ten minutes; 256 for overload, backup, --mixes
-    /// and --slow-reads; otherwise their own]
+    /// The memory budget of kv's processes [default: 2048 in the main comparison; 256 for overload, backup,
+    /// --mixes and --slow-reads; otherwise their own]
     #[arg(long, global = true, value_name = "MIB")]
     pub(crate) memory: Option<u32>,
     /// How clients connect to the strong keyspace [default: etcd]
@@ -98,16 +100,16 @@ pub(crate) struct Options {
     /// Number of rounds [default: 7, or 3 with --quick]
     #[arg(long, global = true)]
     pub(crate) rounds: Option<usize>,
-    /// Duration of each measurement in seconds [default: 600, or 60 with --quick; 4 and 1 in rounds]
+    /// Duration of each measurement in seconds [default: 1320, or less with --history; in rounds 4, or 1 with --quick]
     #[arg(long, global = true)]
     pub(crate) seconds: Option<f64>,
 }
 
 #[derive(Clone, Subcommand)]
 pub(crate) enum Benchmark {
-    /// The eventual keyspace, compared with etcd and Redis (40 minutes)
+    /// The eventual keyspace, compared with etcd and Redis (80 minutes)
     Eventual(Comparison),
-    /// The strong keyspace, compared with etcd (30 minutes)
+    /// The strong keyspace, compared with etcd (55 minutes)
     Strong(Comparison),
     /// The causal keyspace alone, or beside --baseline
     Causal {
@@ -167,6 +169,14 @@ pub(crate) struct Comparison {
     /// Draw rate and latency over time into this folder
     #[arg(long, value_name = "FOLDER", conflicts_with = "in_rounds")]
     pub(crate) plots: Option<PathBuf>,
+    /// Keep a shorter history, and shrink all times and the number of keys in proportion [default: 900, or 60 with
+    /// --quick]
+    #[arg(long, value_name = "SECONDS", conflicts_with = "in_rounds")]
+    #[arg(value_parser = clap::value_parser!(u64).range(10..=lasting::HISTORY.as_secs()))]
+    pub(crate) history: Option<u64>,
+    /// Stop after the puts at the peak rate and the reads that follow; skip the fixed rate, the queue and failover
+    #[arg(long, conflicts_with = "in_rounds")]
+    pub(crate) peak_only: bool,
 }
 
 impl Comparison {
@@ -219,6 +229,16 @@ impl Options {
             }
             _ => false,
         }
+    }
+
+    /// The times and sizes of the main comparison.
+    pub(crate) fn scale(&self) -> lasting::Scale {
+        let history = match self.comparison().history {
+            Some(seconds) => Duration::from_secs(seconds),
+            None if self.quick => QUICK_HISTORY,
+            None => lasting::HISTORY,
+        };
+        lasting::Scale { history }
     }
 
     /// The memory budget of kv's processes in MiB, for the benchmarks that need a small one.
@@ -290,7 +310,7 @@ impl Options {
             operations: self.operations(),
             clients: self.client_counts(),
             rounds: self.rounds.unwrap_or(default_rounds),
-            time: Duration::from_secs_f64(self.seconds.unwrap_or_else(|| self.default_seconds())),
+            time: self.seconds.map_or_else(|| self.default_time(), Duration::from_secs_f64),
         }
     }
 
@@ -358,11 +378,11 @@ impl Options {
     }
 
     /// The duration of each measurement without `--seconds`.
-    fn default_seconds(&self) -> f64 {
+    fn default_time(&self) -> Duration {
         if self.is_lasting() {
-            return if self.quick { 60.0 } else { 600.0 };
+            return self.scale().peak_time();
         }
-        if self.quick { 1.0 } else { 4.0 }
+        Duration::from_secs(if self.quick { 1 } else { 4 })
     }
 
     /// Whether a system can be started. Prints its version, or else that it is left out.

@@ -26,8 +26,8 @@ pub(crate) const NODES: usize = 3;
 /// The election timeout and heartbeat interval of etcd. Both are its defaults, and kv uses the same.
 const ELECTION_MS: u32 = 1_000;
 const HEARTBEAT_MS: u32 = 100;
-/// The limit on the size of etcd's database. etcd keeps every version of a value, so its default would be too small.
-const ETCD_QUOTA_BYTES: u64 = 8 << 30;
+/// The limit on the size of etcd's database. It holds the history of the main comparison at 20,000 puts per second.
+const ETCD_QUOTA_BYTES: u64 = 32 << 30;
 
 /// How many lines of its log are shown when a node has ended.
 const LOG_LINES: usize = 8;

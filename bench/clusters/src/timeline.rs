@@ -18,7 +18,7 @@ use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep_until};
 
 use crate::client::Connector;
-use crate::load::{self, Load};
+use crate::load::{self, Load, WrittenKeys};
 
 /// When clients begin their operations.
 #[derive(Clone, Copy)]
@@ -51,6 +51,18 @@ pub(crate) struct Operations {
 }
 
 impl Operations {
+    fn sum(periods: &[Self]) -> Self {
+        let (first, others) = periods.split_first().expect("a measurement has at least one period");
+
+        let mut sum = first.clone();
+        for other in others {
+            sum.time += other.time;
+            sum.failed += other.failed;
+            sum.micros += &other.micros;
+        }
+        sum
+    }
+
     pub(crate) fn succeeded(&self) -> u64 {
         self.micros.len() - self.failed
     }
@@ -70,16 +82,22 @@ impl Operations {
 }
 
 impl Timeline {
-    /// Runs a load. Its time is rounded up to whole periods.
+    /// Runs a load of puts, and adds their keys to `written`. Its time is rounded up to whole periods.
     pub(crate) async fn measure(
         connector: &Connector,
         load: Load,
         pace: Pace,
         period: Duration,
+        written: &WrittenKeys,
     ) -> Result<Self> {
         let mut clients = Vec::new();
         for mut worker in load.workers(connector).await? {
-            clients.push(async move || worker.work().await);
+            let written = written.clone();
+            clients.push(async move || {
+                let number = worker.work().await?;
+                written.add(number);
+                Ok(())
+            });
         }
         let period_count = load.time.div_duration_f64(period).ceil() as usize;
         Self::run(clients, pace, period, period_count).await
@@ -149,15 +167,16 @@ impl Timeline {
         points
     }
 
+    /// The operations of the first periods, or of all if there are fewer.
+    pub(crate) fn first(&self, periods: usize) -> Operations {
+        let end = periods.min(self.periods.len());
+        Operations::sum(&self.periods[..end])
+    }
+
     /// The operations of the last periods, or of all if there are fewer.
     pub(crate) fn last(&self, periods: usize) -> Operations {
-        let mut newest_first = self.periods.iter().rev().take(periods);
-        let newest = newest_first.next().expect("a measurement has at least one period").clone();
-        newest_first.fold(newest, |sum, earlier| Operations {
-            time: sum.time + earlier.time,
-            failed: sum.failed + earlier.failed,
-            micros: sum.micros + &earlier.micros,
-        })
+        let start = self.periods.len().saturating_sub(periods);
+        Operations::sum(&self.periods[start..])
     }
 
     pub(crate) fn all(&self) -> Operations {

@@ -152,6 +152,13 @@ impl Client {
         Ok(status.header.is_some_and(|header| header.member_id == status.leader))
     }
 
+    /// The latest revision of the store.
+    pub(crate) async fn revision(&mut self) -> Result<i64> {
+        // The answer to any read has the revision in its header, even if the key is absent.
+        let response = self.range(range_of("absent")).await?;
+        Ok(response.header.unwrap_or_default().revision)
+    }
+
     /// Reads a key. The value of an absent one is empty.
     pub(crate) async fn value(&mut self, key: &str) -> Result<Bytes> {
         Ok(self.range(range_of(key)).await?.kvs.pop().unwrap_or_default().value)
