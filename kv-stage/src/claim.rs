@@ -1,15 +1,15 @@
-//! The facts that the web page can state about a simulated cluster, such as "n2 crashed" or "Ann saved eggs".
+//! The statements that the web page can make about a simulated cluster, such as "n2 crashed" or "Ann saved eggs".
 //!
-//! A *claim* holds the facts of one such sentence, and `wording.rs` makes the words from these facts alone. The page
-//! shows the sentences below the drawing of the cluster, on the timeline and in the list of events.
-//! `tests/truth/claims.rs` compares each kind of claim with the run, so a new kind needs a check there.
+//! A *claim* is one such statement as data, and `wording.rs` turns it into a sentence. The page shows the sentences
+//! below the drawing of the cluster, on the timeline and in the list of events. `tests/truth/claims.rs` compares each
+//! kind of claim with the run, so a new kind needs a check there.
 //!
 //! A *server* is a node, given by its index, and a *cable* is the link between two servers. Clients are given by their
-//! names. A *promise* is a guarantee of the store, such as that a saved write is never lost.
+//! names.
 
 use kv_core::model::error::RequestError;
 
-/// The facts of one sentence. A claim about the past is kept, and one about the present is made anew in each frame.
+/// One statement. A claim about the past is kept, and one about the present is made anew in each frame.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(missing_docs, reason = "each variant explains its fields")]
 pub enum Claim {
@@ -86,7 +86,7 @@ pub enum Claim {
     /// The results of the clients that run a small application, such as filling a cart.
     Tally(Tally),
 
-    /// A checker found a broken promise.
+    /// A checker found a broken guarantee.
     Broken(Violation),
 }
 
@@ -199,7 +199,7 @@ pub enum Tally {
     Watch { seen: u64, skipped: u64 },
 }
 
-/// A broken promise.
+/// A broken guarantee, such as that a saved write is never lost.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(missing_docs, reason = "each variant explains its fields")]
 pub enum Violation {
@@ -238,7 +238,7 @@ impl Claim {
     pub fn is_harm(&self) -> bool {
         match self {
             Self::Answered { told: Told::Read { missed, .. }, .. } => missed.is_some(),
-            Self::Tally(tally) => !tally.holds(),
+            Self::Tally(tally) => !tally.is_intact(),
             _ => matches!(self, Self::Broken(_)),
         }
     }
@@ -247,7 +247,7 @@ impl Claim {
 impl Tally {
     /// Whether the application has worked correctly. Two holders of a lock are no failure, because nothing can keep a
     /// frozen client from believing that it still holds the lock. Only an accepted write of a former holder is one.
-    pub(crate) fn holds(&self) -> bool {
+    pub(crate) fn is_intact(&self) -> bool {
         match self {
             Self::Sum { found, expected, .. } => found == expected,
             Self::Cart { saved, found, .. } => *found == saved.len() as u64,

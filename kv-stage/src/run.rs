@@ -1,13 +1,13 @@
-//! The state of one simulated run on the web page: a [`Cluster`], and the *parts* that each follow one aspect of it.
-//! For example, [`Clients`] follows the requests of the clients that are drawn, and [`Messages`] the network.
+//! The state of one simulated run on the web page: a [`Cluster`], and the *observers* that each follow one aspect of
+//! it. For example, [`Clients`] follows the requests of the clients that are drawn, and [`Messages`] the network.
 //!
-//! Each part owns its state, and learns what happens by looking at the cluster. The `Stage` in `play/stage.rs` owns all
-//! parts, and calls them in order as time passes. A part may return a *claim*: the facts for a sentence on the page,
-//! such as "n2 crashed". All other code reads the parts through a [`RunState`].
+//! Each observer owns its state, and learns what happens by looking at the cluster. The `Stage` in `play/stage.rs` owns
+//! all observers, and calls them in order as time passes. An observer may return a `Claim`: a statement such as "n2
+//! crashed", which the page prints below the cluster. All other code reads the observers through a [`RunState`].
 
 pub(crate) mod answer;
 pub(crate) mod answer_anomalies;
-pub(crate) mod asking;
+pub(crate) mod automatic_reads;
 mod calls;
 pub(crate) mod checkers;
 pub(crate) mod click_actions;
@@ -21,7 +21,6 @@ mod experiments;
 pub(crate) mod faults;
 mod first_reads;
 mod flow;
-mod founding;
 mod habits;
 mod held_messages;
 mod inventory;
@@ -43,14 +42,15 @@ mod run_state;
 pub(crate) mod setup;
 mod slider_definitions;
 mod sliders;
+mod startup;
 mod story;
 pub(crate) mod terminal;
 
-pub(crate) use self::asking::Asking;
+pub(crate) use self::automatic_reads::AutomaticReads;
 pub(crate) use self::calls::{ApplicationCall, Calls};
 pub(crate) use self::checkers::Checkers;
 pub(crate) use self::clients::{Client, Clients};
-pub(crate) use self::cluster::{Cluster, SMALL};
+pub(crate) use self::cluster::{Cluster, SMALL_CLUSTER_MAX};
 pub(crate) use self::commits::Commits;
 pub(crate) use self::disks::{Disks, Holdings};
 pub(crate) use self::experiments::Experiment;
@@ -69,6 +69,6 @@ pub(crate) use self::promises::Promises;
 pub(crate) use self::purposes::{ClientFaults, GuardedWrites, Order, Purposes};
 pub(crate) use self::run_state::{AttackProgress, RunState};
 pub(crate) use self::setup::Extra;
-pub(crate) use self::slider_definitions::Knob;
+pub(crate) use self::slider_definitions::SliderDefinition;
 pub(crate) use self::story::Story;
 pub(crate) use self::terminal::Terminal;

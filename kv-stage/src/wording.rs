@@ -1,9 +1,9 @@
 //! Writes the sentences with which the web page tells what happens in a simulated cluster, such as "n2 crashed."
 //!
-//! The facts for each sentence are a `Claim`, and `claim.rs` explains their fields. A *clause* is a sentence without
-//! its capital letter and full stop, such as "all cables were repaired". A *predicate* is what follows the name of a
-//! server or client, such as "crashed". The page prefers plain words: "server" for a node, "cable" for a link, and
-//! "copy" for a replica.
+//! Each sentence is made from a `Claim`, which has its content as data. `claim.rs` explains the fields. A *clause* is a
+//! sentence without its capital letter and full stop, such as "all cables were repaired". A *predicate* is what follows
+//! the name of a server or client, such as "crashed". The page prefers plain words: "server" for a node, "cable" for a
+//! link, and "copy" for a replica.
 
 use kv_core::model::error::{RequestError, Unavailable};
 
@@ -81,7 +81,7 @@ impl Claim {
                 format!("{} committed “{value}” at index {index}", name(*node))
             }
             Self::NeverCommitted(value) => format!("no server has committed “{value}”"),
-            Self::Copies(groups) => copies(groups),
+            Self::Copies(groups) => describe_copies(groups),
             Self::Leaders(leaders) if leaders.is_empty() => "nobody leads".into(),
             Self::Leaders(leaders) => {
                 let leads =
@@ -141,40 +141,42 @@ impl Told {
     fn predicate(&self) -> String {
         match self {
             Self::Read { values, from, missed } => {
-                let values = values_read(values);
+                let values = describe_read(values);
                 let source = if from.len() > 1 { "after answers from" } else { "from" };
                 let addition = match missed {
-                    Some(write) => format!(", and missed {}", written(write)),
+                    Some(write) => format!(", and missed {}", describe_write(write)),
                     None => String::new(),
                 };
                 format!("got {values} {source} {}{addition}", names(from))
             }
-            Self::Saved { value, by, .. } if by.is_empty() => format!("saved {}", written(value)),
+            Self::Saved { value, by, .. } if by.is_empty() => {
+                format!("saved {}", describe_write(value))
+            }
             Self::Saved { value, by, unsynced } if unsynced.is_empty() => {
-                format!("saved {}, confirmed by {}", written(value), names(by))
+                format!("saved {}, confirmed by {}", describe_write(value), names(by))
             }
             Self::Saved { value, unsynced, .. } => {
                 format!(
                     "was told “saved”, but {} did not have {} on disk",
                     names(unsynced),
-                    written(value)
+                    describe_write(value)
                 )
             }
-            Self::TooLate { value } => format!("was too late to save {}", written(value)),
+            Self::TooLate { value } => format!("was too late to save {}", describe_write(value)),
             Self::ReadFailed(RequestError::Unknown(_)) => "got no answer".into(),
             Self::ReadFailed(error) => format!("got an error: {}", cause(error)),
             Self::WriteFailed { value, error: RequestError::Unknown(_) } => {
-                format!("got no confirmation for {}", written(value))
+                format!("got no confirmation for {}", describe_write(value))
             }
             Self::WriteFailed { value, error } => {
-                format!("could not save {}: {}", written(value), cause(error))
+                format!("could not save {}: {}", describe_write(value), cause(error))
             }
         }
     }
 }
 
 /// What a sentence calls a write: its value in quotes, or "the delete".
-fn written(value: &Option<String>) -> String {
+fn describe_write(value: &Option<String>) -> String {
     match value {
         Some(value) => format!("“{value}”"),
         None => "the delete".into(),
@@ -182,7 +184,7 @@ fn written(value: &Option<String>) -> String {
 }
 
 /// Words the result of a read. `values` is "nothing", one value, or siblings as in "milk + tea".
-fn values_read(values: &str) -> String {
+fn describe_read(values: &str) -> String {
     let quoted: Vec<_> = values.split(" + ").map(|value| format!("“{value}”")).collect();
     if values == "nothing" {
         values.into()
@@ -241,7 +243,7 @@ impl Tally {
                     [key] => format!("{found} {key}"),
                     _ => format!("{found} in total"),
                 };
-                if self.holds() { sum } else { format!("{sum} instead of {expected}") }
+                if self.is_intact() { sum } else { format!("{sum} instead of {expected}") }
             }
             Self::Cart { saved, found, .. } => {
                 format!("{found} of {}", count(saved.len() as u64, "saved item"))
@@ -260,7 +262,7 @@ impl Tally {
     fn clause(&self) -> String {
         // The first arm that fits wins, so the arms for a lock go from the worst outcome to the milder ones.
         match self {
-            Self::Sum { .. } if self.holds() => {
+            Self::Sum { .. } if self.is_intact() => {
                 format!("the newest copies have {}, as they should", self.summary())
             }
             Self::Sum { .. } | Self::Cart { .. } => {
@@ -320,7 +322,7 @@ fn with_verb(nodes: &[u16], singular: &str, plural: &str) -> String {
 }
 
 /// Says which servers have which values, as in "n1 and n2 have “tea”; n3 has “milk”".
-fn copies(groups: &[(Vec<u16>, Vec<String>)]) -> String {
+fn describe_copies(groups: &[(Vec<u16>, Vec<String>)]) -> String {
     if groups.is_empty() {
         return "no running server has a value for this key".into();
     }

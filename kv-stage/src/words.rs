@@ -95,8 +95,8 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 
 /// A text from outside, such as a shared link, shortened to fit in an error message.
 pub(crate) fn shortened(text: &str) -> String {
-    const MAX: usize = 80;
-    truncated(text, MAX)
+    const CHARS_MAX: usize = 80;
+    truncated(text, CHARS_MAX)
 }
 
 /// The first characters of a text, followed by an ellipsis if there are more.

@@ -29,7 +29,7 @@ const MOVES_MAX: usize = 60;
 /// The most attacks on a solution's settings.
 const ATTACKS_MAX: u32 = 1_000;
 /// The keywords of the lines that do not affect what counts as a solution.
-const PROSE: [&str; 7] = ["title", "say", "part", "hint", "take", "par", "solution"];
+const PROSE_KEYWORDS: [&str; 7] = ["title", "say", "part", "hint", "take", "par", "solution"];
 
 /// A goal that is reached either by moves, or by settings that survive attacks.
 #[derive(Default)]
@@ -41,12 +41,12 @@ pub(crate) struct Challenge {
     /// What the moves must bring about; `None` if settings are attacked.
     condition: Option<Line>,
     /// The checklist that leads to the goal. An item without a condition is ticked only when the challenge is solved.
-    parts: Vec<Conditional>,
+    checklist: Vec<Conditional>,
     /// How many attacks the settings must survive; 0 in a game of moves.
     attacks: u32,
     allowed: Allowed,
     /// The safeguard of the core that is switched off, such as pre-vote.
-    without: Option<&'static Rule>,
+    rule_off: Option<&'static Rule>,
     /// How many moves a good solution has.
     par: usize,
     hints: Vec<String>,
@@ -91,7 +91,7 @@ impl Challenge {
         if !can_fail {
             return refuse("no attack can succeed; add a line that begins with `fail`");
         }
-        if self.condition.is_some() || !self.allowed.is_empty() || self.without.is_some() {
+        if self.condition.is_some() || !self.allowed.is_empty() || self.rule_off.is_some() {
             return refuse(
                 "with `attacks`, leave out `allow`, `without` and the condition of the goal",
             );
@@ -142,11 +142,11 @@ impl Challenge {
                 self.goal = goal.text;
                 self.condition = goal.condition;
             }
-            ("part", text) => self.parts.push(Conditional::parse(text, line.number)),
+            ("part", text) => self.checklist.push(Conditional::parse(text, line.number)),
             ("hint", text) => self.hints.push(text.into()),
             ("take", text) => self.takeaway = text.into(),
             ("par", moves) => self.par = number::<u8>(moves)?.into(),
-            ("without", rule) => self.without = Some(Rule::named(rule)?),
+            ("without", rule) => self.rule_off = Some(Rule::named(rule)?),
             ("attacks", attacks) => match number(attacks)? {
                 attacks @ 1..=ATTACKS_MAX => self.attacks = attacks,
                 _ => return refuse(format!("there can be 1 to {ATTACKS_MAX} attacks")),
@@ -170,11 +170,11 @@ impl Challenge {
 
 /// The lines of a challenge that decide what counts as a solution, with their spacing normalized. Grading compares
 /// them between the student's copy and the teacher's, so the teacher may reword all other lines.
-fn rules(text: &str) -> Vec<String> {
-    let mut rules = Vec::new();
+fn binding_lines(text: &str) -> Vec<String> {
+    let mut binding = Vec::new();
     for line in lines(text) {
-        let rule = match first_word(&line.text) {
-            (word, _) if PROSE.contains(&word) => continue,
+        let relevant = match first_word(&line.text) {
+            (word, _) if PROSE_KEYWORDS.contains(&word) => continue,
             // In `goal TEXT | CONDITION` and `fail TEXT | CONDITION`, only the condition counts.
             (word @ ("goal" | "fail"), rest) => {
                 let Some((_, condition)) = rest.split_once('|') else { continue };
@@ -182,7 +182,7 @@ fn rules(text: &str) -> Vec<String> {
             }
             _ => line.text,
         };
-        rules.push(rule.split_whitespace().collect::<Vec<_>>().join(" "));
+        binding.push(relevant.split_whitespace().collect::<Vec<_>>().join(" "));
     }
-    rules
+    binding
 }

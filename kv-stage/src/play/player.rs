@@ -11,12 +11,12 @@
 //! The [`Phase`] of a step is `Asking` until its button is pressed, then `Playing`, and finally `Done`. A step without
 //! a script is `Free` instead: time passes for ever.
 //!
-//! A player can also play a *challenge*, in which the reader makes moves to reach a goal: see [`Contest`].
+//! A player can also play a *challenge*, in which the reader makes moves to reach a goal: see [`ChallengeState`].
 
 mod act;
 mod attack;
+mod challenge_state;
 mod client_buttons;
-mod contest;
 mod ending;
 
 use std::rc::Rc;
@@ -26,11 +26,11 @@ use kv_sim::config::refuse;
 use kv_sim::{ActionRefused, World};
 
 use self::attack::Attack;
-use self::contest::Contest;
+use self::challenge_state::ChallengeState;
 use super::stage::Stage;
 use crate::notice::Notice;
 use crate::run::rules::Rule;
-use crate::run::{Knob, Pin, RunState};
+use crate::run::{Pin, RunState, SliderDefinition};
 use crate::scene::{Phase, Slider};
 use crate::script::command::Command;
 use crate::script::instruction::Instruction;
@@ -69,11 +69,11 @@ pub(crate) struct Player {
     /// The search of the command `attack` for faults that cause a stale read, while it goes on.
     attack: Option<Rc<Attack>>,
     /// Whether the reader has given a command other than [`GO`].
-    is_touched: bool,
+    has_reader_intervened: bool,
     /// How many commands the reader has given in this step, including refused ones.
     commands_given: usize,
     /// The rules and the state of a challenge, once that is prepared.
-    contest: Option<Contest>,
+    challenge: Option<ChallengeState>,
 }
 
 /// How far a line of the script has come.
@@ -83,9 +83,9 @@ enum Progress {
     /// The command waits for this time.
     WaitsUntil(Mono),
     /// The command has done a part of a long computation, during which no time passes.
-    Works,
+    Computes,
     /// The command is replaced by these commands. There are none if it is done.
-    Becomes(Vec<String>),
+    ReplacedBy(Vec<String>),
 }
 
 /// What a call of [`Player::run_queue`] has done.
@@ -118,11 +118,11 @@ impl Player {
             variables: Variables::default(),
             before_preparation: None,
             attack: None,
-            is_touched: false,
+            has_reader_intervened: false,
             commands_given: 0,
-            contest: None,
+            challenge: None,
         };
-        player.begin()?;
+        player.begin_step()?;
         Ok(player)
     }
 
@@ -138,11 +138,11 @@ impl Player {
         }
 
         self.step += 1;
-        self.begin()
+        self.begin_step()
     }
 
-    /// *Pins* sliders: holds them at the values in `pins` from the beginning of the step. With a `twin`, also starts a
-    /// second cluster for comparison, in which the slider that `twin` names has the value of `twin`.
+    /// Pins sliders to the values in `pins`, so that the script cannot move them during the step. With a `twin`, also
+    /// starts a second cluster for comparison, in which the slider that `twin` names has the value of `twin`.
     pub(crate) fn pin_sliders(
         &mut self,
         pins: &[Pin],
@@ -169,7 +169,8 @@ impl Player {
         // A value may only become possible once another slider has moved, so refused ones are tried again.
         let mut refused = Vec::new();
         for (name, value) in stage_pins {
-            if self.stage.pin(name, value).is_err() {
+            let outcome = self.stage.pin(name, value);
+            if outcome.is_err() {
                 refused.push((name, value));
             }
         }
@@ -178,7 +179,7 @@ impl Player {
         }
 
         if let Some((name, value)) = twin {
-            self.stage.act(&Command::Twin(vec![(Knob::named(name)?, *value)]))?;
+            self.stage.act(&Command::Twin(vec![(SliderDefinition::named(name)?, *value)]))?;
         }
         self.stage.begin_step();
         Ok(())
@@ -186,10 +187,10 @@ impl Player {
 
     /// Plays one frame. Fails if the script does not go as its text says.
     pub(crate) fn advance(&mut self) -> Result<(), LessonError> {
-        if let Some(contest) = &mut self.contest
-            && contest.is_in_move()
+        if let Some(challenge) = &mut self.challenge
+            && challenge.is_in_move()
         {
-            return contest.advance_move(&mut self.stage, &self.placeholders);
+            return challenge.advance_move(&mut self.stage, &self.placeholders);
         }
 
         // While no commands are running, a client may read by itself to show the current state.
@@ -197,7 +198,8 @@ impl Player {
             self.stage.read_automatically();
         }
 
-        if self.run_queue()? == QueueRun::PlayedFrame {
+        let queue_run = self.run_queue()?;
+        if queue_run == QueueRun::PlayedFrame {
             return Ok(());
         }
 
@@ -210,7 +212,7 @@ impl Player {
                 self.conclude()?;
             }
         } else {
-            self.stage.advance(None);
+            self.stage.advance();
         }
         Ok(())
     }
@@ -224,18 +226,18 @@ impl Player {
             self.press_button();
             return Ok(());
         }
-        if let Some(contest) = &mut self.contest {
-            return contest.begin_move(&mut self.stage, command);
+        if let Some(challenge) = &mut self.challenge {
+            return challenge.begin_move(&mut self.stage, command);
         }
 
         // Do as much as possible now, and queue the rest.
         let instruction = Instruction::parse(command)?;
         let rest = match self.carry_out(&instruction, self.world().now())? {
-            Progress::Becomes(commands) => self.carry_out_at_once(commands)?,
-            Progress::Waits | Progress::WaitsUntil(_) | Progress::Works => vec![command.into()],
+            Progress::ReplacedBy(commands) => self.carry_out_at_once(commands)?,
+            Progress::Waits | Progress::WaitsUntil(_) | Progress::Computes => vec![command.into()],
         };
         self.queue.prepend(NOT_IN_SCRIPT, rest);
-        self.is_touched = true;
+        self.has_reader_intervened = true;
 
         // After most commands, a client reads the shown key, so that the reader sees the effect. After a request or an
         // order, `prompt_read` gets its client, so that this read does not replace that client's own answer on screen.
@@ -249,7 +251,10 @@ impl Player {
             | Instruction::Stage(Command::Typed(_) | Command::Call(_)) => {
                 self.stage.stop_automatic_reads()
             }
-            _ => self.stage.prompt_read(None),
+            _ => {
+                let sender = None;
+                self.stage.prompt_read(sender);
+            }
         }
         Ok(())
     }
@@ -260,7 +265,7 @@ impl Player {
             && let Some(line) = lines.first()
         {
             let progress = self.carry_out(&Instruction::parse(line)?, self.world().now())?;
-            let Progress::Becomes(commands) = progress else { break };
+            let Progress::ReplacedBy(commands) = progress else { break };
             lines = [&commands, &lines[1..]].concat();
         }
         Ok(lines)
@@ -271,11 +276,9 @@ impl Player {
     /// Whether time passes. It stands still until the reader acts, unless there is something to watch.
     pub(crate) fn is_moving(&self) -> bool {
         matches!(self.phase, Phase::Playing | Phase::Free)
-            || self.is_touched
+            || self.has_reader_intervened
             || self.is_in_move()
-            // `asking` is the state of the client that reads the shown key by itself. It is unrelated to
-            // `Phase::Asking`.
-            || self.stage.asking().is_active()
+            || self.stage.automatic_reads().is_active()
     }
 
     /// Whether everything that the reader has set in motion is over.
@@ -283,15 +286,18 @@ impl Player {
         // While the script plays, the queue holds the script's own commands, for which the reader need not wait.
         let is_script_playing = self.phase == Phase::Playing;
         // `is_prompted` means that the reader has acted, and the automatic read that shows the effect is still to come.
-        let has_work_left = !self.queue.is_empty() || self.stage.asking().is_prompted();
+        let has_work_left = !self.queue.is_empty() || self.stage.automatic_reads().is_prompted();
         self.run_state().is_quiet() && (is_script_playing || !has_work_left)
     }
 
     /// Whether the run may differ from the one that the script describes, so that its text may no longer be true.
     fn is_changed(&self) -> bool {
         // In a challenge, the script must hold with whatever sliders the reader has chosen.
-        let is_pinned = !self.run_state().pins.all().is_empty() && self.contest.is_none();
-        self.is_touched || is_pinned || self.variables.is_chosen() || self.phase == Phase::Free
+        let is_pinned = !self.run_state().pins.all().is_empty() && self.challenge.is_none();
+        self.has_reader_intervened
+            || is_pinned
+            || self.variables.is_chosen()
+            || self.phase == Phase::Free
     }
 
     /// Whether the step has a button that the reader has yet to press.
@@ -315,7 +321,7 @@ impl Player {
     }
 
     /// Prepares the step as it is written.
-    fn begin(&mut self) -> Result<(), LessonError> {
+    fn begin_step(&mut self) -> Result<(), LessonError> {
         self.variables = self.current_step().variables.clone();
 
         // Clear the field before cloning, or each clone would contain the clones of all earlier steps.
@@ -347,9 +353,9 @@ impl Player {
         // Time is stopped while a request or an answer travels between a client and its node. The commands wait too.
         while !self.stage.is_time_stopped() {
             let Some(line) = self.queue.first().cloned() else { return Ok(QueueRun::Emptied) };
-            let replacement = match self.attempt(&line) {
-                Ok(Progress::Becomes(commands)) => commands,
-                Ok(Progress::Works) => {
+            let replacement = match self.try_first_command(&line) {
+                Ok(Progress::ReplacedBy(commands)) => commands,
+                Ok(Progress::Computes) => {
                     self.stage.count_frame();
                     return Ok(QueueRun::PlayedFrame);
                 }
@@ -366,14 +372,14 @@ impl Player {
             self.queue.prepend(line.number, replacement);
         }
 
-        self.stage.advance(limit);
+        self.stage.advance_up_to(limit);
         Ok(QueueRun::PlayedFrame)
     }
 
     /// Tries the first command of the queue. Fails if the command has waited for too long.
-    fn attempt(&mut self, line: &Line) -> Result<Progress, ActionRefused> {
+    fn try_first_command(&mut self, line: &Line) -> Result<Progress, ActionRefused> {
         let now = Moment { frame: self.frame(), time: self.world().now() };
-        let since = self.queue.waiting_since(now);
+        let since = self.queue.note_attempt(now);
         let command = self.fill_in(&line.text);
 
         // In a changed run, the condition may never come true, so the wait is shorter. A client's answer is still worth
@@ -414,8 +420,8 @@ impl Player {
             return Some(variable);
         }
 
-        let knob = Knob::named(name).ok()?;
-        Some(self.run_state().sliders().slider(knob))
+        let definition = SliderDefinition::named(name).ok()?;
+        Some(self.run_state().sliders().as_drawn(definition))
     }
 
     /// A clone that takes less memory, and that goes on in the same way.
@@ -461,13 +467,13 @@ impl Player {
 
     /// Turns a prepared step into a challenge, and plays until the cluster is ready for the first move. If the
     /// `allowed` moves deliver or drop messages, the messages under way stop and wait for the reader.
-    pub(crate) fn begin_contest(
+    pub(crate) fn begin_challenge(
         &mut self,
         allowed: Allowed,
         goal: Option<Line>,
     ) -> Result<(), LessonError> {
-        self.stage.begin_contest();
-        self.contest = Some(Contest::new(allowed, goal, &self.stage));
+        self.stage.begin_challenge();
+        self.challenge = Some(ChallengeState::new(allowed, goal, &self.stage));
         self.play_out()?;
         self.stage.begin_step();
         Ok(())
@@ -488,7 +494,7 @@ impl Player {
 
     /// The sentence that says what has decided a challenge. `None` while it is undecided.
     pub(crate) fn result(&self) -> Option<&String> {
-        self.contest.as_ref()?.result()
+        self.challenge.as_ref()?.result()
     }
 
     /// Whether a challenge has its result.
@@ -497,6 +503,6 @@ impl Player {
     }
 
     fn is_in_move(&self) -> bool {
-        self.contest.as_ref().is_some_and(Contest::is_in_move)
+        self.challenge.as_ref().is_some_and(ChallengeState::is_in_move)
     }
 }

@@ -21,12 +21,12 @@ use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, World};
 
 use crate::notice::Notice;
-use crate::run::asking::Reason;
+use crate::run::automatic_reads::Reason;
 use crate::run::clients::Activity;
 use crate::run::{
-    Asking, AttackProgress, Calls, Checkers, Client, Clients, Cluster, Commits, Disks, Extra,
-    Faults, Handling, Inventory, Knob, Loader, Members, Messages, Meter, News, Pace, Pins,
-    Promises, Purposes, RunState, Story, Terminal,
+    AttackProgress, AutomaticReads, Calls, Checkers, Client, Clients, Cluster, Commits, Disks,
+    Extra, Faults, Handling, Inventory, Loader, Members, Messages, Meter, News, Pace, Pins,
+    Promises, Purposes, RunState, SliderDefinition, Story, Terminal,
 };
 use crate::script::condition::Conditions;
 use crate::view::diagram::leases::Leases;
@@ -42,7 +42,7 @@ pub(crate) struct Stage {
     cluster: Cluster,
     clients: Clients,
     /// Decides when a client reads by itself, to show the effect of what the reader has done.
-    asking: Asking,
+    automatic_reads: AutomaticReads,
     /// The small applications that clients run by themselves, such as counting or holding a lock.
     purposes: Purposes,
     messages: Messages,
@@ -79,7 +79,7 @@ pub(crate) struct Stage {
     loader: Loader,
     /// How far the command `attack` has come in its search for a stale read.
     attacks: Option<AttackProgress>,
-    /// The sliders that the reader holds at a value.
+    /// The sliders that the reader has pinned to a value.
     pins: Pins,
     /// The number of the frame, and how much simulated time passes in it.
     pace: Pace,
@@ -99,7 +99,7 @@ enum Role {
 struct Twin {
     stage: Stage,
     /// The slider in which the twin differs; `None` if it differs in its rules.
-    knob: Option<&'static Knob>,
+    slider: Option<&'static SliderDefinition>,
 }
 
 impl Role {
@@ -116,7 +116,7 @@ impl Stage {
         Ok(Self {
             cluster: Cluster::new(pairs)?,
             clients: Clients::default(),
-            asking: Asking::default(),
+            automatic_reads: AutomaticReads::default(),
             attacks: None,
             purposes: Purposes::default(),
             messages: Messages::default(),
@@ -141,7 +141,7 @@ impl Stage {
         })
     }
 
-    /// Replaces the cluster with a new one from `pairs`. Only the number of the frame and the held sliders stay.
+    /// Replaces the cluster with a new one from `pairs`. Only the number of the frame and the pinned sliders stay.
     pub(crate) fn replace(&mut self, pairs: &str) -> Result<(), ActionRefused> {
         let frame = self.frame();
         let next = Self::new(pairs)?;
@@ -178,7 +178,7 @@ impl Stage {
         let mut inventory = self.inventory.clone();
         let mut flow = self.messages.flow.clone();
         let sent = self.messages.counts().sent;
-        meter.sample(&self.cluster, &mut inventory, &mut flow, self.frame(), sent);
+        meter.take_sample(&self.cluster, &mut inventory, &mut flow, self.frame(), sent);
 
         read(RunState { meter: &meter, inventory: &inventory, ..self.run_state() })
     }
@@ -211,7 +211,11 @@ impl Stage {
     pub(crate) fn twins(&self) -> Option<Twins<'_>> {
         let Role::Original(twin) = &self.role else { return None };
 
-        Some(Twins { original: self.run_state(), twin: twin.stage.run_state(), knob: twin.knob })
+        Some(Twins {
+            original: self.run_state(),
+            twin: twin.stage.run_state(),
+            slider: twin.slider,
+        })
     }
 
     pub(crate) fn conditions(&self) -> Conditions<'_> {
@@ -249,9 +253,9 @@ impl Stage {
     /// Saves memory by dropping most of the simulator's events, also in the twin. The story has read them already.
     pub(crate) fn shorten_trace(&mut self) {
         /// How many of the latest events stay.
-        const EVENTS: u64 = 500;
+        const EVENTS_KEPT: u64 = 500;
 
-        self.cluster.world.shorten_trace(EVENTS);
+        self.cluster.world.shorten_trace(EVENTS_KEPT);
         if let Role::Original(twin) = &mut self.role {
             twin.stage.shorten_trace();
         }
@@ -272,7 +276,7 @@ impl Stage {
 
     /// Prepares the stage for a challenge, which has checkers and no twin. Its clients keep asking their node even
     /// while that is down.
-    pub(crate) fn begin_contest(&mut self) {
+    pub(crate) fn begin_challenge(&mut self) {
         self.checkers = Some(Checkers::for_challenge());
         self.role = Role::Alone;
         self.cluster.setup.clients_never_fail_over = true;
@@ -292,8 +296,14 @@ impl Stage {
         self.pace.set_frame(self.frame() + 1);
     }
 
+    /// Plays one frame.
+    pub(crate) fn advance(&mut self) {
+        let no_limit = None;
+        self.advance_up_to(no_limit);
+    }
+
     /// Plays one frame. Simulated time does not pass beyond `limit`.
-    pub(crate) fn advance(&mut self, limit: Option<Mono>) {
+    pub(crate) fn advance_up_to(&mut self, limit: Option<Mono>) {
         // The answers to an outside application last for one frame, so the old ones are dropped. Otherwise they would
         // pile up in a replay, where no application takes them.
         self.calls.take_notices();
@@ -312,7 +322,7 @@ impl Stage {
         self.end_frame();
     }
 
-    /// How far simulated time can get in the next frame. This repeats the sum of `advance` on a copy of the pace.
+    /// How far simulated time can get in the next frame. This repeats the sum of `advance_up_to` on a copy of the pace.
     pub(crate) fn end_of_next_frame(&self) -> Mono {
         if self.is_time_stopped() {
             return self.world().now();
@@ -365,27 +375,31 @@ impl Stage {
     /// Lets the asker read soon, after a command of the reader. If that command was a request, `sender` is its client.
     /// No read follows a request of the asker itself, so that the answer to that request stays on screen.
     pub(crate) fn prompt_read(&mut self, sender: Option<&str>) {
-        let asker =
-            self.asking.client(&self.clients).map(|index| self.clients[index].name.as_str());
+        let asker = self
+            .automatic_reads
+            .client(&self.clients)
+            .map(|index| self.clients[index].name.as_str());
         let is_own_request = sender == asker;
-        self.asking.prompt(is_own_request);
+        if is_own_request {
+            self.automatic_reads.stop();
+        } else {
+            self.automatic_reads.prompt();
+        }
         self.cluster.setup.has_reader_acted = true;
     }
 
     /// Keeps the asker from reading until the reader's next command.
     pub(crate) fn stop_automatic_reads(&mut self) {
-        // `Asking` does not read after a request of the asker itself. So pretending that there was one stops the reads.
-        let is_own_request = true;
-        self.asking.prompt(is_own_request);
+        self.automatic_reads.stop();
     }
 
-    pub(crate) fn asking(&self) -> &Asking {
-        &self.asking
+    pub(crate) fn automatic_reads(&self) -> &AutomaticReads {
+        &self.automatic_reads
     }
 
-    /// Lets the asker read when all is quiet, if [`Asking`] sees a reason for that.
+    /// Lets the asker read when all is quiet, if [`AutomaticReads`] sees a reason for that.
     pub(crate) fn read_automatically(&mut self) {
-        if !self.asking.is_active() {
+        if !self.automatic_reads.is_active() {
             return;
         }
 
@@ -397,17 +411,21 @@ impl Stage {
             return;
         }
 
-        // The asker cannot read while it runs an application. `tick` counts quiet frames, so it is called even then.
-        let asker = self.asking.client(&self.clients).filter(|index| self.purposes.is_idle(*index));
+        // The asker cannot read while it runs an application. The quiet frames are counted even then.
+        let asker = self
+            .automatic_reads
+            .client(&self.clients)
+            .filter(|index| self.purposes.is_idle(*index));
         let client = asker.map(|index| &self.clients[index]);
-        let Some(reason) = self.asking.tick(&self.cluster, client) else { return };
+        let Some(reason) = self.automatic_reads.count_quiet_frame(&self.cluster, client) else {
+            return;
+        };
         let Some(index) = asker else { return };
 
-        // `Habit` means that nothing has changed since the previous read.
-        let is_repeating = reason == Reason::Habit;
-        let has_asked = self.clients.read_unprompted(&self.cluster, index, is_repeating);
+        let is_repeating = reason == Reason::Repetition;
+        let has_begun_read = self.clients.read_unprompted(&self.cluster, index, is_repeating);
         // A read that only repeats the previous one is sent at once, instead of travelling across the stage.
-        if has_asked && is_repeating {
+        if has_begun_read && is_repeating {
             self.send(index);
             self.observe();
         }
@@ -433,12 +451,13 @@ impl Stage {
 
     /// Hands the request of a client to its node, also in the twin.
     fn send(&mut self, index: usize) {
-        // `imitate` gives the twin's client a copy of the request, and returns whether that was possible.
-        if let Role::Original(twin) = &mut self.role
-            && twin.stage.clients.imitate(&twin.stage.cluster, &self.clients[index])
-        {
-            twin.stage.send(index);
-            twin.stage.observe();
+        if let Role::Original(twin) = &mut self.role {
+            let has_copied_request =
+                twin.stage.clients.imitate(&twin.stage.cluster, &self.clients[index]);
+            if has_copied_request {
+                twin.stage.send(index);
+                twin.stage.observe();
+            }
         }
         self.clients.send(index, &mut self.cluster.world);
     }

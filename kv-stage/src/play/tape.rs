@@ -44,7 +44,7 @@ pub struct Recording {
     pub source: String,
     /// The number of the step, counted from 0.
     pub step: usize,
-    /// The sliders that are held in place from the beginning of the step, with their values.
+    /// The sliders that are pinned from the beginning of the step, with their values.
     pub pins: Vec<(String, u64)>,
     /// The slider in which a twin differs, with its value.
     pub twin: Option<(String, u64)>,
@@ -74,7 +74,7 @@ pub struct Tape {
     /// A player at the beginning of each step, up to the furthest step that was opened.
     beginnings: Vec<Player>,
     step: usize,
-    /// The sliders that are held in place from the beginning of the step.
+    /// The sliders that are pinned from the beginning of the step.
     pins: Vec<Pin>,
     /// The slider in which a twin differs.
     twin: Option<Pin>,
@@ -84,7 +84,7 @@ pub struct Tape {
     /// The index of the branch that is shown.
     branch: usize,
     /// Where [`Self::work`] is taking the tape.
-    goal: Option<Goal>,
+    destination: Option<Destination>,
     /// The reader's commands as they were before a slider was pinned. A replay may postpone commands, so each further
     /// pin starts from this copy, and the delays do not add up. A new command of the reader clears it.
     schedule_before_pins: Option<Schedule>,
@@ -99,7 +99,7 @@ struct Schedule {
 
 /// Where the tape is going.
 #[derive(Clone, Copy)]
-enum Goal {
+enum Destination {
     Frame(u32),
     /// The end of a replay: all commands have been given, and all is quiet again.
     Outcome {
@@ -166,7 +166,7 @@ impl Tape {
         self.schedule_before_pins = None;
 
         let recorded = self.recorded().clone();
-        let start = recorded.start();
+        let start = recorded.opening_frame();
         let schedule = Schedule { inputs: self.recorded_inputs(), length: recorded.length };
         self.restart(recorded.pins, recorded.twin, schedule)?;
         if start > 0 {
@@ -217,12 +217,12 @@ impl Tape {
         self.branch_off();
         self.branches[self.branch].inputs.push(input);
         self.player = player;
-        self.goal = None;
+        self.destination = None;
         self.schedule_before_pins = None;
         Ok(())
     }
 
-    /// Holds a slider at a value from the beginning of the step, and goes to the outcome: see [`Self::work`].
+    /// Pins a slider to a value from the beginning of the step, and goes to the outcome: see [`Self::work`].
     ///
     /// The reader's commands are given again. If there are none, the script plays.
     ///
@@ -232,7 +232,7 @@ impl Tape {
     pub fn pin(&mut self, slider: &str, value: u64) -> Result<(), ActionRefused> {
         // A script does not say which commands of its recorded run had waited for quiet. Play the run once to find out.
         let is_first_pin = self.schedule_before_pins.is_none();
-        let has_recorded_run = !self.recorded().moves.is_empty();
+        let has_recorded_run = !self.recorded().commands.is_empty();
         if is_first_pin && has_recorded_run {
             self.seek(self.current_branch().length);
             while self.work().map_err(|error| ActionRefused(error.to_string()))? {}
@@ -242,11 +242,11 @@ impl Tape {
         let schedule = self.schedule_for_pins();
         self.restart(pins, self.twin.clone(), schedule.clone())?;
         self.schedule_before_pins = Some(schedule);
-        self.goal = Some(Goal::Outcome { frames_waited: 0 });
+        self.destination = Some(Destination::Outcome { frames_waited: 0 });
         Ok(())
     }
 
-    /// The pins after a slider has moved. A slider that returns to the script's value is released, except in a free
+    /// The pins after a slider has moved. A slider that returns to the script's value is unpinned, except in a free
     /// step.
     fn pins_with(&self, slider: &str, value: u64) -> Vec<Pin> {
         let beginning = &self.beginnings[self.step];
@@ -277,7 +277,8 @@ impl Tape {
         schedule
     }
 
-    /// Plays the script from its beginning: with the sliders that the reader holds, but without the reader's commands.
+    /// Plays the script from its beginning: with the sliders that the reader has pinned, but without the reader's
+    /// commands.
     ///
     /// # Errors
     ///
@@ -329,39 +330,40 @@ impl Tape {
             self.branches[self.branch].keep_checkpoint(&self.player);
         }
 
-        // Play on from the current frame if that lies between the nearest checkpoint and the goal. Otherwise, the
-        // replay starts at that checkpoint.
+        // Play on from the current frame if that lies between the nearest checkpoint and the destination. Otherwise,
+        // the replay starts at that checkpoint.
         let checkpoint = self.current_branch().checkpoint(frame);
         let is_on_the_way = (checkpoint.frame()..=frame).contains(&self.frame());
         if !is_on_the_way {
             self.player = checkpoint.clone();
         }
-        self.goal = Some(Goal::Frame(frame));
+        self.destination = Some(Destination::Frame(frame));
         self.give_due_commands();
     }
 
     /// Plays one frame towards the frame or the outcome that was requested. Returns true if it has played a frame, and
     /// false if the tape is there already.
     ///
-    /// The other methods only set the goal, so that a long replay can be done in small portions.
+    /// The other methods only set the destination, so that a long replay can be done in small portions.
     ///
     /// # Errors
     ///
     /// If a command or a claim of the script fails.
     pub fn work(&mut self) -> Result<bool, LessonError> {
-        let is_reached = match self.goal {
+        let is_reached = match self.destination {
             None => true,
-            Some(Goal::Frame(frame)) => self.frame() >= frame,
-            Some(Goal::Outcome { frames_waited }) => {
+            Some(Destination::Frame(frame)) => self.frame() >= frame,
+            Some(Destination::Outcome { frames_waited }) => {
                 if self.has_played_to_end() {
-                    self.goal = Some(Goal::Outcome { frames_waited: frames_waited + 1 });
+                    self.destination =
+                        Some(Destination::Outcome { frames_waited: frames_waited + 1 });
                 }
                 self.is_at_outcome(frames_waited)
             }
         };
 
         if is_reached {
-            self.goal = None;
+            self.destination = None;
         } else {
             self.advance()?;
         }
@@ -385,7 +387,7 @@ impl Tape {
     ///
     /// If a command or a claim of the script fails.
     pub fn play(&mut self) -> Result<bool, LessonError> {
-        self.goal = None;
+        self.destination = None;
         let is_moving = self.is_moving();
         if is_moving {
             self.advance()?;
@@ -488,7 +490,7 @@ impl Tape {
             player: beginning.clone(),
             branches: vec![Branch::new(beginning, Vec::new(), 0)],
             branch: 0,
-            goal: None,
+            destination: None,
             schedule_before_pins: None,
         }
     }
@@ -538,7 +540,7 @@ impl Tape {
         self.player = player;
         self.pins = pins;
         self.twin = twin;
-        self.goal = None;
+        self.destination = None;
         self.give_due_commands();
         Ok(())
     }
@@ -553,7 +555,7 @@ impl Tape {
         branch.extend_to(&self.player);
 
         // A replay after a pin keeps no checkpoints, because the next move of a slider would throw them away.
-        let seeks_outcome = matches!(self.goal, Some(Goal::Outcome { .. }));
+        let seeks_outcome = matches!(self.destination, Some(Destination::Outcome { .. }));
         let is_checkpoint_due = branch.is_checkpoint_due(&self.player) && !seeks_outcome;
         // The end of the command `attack` always gets one, because its search for harmful faults takes long to repeat.
         let has_attack_ended = was_attacking && !self.player.is_attacking();
@@ -573,7 +575,7 @@ impl Tape {
             && input.frame <= self.player.frame()
         {
             // With other sliders, things may take longer. A command that had waited for quiet then waits again.
-            if let Some(Goal::Outcome { frames_waited }) = &mut self.goal {
+            if let Some(Destination::Outcome { frames_waited }) = &mut self.destination {
                 let awaits_quiet = input.waited && !self.player.is_quiet();
                 if awaits_quiet && *frames_waited < WAIT_FRAMES_IF_CHANGED {
                     *frames_waited += 1;

@@ -1,7 +1,7 @@
 //! Describes the outcome of a client's request for the web page.
 //!
 //! The page draws a `Word`, a short coloured text such as "saved" or "not sure", on each request and answer that
-//! travels between a client and its node. It also tells the outcome in a sentence, whose facts are a `Claim`. An
+//! travels between a client and its node. It also prints a `Claim`, a statement such as "the phone saved eggs". An
 //! [`Answer`] holds both. It also reveals what the client cannot see: that a read has missed a write, or that a
 //! confirmed write is not on disk.
 
@@ -13,7 +13,9 @@ use kv_core::model::request::strong::StrongReply;
 use kv_core::model::time::Mono;
 use kv_sim::{ClientOperation, OperationRecord, Outcome};
 
-use super::answer_anomalies::{has_returned, has_seen_reply, is_read, missed_write, sources};
+use super::answer_anomalies::{
+    MissedWrite, has_returned, has_seen_comment, is_read, missed_write, sources,
+};
 use super::cluster::Cluster;
 use super::setup::Extra;
 use crate::claim::{Claim, Told};
@@ -29,7 +31,7 @@ pub(crate) struct Answer {
     pub(crate) quorum: Vec<u16>,
     /// The answer in a word, such as "saved".
     pub(crate) word: Word,
-    /// The facts for a whole sentence about the answer.
+    /// The answer as a whole statement.
     pub(crate) claim: Claim,
 }
 
@@ -62,7 +64,7 @@ impl Answer {
             Ok(_) => Told::Saved {
                 value,
                 by: quorum.clone(),
-                unsynced: unsynced(cluster, record, &quorum),
+                unsynced: nodes_without_durable_copy(cluster, record, &quorum),
             },
         };
 
@@ -81,8 +83,8 @@ impl Answer {
 /// The write that a stale read should have returned: `Some(Some(value))` for a put, and `Some(None)` for a delete.
 /// Returns `None` if the read is good enough.
 fn missed_value(cluster: &Cluster, read: &OperationRecord) -> Option<Option<String>> {
-    // In a lesson about a chat, a missing post does harm only if the client has already seen a reply to that post.
-    if cluster.has(Extra::Chat) && !has_seen_reply(&cluster.world, read) {
+    // In a lesson about a chat, a missing post does harm only if the client has already seen a comment on that post.
+    if cluster.has(Extra::Chat) && !has_seen_comment(&cluster.world, read) {
         return None;
     }
 
@@ -92,11 +94,18 @@ fn missed_value(cluster: &Cluster, read: &OperationRecord) -> Option<Option<Stri
         return None;
     }
 
-    Some(write.map(|value| text(value)))
+    Some(match write {
+        MissedWrite::Put(value) => Some(text(value)),
+        MissedWrite::Delete => None,
+    })
 }
 
 /// Which of these nodes would lose an eventual write if the power failed now.
-fn unsynced(cluster: &Cluster, record: &OperationRecord, nodes: &[u16]) -> Vec<u16> {
+fn nodes_without_durable_copy(
+    cluster: &Cluster,
+    record: &OperationRecord,
+    nodes: &[u16],
+) -> Vec<u16> {
     let Some((_, Ok(Reply::Eventual(EventualReply::Written { dot, .. })))) = &record.outcome else {
         return Vec::new();
     };

@@ -1,9 +1,7 @@
 //! Finds out whether a client's read is stale, so that the web page can point that out.
 //!
 //! The simulator records each operation with its outcome. A read is stale if it misses a write that another operation,
-//! the *witness*, had made or returned before the read began. A missed write is described by its value, as an
-//! `Option<&Bytes>` that is `None` for a delete. So a result of `None` means "nothing was missed", and `Some(None)`
-//! means "a delete was missed".
+//! the *witness*, had made or returned before the read began.
 //!
 //! [`sources`] and [`receipt`] tell which nodes an answer came from.
 
@@ -14,6 +12,20 @@ use kv_core::model::request::causal::CausalReply;
 use kv_core::model::request::eventual::{EventualReply, Receipt};
 use kv_core::model::request::strong::StrongReply;
 use kv_sim::{OperationRecord, Verb, World};
+
+/// A write that a read should have returned.
+#[derive(Clone, Copy)]
+pub(crate) enum MissedWrite<'a> {
+    Put(&'a Bytes),
+    Delete,
+}
+
+impl<'a> MissedWrite<'a> {
+    /// The write that has left a key with this value, or without one.
+    fn leaving(value: Option<&'a Bytes>) -> Self {
+        value.map_or(Self::Delete, Self::Put)
+    }
+}
 
 pub(crate) fn is_read(record: &OperationRecord) -> bool {
     matches!(record.operation.verb(), Verb::Get | Verb::Watch(..))
@@ -26,7 +38,7 @@ pub(crate) fn is_read(record: &OperationRecord) -> bool {
 pub(crate) fn missed_write<'a>(
     world: &'a World,
     record: &OperationRecord,
-) -> Option<Option<&'a Bytes>> {
+) -> Option<MissedWrite<'a>> {
     if !is_read(record) {
         return None;
     }
@@ -45,20 +57,20 @@ pub(crate) fn missed_write<'a>(
 }
 
 /// Whether a read has returned what a write would have given it: the same value, or nothing for a delete.
-pub(crate) fn has_returned(read: &OperationRecord, written: Option<&Bytes>) -> bool {
+pub(crate) fn has_returned(read: &OperationRecord, written: MissedWrite<'_>) -> bool {
     let values = values_read(read);
     match written {
-        Some(value) => values.contains(&value),
-        None => values.is_empty(),
+        MissedWrite::Put(value) => values.contains(&value),
+        MissedWrite::Delete => values.is_empty(),
     }
 }
 
-/// For a lesson in which each key is a post in a chat: whether a client that reads a post has already seen a reply to
-/// that post. A reply is any write whose author had read the post before.
+/// For a lesson in which each key is a post in a chat: whether a client that reads a post has already seen a comment on
+/// that post. A comment is any write whose author had read the post before.
 ///
-/// For example, Bob reads Ann's post and writes an answer. If Carol has read that answer and now reads the post, the
+/// For example, Bob reads Ann's post and writes a comment. If Carol has read that comment and now reads the post, the
 /// result is true.
-pub(crate) fn has_seen_reply(world: &World, read: &OperationRecord) -> bool {
+pub(crate) fn has_seen_comment(world: &World, read: &OperationRecord) -> bool {
     // The earlier reads of the client that made `later`, without those that found nothing.
     let reads_before = |later: &OperationRecord| -> Vec<&OperationRecord> {
         world
@@ -73,8 +85,8 @@ pub(crate) fn has_seen_reply(world: &World, read: &OperationRecord) -> bool {
     world.operations().any(|write| {
         let Some(value) = write.operation.value() else { return false };
         let is_seen = earlier_reads.iter().any(|seen| values_read(seen).contains(&value));
-        let is_reply = || reads_before(write).iter().any(|seen| seen.operation.key() == post);
-        is_seen && is_reply()
+        let is_comment = || reads_before(write).iter().any(|seen| seen.operation.key() == post);
+        is_seen && is_comment()
     })
 }
 
@@ -103,7 +115,7 @@ pub(crate) fn misses(read: &OperationRecord, witness: &OperationRecord) -> bool 
 fn write_missed_by<'a>(
     read: &OperationRecord,
     witness: &'a OperationRecord,
-) -> Option<Option<&'a Bytes>> {
+) -> Option<MissedWrite<'a>> {
     if witness.operation.key() != read.operation.key() {
         return None;
     }
@@ -114,25 +126,25 @@ fn write_missed_by<'a>(
     if *witness_ended > read.called {
         return None;
     }
-    unseen(answer, reply, witness)
+    write_missing_from(answer, reply, witness)
 }
 
 /// The write that `answer` lacks, although `earlier`, the reply to the `witness`, shows it. Each keyspace has its own
 /// test: whether the context covers the write's dot, which version ranks higher, or which revision is later.
-fn unseen<'a>(
+fn write_missing_from<'a>(
     answer: &Reply,
     earlier: &'a Reply,
     witness: &'a OperationRecord,
-) -> Option<Option<&'a Bytes>> {
+) -> Option<MissedWrite<'a>> {
     match (answer, earlier) {
         (Reply::Eventual(EventualReply::Read { context, .. }), Reply::Eventual(earlier)) => {
             match earlier {
                 EventualReply::Written { dot, .. } if !context.covers(*dot) => {
-                    Some(witness.operation.value())
+                    Some(MissedWrite::leaving(witness.operation.value()))
                 }
                 EventualReply::Read { values, .. } => {
                     let missed = values.iter().find(|sibling| !context.covers(sibling.dot))?;
-                    Some(Some(&missed.value))
+                    Some(MissedWrite::Put(&missed.value))
                 }
                 _ => None,
             }
@@ -145,12 +157,12 @@ fn unseen<'a>(
                 // is gone. So only a put counts as missed, and only if the read's context does not cover it.
                 None => !answer.context.writes.covers(version.dot) && version.value.is_some(),
             };
-            if is_older { Some(version.value.as_ref()) } else { None }
+            if is_older { Some(MissedWrite::leaving(version.value.as_ref())) } else { None }
         }
         (
             Reply::Strong(StrongReply::Value { revision: seen, .. }),
             Reply::Strong(StrongReply::Written { revision, .. }),
-        ) if seen < revision => Some(witness.operation.value()),
+        ) if seen < revision => Some(MissedWrite::leaving(witness.operation.value())),
         _ => None,
     }
 }

@@ -29,14 +29,14 @@ use crate::scene::State;
 #[derive(Clone, Default)]
 pub(crate) struct Calls {
     /// The calls that have not ended, by the numbers that the application has given them.
-    open: BTreeMap<u64, Open>,
+    open: BTreeMap<u64, OpenCall>,
     notices: Vec<Notice>,
     has_begun: bool,
 }
 
 /// A call that has not ended.
 #[derive(Clone)]
-struct Open {
+struct OpenCall {
     node: u16,
     awaited: Awaited,
 }
@@ -46,8 +46,8 @@ struct Open {
 enum Awaited {
     /// A health check, which succeeds as soon as the node runs and is not paused.
     Health,
-    /// The outcome of a request for `key`. `ask` is the number that the simulator has given the request.
-    Answer { ask: usize, key: Bytes },
+    /// The outcome of a request for `key`. The simulator has given the request its `number`.
+    Answer { number: usize, key: Bytes },
     /// The next event of a watch.
     Events(Box<Watch>),
 }
@@ -71,7 +71,7 @@ impl Calls {
             Task::Refused(failure) => Err(failure),
             Task::Health => Ok(Awaited::Health),
             Task::Request { request, key } => {
-                ask(world, node, request).map(|ask| Awaited::Answer { ask, key })
+                ask(world, node, request).map(|number| Awaited::Answer { number, key })
             }
             Task::Watch(wanted) => {
                 Watch::open(world, node, wanted).map(|watch| Awaited::Events(Box::new(watch)))
@@ -80,7 +80,7 @@ impl Calls {
 
         match begun {
             Ok(awaited) => {
-                self.open.insert(number, Open { node, awaited });
+                self.open.insert(number, OpenCall { node, awaited });
             }
             Err(failure) => self.notices.push(Notice { call: number, body: failure.into() }),
         }
@@ -115,7 +115,7 @@ impl Calls {
     }
 }
 
-impl Open {
+impl OpenCall {
     /// Lets the call go on up to its next notice. Returns `None` if the call has to wait.
     fn next_notice(&mut self, cluster: &mut Cluster) -> Option<NoticeBody> {
         // A real node ends its process when it halts, so a halted node counts as down.
@@ -128,9 +128,9 @@ impl Open {
 
         match &mut self.awaited {
             Awaited::Health => Some(NoticeBody::Reply { reply: CallReply::default() }),
-            Awaited::Answer { ask, key } => {
-                let outcome = cluster.world.answer(*ask)?.clone();
-                Some(match replies::read(key, outcome) {
+            Awaited::Answer { number, key } => {
+                let outcome = cluster.world.answer(*number)?.clone();
+                Some(match replies::convert(key, outcome) {
                     Ok(reply) => NoticeBody::Reply { reply },
                     Err(failure) => failure.into(),
                 })
@@ -152,7 +152,8 @@ fn ask(world: &mut World, node: u16, request: Box<Request>) -> Result<usize, Fai
 
     // `act` does not return the request's number, so `next_ask` must predict it. But `act` first runs the events that
     // are due, and these may use up numbers. Run them now, so that the prediction is right.
-    world.run_until(world.now(), u64::MAX);
+    let no_event_limit = u64::MAX;
+    world.run_until(world.now(), no_event_limit);
     let number = world.next_ask();
 
     match world.act(Action::Ask { node, request }) {

@@ -40,21 +40,21 @@ const ELECTION_SAFETY: &str = "election_safety";
 const LEADER_COMPLETENESS: &str = "leader_completeness";
 const STABLE_LEADER: &str = "stable_leader";
 const DURABILITY: &str = "durability";
-/// The time between two searches for the saved writes. Looking on all disks takes too long to do it in every frame.
-const SEARCH_PAUSE: Micros = Micros::from_millis(250);
+/// How often durability is checked. Looking on all disks takes too long to do it in every frame.
+const DURABILITY_CHECK_INTERVAL: Micros = Micros::from_millis(250);
 /// How often the history is checked while background traffic runs. An answer to a named client also causes a check.
-const HISTORY_PAUSE: Micros = Micros::from_millis(5_000);
+const HISTORY_CHECK_INTERVAL: Micros = Micros::from_millis(5_000);
 
 #[derive(Clone, Default)]
 pub(crate) struct Checkers {
     /// A challenge checks more often, and also the properties that the store's settings do not guarantee.
     is_challenge: bool,
     /// The broken properties, in the order in which they were found.
-    broken: Vec<Broken>,
+    broken: Vec<BrokenProperty>,
     /// The [`Self::history_version`] that was last checked.
     checked_history: u64,
-    /// When the saved writes are next looked for, except in a challenge.
-    search_at: Mono,
+    /// When durability is next checked, except in a challenge.
+    next_durability_check: Mono,
     /// How far the world had come when the nodes were last checked.
     checked_progress: Progress,
     /// The Raft group that `leaders`, `committed` and `tenure` describe.
@@ -70,7 +70,7 @@ pub(crate) struct Checkers {
 }
 
 #[derive(Clone)]
-struct Broken {
+struct BrokenProperty {
     property: &'static str,
     /// `None` if the answers of the clients show the violation.
     evidence: Option<Violation>,
@@ -104,7 +104,7 @@ pub(crate) fn is_broken(
     }
 }
 
-/// Whether every read quorum overlaps every write quorum, by the settings of a running node.
+/// Whether every read quorum overlaps every write quorum, by the settings of a running node. True if none runs.
 pub(crate) fn quorums_overlap(cluster: &Cluster) -> bool {
     let Some(node) = cluster.nodes().find_map(|node| cluster.world.node(node)) else { return true };
     let settings = node.settings();
@@ -171,13 +171,13 @@ impl Checkers {
         }
 
         // With background traffic, a check after each answer would take too long. This sum has no meaning of its own.
-        // It changes when a named client gets an answer, and after each `HISTORY_PAUSE`.
+        // It changes when a named client gets an answer, and after each `HISTORY_CHECK_INTERVAL`.
         let answer_times: u64 = clients
             .iter()
             .filter_map(|client| client.answer.as_ref())
             .map(|answer| answer.ended.0)
             .sum();
-        answer_times + world.now().0 / HISTORY_PAUSE.0
+        answer_times + world.now().0 / HISTORY_CHECK_INTERVAL.0
     }
 
     /// Runs the simulator's checkers on what the clients were told.
@@ -191,11 +191,14 @@ impl Checkers {
             // The history is incomplete once the simulator has forgotten old operations.
             let can_check = history.is_complete() || property.allows_partial_history();
             let must_hold = self.is_challenge || property.is_guaranteed(overlap);
-            if can_check
-                && must_hold
-                && property.check(&history.operations(property)).violation().is_some()
-            {
-                self.report(property.name(), None);
+            if !can_check || !must_hold {
+                continue;
+            }
+
+            if property.check(&history.operations(property)).violation().is_some() {
+                // The answers on the clients' screens already show the violation.
+                let evidence = None;
+                self.report(property.name(), evidence);
             }
         }
     }
@@ -203,13 +206,13 @@ impl Checkers {
     /// Checks that each saved write of the eventual key that is shown is still on some node.
     fn check_durability(&mut self, cluster: &Cluster, messages: &Messages) {
         let world = &cluster.world;
-        let is_due = self.is_challenge || self.search_at <= world.now();
+        let is_due = self.is_challenge || self.next_durability_check <= world.now();
         // A message that is under way may still bring a write to a node.
         let may_still_arrive = || messages.under_way().iter().any(|message| !message.info.lost);
         if !is_due || may_still_arrive() {
             return;
         }
-        self.search_at = world.now() + SEARCH_PAUSE;
+        self.next_durability_check = world.now() + DURABILITY_CHECK_INTERVAL;
 
         for record in world.operations().filter(|record| record.operation.key() == cluster.key()) {
             if let Some((_, Ok(Reply::Eventual(EventualReply::Written { dot, .. })))) =
@@ -225,7 +228,7 @@ impl Checkers {
 
     /// Checks the Raft group of the strong key that is shown.
     fn check_raft(&mut self, cluster: &Cluster, commits: &Commits) {
-        let Some(id) = cluster.group_id() else { return };
+        let Some(id) = cluster.shown_group_id() else { return };
         // What was remembered about another group says nothing about this one.
         if self.group != Some(id) {
             self.group = Some(id);
@@ -299,7 +302,7 @@ impl Checkers {
     /// Notes that a property is broken. Only its first evidence is kept.
     fn report(&mut self, property: &'static str, evidence: Option<Violation>) {
         if !self.has_found(property) {
-            self.broken.push(Broken { property, evidence });
+            self.broken.push(BrokenProperty { property, evidence });
         }
     }
 

@@ -12,7 +12,7 @@ use crate::scene::State;
 const RENEWED_CUTS_MAX: usize = 100;
 
 /// The actions that stop a node that runs, or start any other.
-pub(crate) fn power(cluster: &Cluster, node: u16) -> Vec<Action> {
+pub(crate) fn toggle_power(cluster: &Cluster, node: u16) -> Vec<Action> {
     let crash = Action::Crash { node };
     let restart = Action::Restart { node };
 
@@ -27,7 +27,7 @@ pub(crate) fn power(cluster: &Cluster, node: u16) -> Vec<Action> {
 
 /// The action that lets the election timer of a node run out now.
 pub(crate) fn time_out(cluster: &Cluster, node: u16) -> Result<Action, ActionRefused> {
-    match cluster.group(node) {
+    match cluster.group_view(node) {
         Some(view) if cluster.is_awake(node) && view.deadline.is_some() => {
             Ok(Action::TimeOut { node, group: view.group })
         }
@@ -36,7 +36,7 @@ pub(crate) fn time_out(cluster: &Cluster, node: u16) -> Result<Action, ActionRef
 }
 
 /// Cuts a link in both directions, or reconnects it. All other links stay as they are.
-pub(crate) fn toggle(cluster: &mut Cluster, a: u16, b: u16) -> Result<Claim, ActionRefused> {
+pub(crate) fn toggle_cable(cluster: &mut Cluster, a: u16, b: u16) -> Result<Claim, ActionRefused> {
     let (clicked, others): (Vec<_>, Vec<_>) =
         cluster.cuts().into_iter().partition(|cut| [(a, b), (b, a)].contains(cut));
     let was_cut = !clicked.is_empty();

@@ -28,7 +28,7 @@ pub(crate) const CLIENTS_MAX: usize = 4;
 /// One with an even number keeps none, so each of its writes reads first.
 const FIRST_ID: u16 = 1_000;
 /// How many frames a message takes between a client and its node.
-const HOP_FRAMES: u32 = 36;
+const TRAVEL_FRAMES: u32 = 36;
 /// How many answers of a client are remembered.
 const ANSWERS_MAX: usize = 20;
 
@@ -70,7 +70,7 @@ impl Client {
     }
 
     /// The client's name as it appears in a sentence.
-    pub(crate) fn called(&self) -> String {
+    pub(crate) fn name_in_sentence(&self) -> String {
         called(&self.name)
     }
 
@@ -122,13 +122,13 @@ impl Client {
     }
 
     /// The answers that the client's screen lists: those since it was last cleared, oldest first.
-    pub(crate) fn receipt(&self) -> impl DoubleEndedIterator<Item = &Answer> {
+    pub(crate) fn answers_on_screen(&self) -> impl DoubleEndedIterator<Item = &Answer> {
         self.answers[self.cleared_answers..].iter().map(Rc::as_ref)
     }
 
     /// The request or answer that travels, and its distance from the client, in thousandths of the way to the node.
-    pub(crate) fn message(&self) -> Option<(Word, u32)> {
-        let progress = self.frames_in_activity.min(HOP_FRAMES) * 1_000 / HOP_FRAMES;
+    pub(crate) fn travelling_message(&self) -> Option<(Word, u32)> {
+        let progress = self.frames_in_activity.min(TRAVEL_FRAMES) * 1_000 / TRAVEL_FRAMES;
         match &self.activity {
             Activity::Sending => {
                 self.request.as_ref().map(|request| (request_word(request), progress))
@@ -261,7 +261,7 @@ impl Clients {
     ) -> Result<(), ActionRefused> {
         let on_shown_key = |verb| {
             self.named(client_name)
-                .map(|sender| cluster.operation(verb, sender.node, cluster.key()))
+                .map(|sender| cluster.request_command(verb, sender.node, cluster.key()))
         };
         let command = match first_word(command) {
             ("look", "") => on_shown_key("get")?,
@@ -345,12 +345,12 @@ impl Clients {
         self.0[index].begin(activity);
     }
 
-    /// Moves a client's request or answer on by one frame. Returns `None` until an activity has lasted `HOP_FRAMES`
+    /// Moves a client's request or answer on by one frame. Returns `None` until an activity has lasted `TRAVEL_FRAMES`
     /// frames, and then the activity: `Sending` means that the request has arrived, and `Receiving` the answer.
     pub(crate) fn count_frame(&mut self, index: usize) -> Option<Activity> {
         let client = &mut self.0[index];
         client.frames_in_activity += 1;
-        let has_arrived = client.frames_in_activity >= HOP_FRAMES;
+        let has_arrived = client.frames_in_activity >= TRAVEL_FRAMES;
         if has_arrived { Some(client.activity.clone()) } else { None }
     }
 
@@ -371,15 +371,11 @@ impl Clients {
     pub(crate) fn send(&mut self, index: usize, world: &mut World) {
         let Some(client) = self.0.get_mut(index) else { return };
 
-        // The simulator records the operation as it accepts it, so the last record has its number.
-        if let Some(operation) = client.request.clone()
-            && world.act(Action::Client { client: client.id, node: client.node, operation }).is_ok()
-            && let Some(record) = world.operations().last()
-        {
-            client.begin(Activity::Waiting(record.number));
-        } else {
-            client.begin(Activity::Idle);
-        }
+        let number = client
+            .request
+            .clone()
+            .and_then(|operation| start_operation(world, client.id, client.node, operation));
+        client.begin(number.map_or(Activity::Idle, Activity::Waiting));
     }
 
     /// Hands an answer to its client.
@@ -391,7 +387,9 @@ impl Clients {
         if client.answers.len() > ANSWERS_MAX {
             // Drop an old read if there is one, so that repeated reads do not push the writes off the client's screen.
             let older_half = &client.answers[..ANSWERS_MAX / 2];
-            let dropped = older_half.iter().position(|answer| is_read(&answer.record)).unwrap_or(0);
+            let oldest_read = older_half.iter().position(|answer| is_read(&answer.record));
+            let oldest_answer = 0;
+            let dropped = oldest_read.unwrap_or(oldest_answer);
             client.answers.remove(dropped);
             if dropped < client.cleared_answers {
                 client.cleared_answers -= 1;
@@ -399,6 +397,18 @@ impl Clients {
         }
         client.begin(Activity::Idle);
     }
+}
+
+/// Starts a client's operation at a node. Returns the operation's number, or `None` if the simulator refuses it.
+pub(super) fn start_operation(
+    world: &mut World,
+    client: Option<u16>,
+    node: u16,
+    operation: ClientOperation,
+) -> Option<u64> {
+    world.act(Action::Client { client, node, operation }).ok()?;
+    // The simulator records the operation as it accepts it, so the last record has its number.
+    world.operations().last().map(|record| record.number)
 }
 
 /// Whether the key stands for something that only one client may have, and clients use conditional writes to claim it.
@@ -424,9 +434,11 @@ mod tests {
     fn a_request_goes_to_the_next_node_if_its_own_is_down() {
         let mut cluster = Cluster::new("").unwrap();
         let mut clients = Clients::default();
-        cluster.world.act(Action::Crash { node: 0 }).unwrap();
+        let n1 = 0;
+        let n2 = 1;
+        cluster.world.act(Action::Crash { node: n1 }).unwrap();
         clients.request(&cluster, "phone", "get n1 cart").unwrap();
         assert!(clients.have_travelling_message());
-        assert_eq!(clients[0].node, 1);
+        assert_eq!(clients[0].node, n2);
     }
 }

@@ -19,14 +19,14 @@ use kv_core::raft::GroupView;
 use kv_sim::action::command::quoted;
 use kv_sim::{Action, ActionRefused, SimConfig, TimedAction, World};
 
-use super::founding::Founding;
 use super::objects::Objects;
 use super::setup::{Extra, Setup};
+use super::startup::Startup;
 use crate::scene::State;
 use crate::words::{name, pairs};
 
 /// The most nodes whose links are all drawn.
-pub(crate) const SMALL: u16 = 9;
+pub(crate) const SMALL_CLUSTER_MAX: u16 = 9;
 
 /// A simulated cluster, and what a script has chosen to show of it.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ pub(crate) struct Cluster {
     pub(crate) setup: Setup,
     /// How far the Raft logs had come when the cluster had started up. Diagrams hide these first entries. `None` until
     /// then.
-    pub(crate) founding: Option<Founding>,
+    pub(crate) startup: Option<Startup>,
     /// A cache of what the nodes store under eventual keys.
     pub(super) objects: Objects,
     /// The layout when a node last went down. Queries fall back on this layout while no node runs.
@@ -58,7 +58,7 @@ impl Cluster {
         Ok(Self {
             world: World::new(config)?,
             setup: Setup::default(),
-            founding: None,
+            startup: None,
             objects: Objects::default(),
             last_layout: None,
             departed: BTreeSet::new(),
@@ -67,7 +67,7 @@ impl Cluster {
 
     /// Must be called before each action. Keeps the layout before a node goes down, because that node may be the last
     /// one that runs. Also forgets that a node has left when it is wiped, because it can then join again.
-    pub(crate) fn before(&mut self, action: &Action) {
+    pub(crate) fn before_action(&mut self, action: &Action) {
         if matches!(action, Action::Crash { .. } | Action::Kill { .. } | Action::Wipe { .. }) {
             self.last_layout = self.layout().cloned().map(Rc::new);
         }
@@ -88,13 +88,13 @@ impl Cluster {
 
     /// Notes the end of the start-up: the first time that all nodes are ready, or that something is done to the
     /// cluster.
-    pub(crate) fn follow_founding(&mut self) {
-        if self.founding.is_some() {
+    pub(crate) fn note_end_of_startup(&mut self) {
+        if self.startup.is_some() {
             return;
         }
 
         if !self.world.actions().is_empty() || self.nodes().all(|node| self.is_ready(node)) {
-            self.founding = Some(Founding::ending_now(&self.world));
+            self.startup = Some(Startup::ending_now(&self.world));
         }
     }
 
@@ -110,7 +110,7 @@ impl Cluster {
         self.setup.keys.first().map_or(&[], String::as_bytes)
     }
 
-    pub(crate) fn shows(&self, key: &[u8]) -> bool {
+    pub(crate) fn shows_key(&self, key: &[u8]) -> bool {
         self.setup.keys.iter().any(|shown| shown.as_bytes() == key)
     }
 
@@ -216,7 +216,7 @@ impl Cluster {
     }
 
     /// What each awake node thinks of each member: the rows of all their gossip tables.
-    pub(crate) fn opinions(&self) -> impl Iterator<Item = HeartbeatView> {
+    pub(crate) fn all_gossip_rows(&self) -> impl Iterator<Item = HeartbeatView> {
         self.awake().flat_map(|node| self.gossip_table(node))
     }
 
@@ -271,7 +271,7 @@ impl Cluster {
 
     /// The simulator's command for a request in the keyspace that is shown, such as `strong_get n1 cart`. `verb` is
     /// `get`, `put` or `delete`.
-    pub(crate) fn operation(&self, verb: &str, node: u16, key: &[u8]) -> String {
+    pub(crate) fn request_command(&self, verb: &str, node: u16, key: &[u8]) -> String {
         let prefix = match self.setup.keyspace {
             Keyspace::Eventual => "",
             Keyspace::Causal => "causal_",

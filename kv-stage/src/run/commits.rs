@@ -1,8 +1,8 @@
 //! Notices when Raft commits a write of a key that the web page shows, so that the page can say so.
 //!
 //! Nodes report no event for a commit. So [`Commits::follow`] reads their Raft logs after each frame, and returns a
-//! *claim*: the facts for a sentence such as "n1 committed eggs at index 7". This file also labels the entries of a log
-//! for drawing, and lists the values that a node has in its log but has not applied.
+//! `Claim`: a statement such as "n1 committed eggs at index 7". This file also labels the entries of a log for drawing,
+//! and lists the values that a node has in its log but has not applied.
 
 use kv_core::model::id::{GroupId, Index};
 use kv_core::model::message::raft::{Entry, EntryId, Payload};
@@ -19,13 +19,13 @@ const COMMITS_MAX: usize = 50;
 /// The recent commits of the shown keys, and how far the logs have been searched for them.
 #[derive(Clone, Default)]
 pub(crate) struct Commits {
-    reached: Option<Reached>,
+    highest: Option<HighestCommit>,
     latest: Vec<Commit>,
 }
 
 /// The group of the shown key, and the highest commit index that any of its replicas has had.
 #[derive(Clone, Copy)]
-struct Reached {
+struct HighestCommit {
     group: GroupId,
     commit: Index,
 }
@@ -57,12 +57,12 @@ impl Commits {
 
     /// Looks for new commits, and returns a claim about the last one.
     pub(crate) fn follow(&mut self, cluster: &Cluster) -> Option<Claim> {
-        let Some(id) = cluster.group_id() else {
-            self.reached = None;
+        let Some(id) = cluster.shown_group_id() else {
+            self.highest = None;
             return None;
         };
-        let known_commit = match self.reached {
-            Some(reached) if reached.group == id => Some(reached.commit),
+        let known_commit = match self.highest {
+            Some(highest) if highest.group == id => Some(highest.commit),
             _ => None,
         };
 
@@ -75,11 +75,11 @@ impl Commits {
             .max_by_key(|(_, _, view)| (view.commit, view.role == RaftRole::Leader))?;
 
         // What was committed before the group was shown is not reported.
-        let before = known_commit.unwrap_or(view.commit);
-        self.reached = Some(Reached { group: id, commit: before.max(view.commit) });
+        let reported_up_to = known_commit.unwrap_or(view.commit);
+        self.highest = Some(HighestCommit { group: id, commit: reported_up_to.max(view.commit) });
 
         let mut claim = None;
-        let later_entries = group.log().from(Index(before.0 + 1));
+        let later_entries = group.log().from(Index(reported_up_to.0 + 1));
         for entry in later_entries.take_while(|entry| entry.id.index <= view.commit) {
             let EntryLabel { text: value, writes_shown_key } = entry_label(entry, cluster);
             if writes_shown_key {
@@ -119,7 +119,7 @@ pub(crate) fn entry_label(entry: &Entry, cluster: &Cluster) -> EntryLabel {
     };
     match summary {
         Summary::Other(word) => other(word.into()),
-        Summary::Write(key, _) if !cluster.shows(&key) => other(text(&key)),
+        Summary::Write(key, _) if !cluster.shows_key(&key) => other(text(&key)),
         Summary::Write(_, Some(value)) => shown(text(&value)),
         Summary::Write(_, None) => shown("delete".into()),
     }

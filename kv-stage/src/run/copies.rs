@@ -1,10 +1,12 @@
 //! Queries about the copies of the keys that the web page shows of a simulated cluster.
 //!
-//! The page draws each value that a node holds as a *chip*, a small label, and marks the chip if the value is old. One
-//! rule serves all keyspaces: a value is old if a running node or a client knows of a write that has replaced it.
+//! The page draws each value that a node holds as a `Word`, a short coloured text, whose colour shows whether the value
+//! is old. One rule serves all keyspaces: a value is old if a running node or a client knows of a write that has
+//! replaced it.
 //!
 //! The later methods tell which nodes own a key and, for a strong key, how its Raft group stands. Two of them return a
-//! `Claim`: the facts for a sentence on the page. "The shown key" is the first of the keys that are shown.
+//! `Claim`: a statement for the page, such as "n1 leads term 3". "The shown key" is the first of the keys that are
+//! shown.
 
 use bytes::Bytes;
 use kv_core::model::id::{GroupId, NodeId};
@@ -23,23 +25,27 @@ use crate::lists::distinct;
 use crate::scene::{Tone, Word};
 use crate::words::text;
 
+/// The most keys of the background traffic that `known_keys` lists.
+const GENERATED_KEYS_MAX: u32 = 1_000;
+
 impl Cluster {
     // The values on the nodes.
 
-    /// The chips of a node. If several keys are shown, each chip names its key, or the values would look like siblings.
-    pub(crate) fn labelled_chips(&self, node: u16) -> Vec<Word> {
+    /// Like `shown_values`, but if several keys are shown, each value names its key, or the values would look like
+    /// siblings.
+    pub(crate) fn labelled_values(&self, node: u16) -> Vec<Word> {
         if self.setup.keys.len() < 2 {
-            return self.chips(node);
+            return self.shown_values(node);
         }
 
-        let mut chips = Vec::new();
+        let mut words = Vec::new();
         for key in &self.setup.keys {
             let label = text(key.as_bytes());
-            for chip in self.chips_of_key(node, key.as_bytes()) {
-                chips.push(Word { text: format!("{label}: {}", chip.text), tone: chip.tone });
+            for word in self.values_of_key(node, key.as_bytes()) {
+                words.push(Word { text: format!("{label}: {}", word.text), tone: word.tone });
             }
         }
-        chips
+        words
     }
 
     /// Whether a node's copy of the shown key is only a record of a delete. Always false outside `eventual`.
@@ -54,32 +60,34 @@ impl Cluster {
     /// Whether a running node has this value under the first key that is shown, old or not.
     pub(crate) fn stores(&self, node: u16, value: &str) -> bool {
         if self.setup.keyspace != Keyspace::Eventual {
-            return self.chips_of_key(node, self.key()).iter().any(|chip| chip.text == value);
+            return self.values_of_key(node, self.key()).iter().any(|word| word.text == value);
         }
 
-        let Some(object) = self.objects.get(&self.world, node, self.key()) else { return false };
+        let Some(object) = self.objects.get(&self.world, node, self.key()) else {
+            return false;
+        };
         let mut values = object.siblings().filter_map(|(_, sibling)| sibling.value.as_ref());
         values.any(|stored| text(stored) == value)
     }
 
-    /// The values that a node holds under all keys that are shown. The stage draws each as a chip.
-    pub(crate) fn chips(&self, node: u16) -> Vec<Word> {
-        self.setup.keys.iter().flat_map(|key| self.chips_of_key(node, key.as_bytes())).collect()
+    /// The values that a node holds under all keys that are shown.
+    pub(crate) fn shown_values(&self, node: u16) -> Vec<Word> {
+        self.setup.keys.iter().flat_map(|key| self.values_of_key(node, key.as_bytes())).collect()
     }
 
     /// The values that a node holds under a key of the keyspace that is shown.
-    pub(crate) fn chips_of_key(&self, node: u16, key: &[u8]) -> Vec<Word> {
+    pub(crate) fn values_of_key(&self, node: u16, key: &[u8]) -> Vec<Word> {
         match self.setup.keyspace {
             Keyspace::Eventual => match self.objects.get(&self.world, node, key) {
-                Some(object) => self.values(key, &object),
+                Some(object) => self.values_in_copy(key, &object),
                 None => Vec::new(),
             },
-            Keyspace::Causal => Vec::from_iter(self.causal_chip(node, key)),
-            Keyspace::Strong => Vec::from_iter(self.strong_chip(node, key)),
+            Keyspace::Causal => Vec::from_iter(self.causal_word(node, key)),
+            Keyspace::Strong => Vec::from_iter(self.strong_word(node, key)),
         }
     }
 
-    fn causal_chip(&self, node: u16, key: &[u8]) -> Option<Word> {
+    fn causal_word(&self, node: u16, key: &[u8]) -> Option<Word> {
         let this_copy = self.world.causal_version(node, key)?;
 
         let on_nodes = self.nodes().filter_map(|other| self.world.causal_version(other, key));
@@ -89,12 +97,12 @@ impl Cluster {
         // Of two causal versions, the one with the higher rank wins.
         let is_old = stored_ranks.chain(told_ranks).any(|rank| rank > this_copy.rank());
 
-        // A delete has no value, and so no chip.
+        // A delete has no value, so nothing is drawn.
         let value = this_copy.value.as_ref()?;
-        Some(chip(value, is_old))
+        Some(value_word(value, is_old))
     }
 
-    fn strong_chip(&self, node: u16, key: &[u8]) -> Option<Word> {
+    fn strong_word(&self, node: u16, key: &[u8]) -> Option<Word> {
         let (own_revision, own_value) = self.world.strong_value(node, key)?;
 
         let on_nodes = self.nodes().filter_map(|other| self.world.strong_value(other, key));
@@ -107,18 +115,18 @@ impl Cluster {
         });
         let latest = on_nodes.chain(told_to_clients).max();
 
-        // If the latest write has stored the same value again, the chip looks up to date, and so is not marked.
+        // If the latest write has stored the same value again, this copy looks up to date, and so is not marked.
         let is_old =
             latest.is_some_and(|(revision, value)| revision > own_revision && value != own_value);
-        Some(chip(&own_value, is_old))
+        Some(value_word(&own_value, is_old))
     }
 
     /// The values in a copy of an eventual key, in alphabetical order.
-    pub(crate) fn values(&self, key: &[u8], object: &Object) -> Vec<Word> {
+    pub(crate) fn values_in_copy(&self, key: &[u8], object: &Object) -> Vec<Word> {
         let mut values = Vec::new();
         for (dot, sibling) in object.siblings() {
             if let Some(value) = &sibling.value {
-                values.push(chip(value, self.is_replaced(key, dot)));
+                values.push(value_word(value, self.is_replaced(key, dot)));
             }
         }
 
@@ -169,7 +177,7 @@ impl Cluster {
     // The owners of keys.
 
     /// The nodes that should have a copy of the first key that is shown, running or not.
-    pub(crate) fn owners(&self) -> Vec<u16> {
+    pub(crate) fn shown_key_owners(&self) -> Vec<u16> {
         self.owners_of(self.key())
     }
 
@@ -190,7 +198,7 @@ impl Cluster {
     // The Raft group of a strong key.
 
     /// The Raft group of the first key that is shown, if that key is strong.
-    pub(crate) fn group_id(&self) -> Option<GroupId> {
+    pub(crate) fn shown_group_id(&self) -> Option<GroupId> {
         if self.setup.keyspace == Keyspace::Strong { self.group_of(self.key()) } else { None }
     }
 
@@ -212,7 +220,7 @@ impl Cluster {
 
     /// The running replicas of the shown key's group, each with its node.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = (u16, &Group)> {
-        let id = self.group_id();
+        let id = self.shown_group_id();
         self.nodes().filter_map(move |node| {
             let running = self.world.node(node)?;
             let replica = running.inspect().raft_group(id?)?;
@@ -223,18 +231,18 @@ impl Cluster {
     /// A running node's replica of the shown key's group.
     pub(crate) fn replica(&self, node: u16) -> Option<&Group> {
         let running = self.world.node(node)?;
-        running.inspect().raft_group(self.group_id()?)
+        running.inspect().raft_group(self.shown_group_id()?)
     }
 
     /// A running node's view of the shown key's group.
-    pub(crate) fn group(&self, node: u16) -> Option<GroupView> {
+    pub(crate) fn group_view(&self, node: u16) -> Option<GroupView> {
         self.replica(node).map(Group::view)
     }
 
     /// The node that leads the shown key's group in the highest term.
     pub(crate) fn leader(&self) -> Option<u16> {
         let leaders = self.in_role(RaftRole::Leader);
-        leaders.into_iter().max_by_key(|node| self.group(*node).map(|view| view.term))
+        leaders.into_iter().max_by_key(|node| self.group_view(*node).map(|view| view.term))
     }
 
     /// Whether a leader of the shown key's group is awake, and reaches a majority that is in no later term.
@@ -296,23 +304,24 @@ impl Cluster {
             _ => None,
         });
         // Background traffic uses the keys k1, k2, and so on.
-        let generated =
-            (1..=self.world.workload().keys.min(1_000)).map(|number| format!("k{number}").into());
+        let generated = (1..=self.world.workload().keys.min(GENERATED_KEYS_MAX))
+            .map(|number| format!("k{number}").into());
         distinct(written.chain(generated).collect())
     }
 
     /// The claim that says who leads in which term.
-    pub(crate) fn leaders(&self) -> Claim {
+    pub(crate) fn claim_about_leaders(&self) -> Claim {
         let leaders = self.replicas().filter(|(_, group)| group.is_leader());
         Claim::Leaders(leaders.map(|(node, group)| (node, group.term().0)).collect())
     }
 
     /// The claim that says who holds what. Nodes with the same values are named together.
-    pub(crate) fn copies(&self) -> Claim {
+    pub(crate) fn claim_about_copies(&self) -> Claim {
         // Each of these lists some nodes, and the values that all of them hold.
         let mut holdings: Vec<(Vec<u16>, Vec<String>)> = Vec::new();
         for node in self.nodes() {
-            let values: Vec<_> = self.chips(node).into_iter().map(|chip| chip.text).collect();
+            let values: Vec<_> =
+                self.shown_values(node).into_iter().map(|word| word.text).collect();
             if values.is_empty() {
                 continue;
             }
@@ -326,7 +335,7 @@ impl Cluster {
     }
 }
 
-fn chip(value: &[u8], is_old: bool) -> Word {
+fn value_word(value: &[u8], is_old: bool) -> Word {
     let tone = if is_old { Tone::Old } else { Tone::New };
     tone.word(text(value))
 }

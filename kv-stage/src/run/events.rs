@@ -1,9 +1,8 @@
-//! Chooses which happenings in a simulated cluster the web page mentions, and gathers the facts for their sentences.
+//! Chooses which happenings in a simulated cluster the web page mentions in its text.
 //!
-//! [`done`] describes an action of the reader or a script, such as a crash. It returns a `Claim`: the facts from which
-//! a sentence is made. [`reported`] filters the events that the nodes report. Most of these matter only if they concern
-//! a key that the page shows, or if the script has asked for their topic, an `Extra`. Events name a key only by its
-//! hash.
+//! [`describe_action`] covers the actions of the reader or a script. It returns a `Claim`: a statement such as "n2
+//! crashed". [`select_event`] filters the events that the nodes report. Most of these matter only if they concern a key
+//! that the page shows, or if the script has asked for their topic, an `Extra`. Events name a key only by its hash.
 
 use kv_core::model::event::EventKind;
 use kv_core::model::event::raft::RaftEvent;
@@ -15,7 +14,7 @@ use super::setup::Extra;
 use crate::claim::{Change, Claim, Event};
 
 /// Describes an action that has just been carried out. Returns `None` if the action is not worth a sentence.
-pub(crate) fn done(cluster: &Cluster, action: &Action) -> Option<Claim> {
+pub(crate) fn describe_action(cluster: &Cluster, action: &Action) -> Option<Claim> {
     let (node, change) = match *action {
         Action::Crash { node } => (node, Change::Crashed),
         Action::Restart { node } if cluster.world.is_up(node) => (node, Change::Started),
@@ -64,13 +63,14 @@ fn is_being_written(cluster: &Cluster, key_hash: u64) -> bool {
 }
 
 /// Converts an event of a node, if it concerns what the page shows.
-pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
+pub(super) fn select_event(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
     // The page knows nodes by their index. Where a node has none, `?` drops the event.
     let index = |id| cluster.world.index_of(id);
     // If background traffic uses the shown key, events about that key would never end, so none is mentioned.
     let is_busy = cluster.is_whole() && cluster.is_shown_key_busy();
-    let is_shown =
-        |key| !is_busy && cluster.setup.keys.iter().any(|shown| hash::of(shown.as_bytes()) == key);
+    let is_shown = |key_hash| {
+        !is_busy && cluster.setup.keys.iter().any(|shown| hash::of(shown.as_bytes()) == key_hash)
+    };
     let shows_suspicions = || cluster.has(Extra::Heartbeats) || cluster.has(Extra::Suspicions);
     // A *hint* is a write that a node keeps for an owner that is down. Background traffic leaves hints all the time, so
     // they are mentioned only without it.
@@ -78,8 +78,8 @@ pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
 
     Some(match *kind {
         // A node has started, and has recovered at least one record from its write-ahead log. This is left out where
-        // the page shows a Raft group (`group_id`), because readers would confuse the two kinds of log.
-        EventKind::Opened { records: records @ 1.., .. } if cluster.group_id().is_none() => {
+        // the page shows a Raft group (`shown_group_id`), because readers would confuse the two kinds of log.
+        EventKind::Opened { records: records @ 1.., .. } if cluster.shown_group_id().is_none() => {
             Event::Recovered { records }
         }
         EventKind::Repaired { replica, key }
@@ -96,14 +96,16 @@ pub(super) fn reported(cluster: &Cluster, kind: &EventKind) -> Option<Event> {
         }
         EventKind::Suspected { node, .. } if shows_suspicions() => Event::Suspected(index(node)?),
         EventKind::Trusted(node) if shows_suspicions() => Event::Trusted(index(node)?),
-        EventKind::Raft { group, event } if cluster.group_id() == Some(group) => match event {
-            RaftEvent::Asked { .. } => Event::AskedForPreVotes,
-            RaftEvent::Stood { term } => Event::Stood { term: term.0 },
-            RaftEvent::Elected { term } => Event::Elected { term: term.0 },
-            RaftEvent::SteppedDown { .. } => Event::SteppedDown,
-            RaftEvent::Installed { last } => Event::Installed { index: last.0 },
-            _ => return None,
-        },
+        EventKind::Raft { group, event } if cluster.shown_group_id() == Some(group) => {
+            match event {
+                RaftEvent::Asked { .. } => Event::AskedForPreVotes,
+                RaftEvent::Stood { term } => Event::Stood { term: term.0 },
+                RaftEvent::Elected { term } => Event::Elected { term: term.0 },
+                RaftEvent::SteppedDown { .. } => Event::SteppedDown,
+                RaftEvent::Installed { last } => Event::Installed { index: last.0 },
+                _ => return None,
+            }
+        }
         EventKind::Flushed { .. } if cluster.has(Extra::Tables) => Event::Flushed,
         EventKind::Compacted { .. } if cluster.has(Extra::Tables) => Event::Compacted,
         EventKind::DiskFull => Event::DiskFull,

@@ -12,6 +12,9 @@ use super::cluster::Cluster;
 use crate::scene::Offer;
 use crate::words::name;
 
+/// How many nodes get a new disk in `ReplaceDisks`.
+const REPLACED_DISKS_MAX: usize = 3;
+
 /// A fault, and its end if it has one.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Experiment {
@@ -57,12 +60,12 @@ impl Experiment {
         let leader = cluster.leader();
 
         // The victims are running owners of k1, which background traffic writes most often. The leader is spared.
-        let mut owners = cluster.owners_of(b"k1");
-        owners.retain(|node| cluster.is_awake(*node) && Some(*node) != leader);
-        let owners: Vec<String> = owners.into_iter().map(name).collect();
+        let mut victims = cluster.owners_of(b"k1");
+        victims.retain(|node| cluster.is_awake(*node) && Some(*node) != leader);
+        let victims: Vec<String> = victims.into_iter().map(name).collect();
 
         // Each pattern also demands enough victims: `[.., node]` needs one, and `[_, .., node]` needs two.
-        Ok(match (self, owners.as_slice()) {
+        Ok(match (self, victims.as_slice()) {
             (Self::CrashLeader, _) => {
                 let Some(leader) = leader else {
                     return refuse("nobody leads at the moment; wait for the election");
@@ -75,19 +78,21 @@ impl Experiment {
             // This shows anti-entropy at work. Hints would repair the copies first, so they are switched off.
             (Self::LoseWrites, [_, .., node]) => {
                 let fault = vec![format!("partition {node}"), "run 3s".into(), "heal".into()];
-                with_setting(cluster, Setting::HintedHandoff, 0, fault)
+                let off = 0;
+                with_setting(cluster, Setting::HintedHandoff, off, fault)
             }
             // A wiped node writes under a new name, which adds a counter to version vectors. A counter can be pruned
             // only after anti-entropy has shown that all owners have its writes, so anti-entropy runs more often here.
             (Self::ReplaceDisks, [_, _, ..]) => {
                 let mut fault = Vec::new();
-                for node in owners.iter().take(3) {
+                for node in victims.iter().take(REPLACED_DISKS_MAX) {
                     fault.push(format!("wipe {node}"));
                     fault.push(format!("restart {node}"));
                     fault.push("run 4s".into());
                 }
                 fault.push("run 4s".into());
-                with_setting(cluster, Setting::AntiEntropyIntervalMs, 200, fault)
+                let interval_ms = 200;
+                with_setting(cluster, Setting::AntiEntropyIntervalMs, interval_ms, fault)
             }
             (Self::CutReplica, [one, .., other]) => {
                 // `toggle` cuts the cable between the two nodes, and the second `toggle` reconnects it.

@@ -42,7 +42,7 @@ struct Provocation {
 }
 
 /// Cuts the node off and writes there, so that the reader sees how long the node's timeout really takes.
-const TIMEOUT: Provocation = Provocation {
+const AWAIT_TIMEOUT: Provocation = Provocation {
     label: "Make {n} wait 2 s in vain",
     commands: &[
         "show eventual {key}",
@@ -54,7 +54,7 @@ const TIMEOUT: Provocation = Provocation {
 };
 
 /// Saves a key with a lifetime and reads it a second later. That shows whether the wrong clock has made it expire.
-const EXPIRY: Provocation = Provocation {
+const SAVE_EXPIRING_KEY: Provocation = Provocation {
     label: "Save a key for one minute at {n}",
     commands: &[
         "show strong offer",
@@ -65,13 +65,13 @@ const EXPIRY: Provocation = Provocation {
     ],
 };
 
-const WRITE: Provocation = Provocation {
+const WRITE_ONE_KEY: Provocation = Provocation {
     label: "Write at {n}",
     commands: &["show eventual {key}", "phone: put {n} {key} eggs"],
 };
 
 /// Writes so much that the node needs a new file.
-const FILL: Provocation = Provocation {
+const WRITE_MANY_KEYS: Provocation = Provocation {
     label: "Write 200 kB to {n}",
     commands: &[
         "show eventual {key}",
@@ -87,56 +87,56 @@ pub(crate) const FAULTS: [Fault; 10] = [
         label: "fast clock",
         action: "drift {n} fast=100000",
         help: "The clock runs 10 % fast, so timeouts end early.",
-        provocation: TIMEOUT,
+        provocation: AWAIT_TIMEOUT,
     },
     Fault {
         name: "slow",
         label: "slow clock",
         action: "drift {n} slow=100000",
         help: "The clock runs 10 % slow, so timeouts end late.",
-        provocation: TIMEOUT,
+        provocation: AWAIT_TIMEOUT,
     },
     Fault {
         name: "ahead",
         label: "clock ahead",
         action: "jump {n} ahead=1h",
         help: "The clock jumps an hour ahead.",
-        provocation: EXPIRY,
+        provocation: SAVE_EXPIRING_KEY,
     },
     Fault {
         name: "behind",
         label: "clock behind",
         action: "jump {n} back=1h",
         help: "The clock jumps an hour back.",
-        provocation: EXPIRY,
+        provocation: SAVE_EXPIRING_KEY,
     },
     Fault {
         name: "slow_disk",
         label: "slow disk",
         action: "slow {n} 250ms",
         help: "Each sync takes 250 ms.",
-        provocation: WRITE,
+        provocation: WRITE_ONE_KEY,
     },
     Fault {
         name: "failing_sync",
         label: "failing sync",
         action: "failsync {n}",
         help: "The next sync fails.",
-        provocation: WRITE,
+        provocation: WRITE_ONE_KEY,
     },
     Fault {
         name: "full",
         label: "full disk",
         action: "fill {n} free=0",
         help: "The disk has no room for another file of the log.",
-        provocation: FILL,
+        provocation: WRITE_MANY_KEYS,
     },
     Fault {
         name: "no_files",
         label: "no new files",
         action: "exhaust {n}",
         help: "The server cannot create files, so it cannot flush.",
-        provocation: FILL,
+        provocation: WRITE_MANY_KEYS,
     },
     Fault {
         name: "misread",
@@ -179,7 +179,7 @@ pub(crate) struct Faults {
 
 impl Faults {
     /// Injects a fault, and prepares the button that provokes it. `file` is the number of the file in which to flip a
-    /// bit. Returns the facts for the sentence about the fault.
+    /// bit. Returns the statement that the page prints, such as "n1 got a fault: slow disk".
     pub(crate) fn inject(
         &mut self,
         cluster: &mut Cluster,
@@ -187,20 +187,21 @@ impl Faults {
         fault: &Fault,
         file: Option<&str>,
     ) -> Result<Claim, ActionRefused> {
-        let server = name(node);
+        let node_name = name(node);
         let action = if fault.is_flipped_bit() {
             let file = file.map(number).transpose()?;
-            flip(cluster, node, file)?
+            flip_action(cluster, node, file)?
         } else {
-            Action::parse(&cluster.world, &fault.action.replace("{n}", &server))?
+            Action::parse(&cluster.world, &fault.action.replace("{n}", &node_name))?
         };
         cluster.world.act(action)?;
 
-        let label = fault.provocation.label.replace("{n}", &server);
-        let command = format!("provoke {server} {}", fault.name);
+        let label = fault.provocation.label.replace("{n}", &node_name);
+        let command = format!("provoke {node_name} {}", fault.name);
 
         // These three provocations only send a request or two. In a whole cluster, background traffic does that anyway.
-        let needs_one_request = [TIMEOUT, EXPIRY, WRITE].contains(&fault.provocation);
+        let needs_one_request =
+            [AWAIT_TIMEOUT, SAVE_EXPIRING_KEY, WRITE_ONE_KEY].contains(&fault.provocation);
         if cluster.is_whole() && needs_one_request {
             self.provocation = None;
         } else {
@@ -212,7 +213,7 @@ impl Faults {
     /// The commands that make a fault show its effect.
     pub(crate) fn provoke(&mut self, cluster: &Cluster, node: u16, fault: &Fault) -> Vec<String> {
         self.provocation = None;
-        let server = name(node);
+        let node_name = name(node);
         let key = key_owned_by(cluster, node);
 
         let mut commands = Vec::new();
@@ -222,7 +223,7 @@ impl Faults {
             if cluster.is_whole() && is_about_one_key {
                 continue;
             }
-            commands.push(template.replace("{n}", &server).replace("{key}", &key));
+            commands.push(template.replace("{n}", &node_name).replace("{key}", &key));
         }
         commands
     }
@@ -241,13 +242,13 @@ impl Faults {
     }
 
     /// The button to offer next: the provocation of the latest fault, or else "Repair all". The second is offered only
-    /// if the reader cannot repair the cluster by clicking on a cable or on servers that are down.
+    /// if the reader cannot repair the cluster by clicking on a cable or on nodes that are down.
     pub(crate) fn offer(&self, cluster: &Cluster) -> Option<Offer> {
         if self.provocation.is_some() {
             return self.provocation.clone();
         }
 
-        // A click repairs one cable, or starts a server that is down. `cuts` lists both directions of a cable.
+        // A click repairs one cable, or starts a node that is down. `cuts` lists both directions of a cable.
         let has_several_cut_cables = cluster.cuts().len() > 2;
         let needs_more_than_a_click = has_several_cut_cables
             || faulty_nodes(cluster).iter().any(|node| cluster.state(*node) != State::Down);
@@ -263,14 +264,14 @@ impl Faults {
 /// `file` is the number of the file to damage, or empty. `has_loaded` is whether the script command `load` has written
 /// keys before. The provocation `reread` reads only keys that `load` has written. So a table from before any `load` is
 /// of no use: nobody would read the damaged part.
-pub(crate) fn preparation(
+pub(crate) fn commands_to_inject(
     cluster: &Cluster,
     node: u16,
     fault: &Fault,
     file: &str,
     has_loaded: bool,
 ) -> Result<Vec<String>, ActionRefused> {
-    let server = name(node);
+    let node_name = name(node);
     let mut commands = Vec::new();
 
     let needs_table = ["misread", "flip"].contains(&fault.name) && file.is_empty();
@@ -278,18 +279,18 @@ pub(crate) fn preparation(
     if needs_table && !has_table() {
         if !cluster.is_awake(node) {
             return refuse(format!(
-                "{server} has to write a table first, but is not running; start it"
+                "{node_name} has to write a table first, but is not running; start it"
             ));
         }
         if !cluster.is_whole() {
             let key = key_owned_by(cluster, node);
             commands.push(format!("show eventual {key}"));
         }
-        commands.push(format!("load {server} 40 bytes=2000"));
-        commands.push(format!("hurry until loaded and tables {server}"));
+        commands.push(format!("load {node_name} 40 bytes=2000"));
+        commands.push(format!("hurry until loaded and tables {node_name}"));
     }
 
-    commands.push(format!("inject {server} {} {file}", fault.name));
+    commands.push(format!("inject {node_name} {} {file}", fault.name));
     Ok(commands)
 }
 
@@ -330,8 +331,8 @@ pub(crate) fn faulty_nodes(cluster: &Cluster) -> Vec<u16> {
     cluster.nodes().filter(is_faulty).collect()
 }
 
-/// Flips a bit of a file: by default, of the largest table.
-fn flip(cluster: &Cluster, node: u16, file: Option<u64>) -> Result<Action, ActionRefused> {
+/// The action that flips a bit of a file: by default, of the largest table.
+fn flip_action(cluster: &Cluster, node: u16, file: Option<u64>) -> Result<Action, ActionRefused> {
     if let Some(disk) = cluster.world.disk(node)
         && let Some(file) = file.map(FileId).or_else(|| largest_table(disk))
         && let Some(length) = written_bytes(disk, file)
@@ -363,7 +364,7 @@ pub(crate) fn files(disk: &MemoryDisk, kind: FileKind) -> impl Iterator<Item = F
 
 /// The length of a file. For the log, without the space at its end that is reserved for later writes.
 pub(crate) fn written_bytes(disk: &MemoryDisk, file: FileId) -> Option<u64> {
-    const CHUNK: u64 = 4_096;
+    const CHUNK_BYTES: u64 = 4_096;
 
     let mut end = disk.len(file).ok()?;
     if file.kind() != Some(FileKind::Log) {
@@ -372,7 +373,7 @@ pub(crate) fn written_bytes(disk: &MemoryDisk, file: FileId) -> Option<u64> {
 
     // The reserved space holds only zeros, so search backwards for the last other byte.
     while end > 0 {
-        let start = end.saturating_sub(CHUNK);
+        let start = end.saturating_sub(CHUNK_BYTES);
         let chunk = disk.read_at(file, start, end - start).ok()?;
         match chunk.iter().rposition(|byte| *byte != 0) {
             Some(last) => return Some(start + last as u64 + 1),

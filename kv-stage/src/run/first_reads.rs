@@ -1,8 +1,8 @@
 //! Follows the messages of the read with which an eventual write begins, so that the web page can draw them.
 //!
 //! A coordinator first asks the owners of a key which values the write replaces. The messages of this *first read* are
-//! kept apart from the other messages that are drawn. A challenge holds the others until the player delivers them, but
-//! never holds those of a first read.
+//! kept apart from the other messages that are drawn. In a challenge, a puzzle on the page, the others wait until the
+//! reader delivers them, but those of a first read never do.
 
 use kv_core::model::Keyspace;
 use kv_core::model::message::eventual::EventualMessage;
@@ -20,7 +20,7 @@ const MESSAGES_MAX: usize = 24;
 #[derive(Clone, Default)]
 pub(crate) struct FirstReads(Vec<ReadMessage>);
 
-/// A question of such a read, or an answer to it.
+/// A request of such a read, or an answer to it.
 #[derive(Clone)]
 struct ReadMessage {
     shown: ShownMessage,
@@ -28,7 +28,7 @@ struct ReadMessage {
 }
 
 impl FirstReads {
-    /// The latest questions and answers, oldest first.
+    /// The latest requests and answers, oldest first.
     pub(crate) fn messages(&self) -> impl Iterator<Item = &ShownMessage> {
         self.0.iter().map(|message| &message.shown)
     }
@@ -43,9 +43,9 @@ impl FirstReads {
 
         let was_asked = |correlation: &CorrelationId| {
             self.0.iter().any(|earlier| {
-                let question = &earlier.shown.info;
-                question.to == info.from
-                    && question.from == info.to
+                let request = &earlier.shown.info;
+                request.to == info.from
+                    && request.from == info.to
                     && earlier.correlation == *correlation
             })
         };
@@ -56,7 +56,8 @@ impl FirstReads {
             EventualMessage::Fetched { correlation, object: Ok(object), .. }
                 if was_asked(correlation) =>
             {
-                let values = object.iter().flat_map(|object| cluster.values(cluster.key(), object));
+                let values =
+                    object.iter().flat_map(|object| cluster.values_in_copy(cluster.key(), object));
                 (correlation, joined(values.collect()))
             }
             EventualMessage::FetchedEqual { correlation, .. } if was_asked(correlation) => {

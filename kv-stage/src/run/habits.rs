@@ -2,6 +2,11 @@
 //!
 //! These *habits* decide how carefully all such clients work. The page has a slider of the same name for each.
 
+// A script may name any number, even one that the slider does not offer. These limits then apply.
+const RETRIES_MAX: u64 = 100;
+const LEASE_MS_MIN: u64 = 100;
+const LEASE_MS_MAX: u64 = 600_000;
+
 #[derive(Clone, Copy)]
 pub(crate) struct Habits {
     /// How often a client tries a failed round again.
@@ -45,17 +50,16 @@ impl Habits {
         })
     }
 
-    /// Moves the slider with this name. Returns whether that is a habit.
-    pub(crate) fn set(&mut self, name: &str, value: u64) -> bool {
+    /// Moves the slider with this name. Does nothing unless that is a habit.
+    pub(crate) fn set(&mut self, name: &str, value: u64) {
         match name {
-            "retries" => self.retries = value.min(100),
+            "retries" => self.retries = value.min(RETRIES_MAX),
             "idempotent" => self.idempotent = value > 0,
             "conditional" => self.conditional = value > 0,
-            "lease_ms" => self.lease_ms = value.clamp(100, 600_000),
+            "lease_ms" => self.lease_ms = value.clamp(LEASE_MS_MIN, LEASE_MS_MAX),
             "fencing" => self.fencing = value > 0,
             "resuming" => self.resuming = value > 0,
-            _ => return false,
+            _ => {}
         }
-        true
     }
 }

@@ -1,12 +1,12 @@
-//! Stops simulated messages halfway, so that the player of a challenge, a puzzle on the web page, can deliver, hold or
+//! Stops simulated messages halfway, so that in a challenge, a puzzle on the web page, the reader can deliver, hold or
 //! drop each one.
 //!
 //! The simulator cannot stop a message. So the [`Gate`] postpones its arrival again and again, and remembers how much
 //! of its way is left. Such a message is *stationary*. While the gate is *closed*, all messages stop. While it is open,
-//! only those stay that the player *holds*, and those behind them on the same link.
+//! only those stay that the reader *holds*, and those behind them on the same link.
 //!
 //! The caller passes in only the messages that the page draws with a label. Heartbeats and other routine messages never
-//! stop, or every move of the player would be about them.
+//! stop, or every move of the reader would be about them.
 
 use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::hash;
@@ -30,7 +30,7 @@ struct Stopped {
     from: u16,
     to: u16,
     /// The hash of the message, by which a repetition is recognized.
-    content: u64,
+    content_hash: u64,
     /// How long the whole way takes.
     latency: Micros,
     /// How long the rest of the way takes.
@@ -42,13 +42,13 @@ struct Stopped {
 enum Status {
     /// The message goes on when the gate opens, unless it is behind a held one.
     Waiting,
-    /// The player holds the message, also while the gate is open.
+    /// The reader holds the message, also while the gate is open.
     Held,
     /// The message was delivered or dropped.
     Released,
 }
 
-/// What the player does with a message that has stopped.
+/// What the reader does with a message that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Handling {
     Deliver,
@@ -60,7 +60,7 @@ pub(crate) enum Handling {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Visibility {
     Drawn,
-    /// The message is lost, and the player need not see it any more.
+    /// The message is lost, and the reader need not see it any more.
     Hidden,
 }
 
@@ -142,6 +142,7 @@ impl Gate {
         }
 
         // Undo the postponement: the message gets back the time that it had left when it stopped.
+        // A message that has not stopped arrives at once.
         let after = self.time_left(message).unwrap_or_default();
         self.set_status(message, Status::Released);
         world.act(Action::Reschedule { message, after })?;
@@ -195,11 +196,11 @@ impl Gate {
         let Some((_, message)) = world.sent_after(info.number - 1).next() else {
             return Ok(Visibility::Drawn);
         };
-        let content = hash::of_value(message);
+        let content_hash = hash::of_value(message);
 
         let is_repetition = self
             .stationary()
-            .any(|stopped| stopped.is_on_link_of(info) && stopped.content == content);
+            .any(|stopped| stopped.is_on_link_of(info) && stopped.content_hash == content_hash);
         if is_repetition {
             world.act(Action::Lose { message: info.number })?;
             return Ok(Visibility::Hidden);
@@ -210,7 +211,7 @@ impl Gate {
                 number: info.number,
                 from: info.from,
                 to: info.to,
-                content,
+                content_hash,
                 latency: info.arrives - info.sent,
                 time_left: info.arrives - world.now(),
                 status: Status::Waiting,

@@ -1,14 +1,14 @@
-//! Tracks the copies of all keys in the keyspace that the playground shows, for the numbers on its servers and charts.
+//! Tracks the copies of all keys in the keyspace that the playground shows, for the numbers on its nodes and charts.
 //!
 //! An owner *lacks* a write from the moment when a client gets the confirmation until the owner's copy has that write.
-//! If this takes clearly longer than a message does, the owner is *behind*. The inventory counts for each server how
-//! many keys it stores, and for how many it is behind.
+//! If this takes clearly longer than a message does, the owner is *behind*. The inventory counts for each node how many
+//! keys it stores, and for how many it is behind.
 //!
 //! [`Inventory::renew`] runs about once per simulated second. Reading all copies each time would be too slow. So a copy
-//! is read only after its key was written or has got other owners, and only until it is up to date. A server without
+//! is read only after its key was written or has got other owners, and only until it is up to date. A node without
 //! power keeps the numbers that it had.
 //!
-//! A *server* is a simulated node, and the *reader* is the person who uses the playground.
+//! The *reader* is the person who uses the playground.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -37,19 +37,19 @@ pub(crate) struct Inventory {
     renewed_at: Mono,
     /// The epoch of the layout from which the entries have their owners.
     epoch: Epoch,
-    /// The counts of each server, by its index.
-    servers: Vec<KeyCounts>,
+    /// The counts of each node, by its index.
+    counts_by_node: Vec<KeyCounts>,
     /// The latest write of each key in any keyspace. When the reader turns to another keyspace, `entries` is rebuilt
     /// from these writes, because the simulator forgets old operations.
     latest_writes: BTreeMap<(Keyspace, Bytes), Rc<OperationRecord>>,
 }
 
-/// The keys of one server.
+/// The keys of one node.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct KeyCounts {
-    /// The number of keys for which the server has a value.
+    /// The number of keys for which the node has a value.
     pub(crate) keys: u64,
-    /// The number of keys for which the server is behind.
+    /// The number of keys for which the node is behind.
     pub(crate) behind: u64,
 }
 
@@ -77,8 +77,8 @@ struct Entry {
     /// a value that expires.
     is_in_doubt: bool,
     owners: Vec<u16>,
-    lacks: Vec<Lack>,
-    /// The servers that have a value, which may be old.
+    missing_writes: Vec<MissingWrite>,
+    /// The nodes that have a value, which may be old.
     stored_on: Vec<u16>,
     /// The number of values of an eventual key, in the copy that was read last.
     siblings: u64,
@@ -88,7 +88,7 @@ struct Entry {
 
 /// An owner that is not known to have the latest write of a key.
 #[derive(Clone)]
-struct Lack {
+struct MissingWrite {
     node: u16,
     /// The first write that the owner may lack.
     write: Rc<OperationRecord>,
@@ -99,7 +99,7 @@ struct Lack {
 impl Inventory {
     /// Must be called before each action. Before a crash, this reads the copies while that is still possible. Before a
     /// wipe, it forgets the copies on that disk.
-    pub(crate) fn before(&mut self, cluster: &Cluster, action: &Action) {
+    pub(crate) fn before_action(&mut self, cluster: &Cluster, action: &Action) {
         if matches!(action, Action::Crash { .. } | Action::Kill { .. }) {
             self.renew(cluster);
         }
@@ -108,7 +108,7 @@ impl Inventory {
         for entry in self.entries.values_mut() {
             Rc::make_mut(entry).wipe(node, cluster.world.now());
         }
-        if let Some(counts) = self.servers.get_mut(usize::from(node)) {
+        if let Some(counts) = self.counts_by_node.get_mut(usize::from(node)) {
             counts.keys = 0;
         }
     }
@@ -128,13 +128,13 @@ impl Inventory {
                 Rc::make_mut(entry).read_copies(&cluster.world, key);
             }
         }
-        self.recount_servers(cluster);
+        self.recount_keys(cluster);
     }
 
     /// Begins again with the keys of the keyspace that is now shown.
     pub(crate) fn follow_keyspace(&mut self, cluster: &Cluster) {
         self.entries.clear();
-        self.servers.clear();
+        self.counts_by_node.clear();
 
         let writes: Vec<Rc<OperationRecord>> = self.latest_writes.values().cloned().collect();
         for write in writes {
@@ -144,7 +144,7 @@ impl Inventory {
     }
 
     pub(crate) fn key_counts(&self, node: u16) -> KeyCounts {
-        self.servers.get(usize::from(node)).copied().unwrap_or_default()
+        self.counts_by_node.get(usize::from(node)).copied().unwrap_or_default()
     }
 
     pub(crate) fn summary(&self, world: &World) -> Summary {
@@ -158,8 +158,8 @@ impl Inventory {
             }
             summary.longest_vector = summary.longest_vector.max(entry.vector_length);
 
-            let oldest_lack = entry.lacks.iter().map(|lack| lack.since).min();
-            if let Some(since) = oldest_lack {
+            let oldest_missing = entry.missing_writes.iter().map(|missing| missing.since).min();
+            if let Some(since) = oldest_missing {
                 let lag = self.renewed_at - since;
                 summary.lag = summary.lag.max(lag);
                 if lag > allowed_lag(world) {
@@ -170,7 +170,7 @@ impl Inventory {
         summary
     }
 
-    /// The keys that have a value on some server.
+    /// The keys that have a value on some node.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.entries.iter().filter(|(_, entry)| entry.has_value()).map(|(key, _)| key)
     }
@@ -242,17 +242,17 @@ impl Inventory {
         Rc::make_mut(entry)
     }
 
-    /// Computes the counts of each server from the entries.
-    fn recount_servers(&mut self, cluster: &Cluster) {
-        let mut servers = vec![KeyCounts::default(); cluster.nodes().len()];
+    /// Computes the counts of each node from the entries.
+    fn recount_keys(&mut self, cluster: &Cluster) {
+        let mut counts_by_node = vec![KeyCounts::default(); cluster.nodes().len()];
         let allowed_lag = allowed_lag(&cluster.world);
         for entry in self.entries.values() {
             for node in &entry.stored_on {
-                servers[usize::from(*node)].keys += 1;
+                counts_by_node[usize::from(*node)].keys += 1;
             }
-            for lack in &entry.lacks {
-                if self.renewed_at - lack.since > allowed_lag {
-                    servers[usize::from(lack.node)].behind += 1;
+            for missing in &entry.missing_writes {
+                if self.renewed_at - missing.since > allowed_lag {
+                    counts_by_node[usize::from(missing.node)].behind += 1;
                 }
             }
         }
@@ -264,10 +264,10 @@ impl Inventory {
                 let is_up = cluster.world.is_up(node);
                 let keys =
                     if is_up { eventual_keys(cluster, node) } else { self.key_counts(node).keys };
-                servers[usize::from(node)].keys = keys;
+                counts_by_node[usize::from(node)].keys = keys;
             }
         }
-        self.servers = servers;
+        self.counts_by_node = counts_by_node;
     }
 }
 
@@ -277,7 +277,7 @@ impl Entry {
             latest,
             is_in_doubt: false,
             owners,
-            lacks: Vec::new(),
+            missing_writes: Vec::new(),
             stored_on: Vec::new(),
             siblings: 0,
             vector_length: 0,
@@ -293,7 +293,7 @@ impl Entry {
         self.latest = write;
         self.is_in_doubt = false;
         for node in self.owners.clone() {
-            self.add_lack(node, confirmed);
+            self.add_missing_write(node, confirmed);
         }
     }
 
@@ -308,18 +308,18 @@ impl Entry {
 
     /// Notes that a node lacks the latest write, if that write was confirmed. If the node already lacks an earlier one,
     /// its lag goes on counting from that one.
-    fn add_lack(&mut self, node: u16, since: Mono) {
+    fn add_missing_write(&mut self, node: u16, since: Mono) {
         let is_confirmed = confirmed_at(&self.latest).is_some();
-        if is_confirmed && self.lacks.iter().all(|lack| lack.node != node) {
-            self.lacks.push(Lack { node, write: self.latest.clone(), since });
+        if is_confirmed && self.missing_writes.iter().all(|missing| missing.node != node) {
+            self.missing_writes.push(MissingWrite { node, write: self.latest.clone(), since });
         }
     }
 
     fn change_owners(&mut self, owners: Vec<u16>, now: Mono) {
-        self.lacks.retain(|lack| owners.contains(&lack.node));
+        self.missing_writes.retain(|missing| owners.contains(&missing.node));
         for node in &owners {
             if !self.owners.contains(node) {
-                self.add_lack(*node, now);
+                self.add_missing_write(*node, now);
             }
         }
         self.owners = owners;
@@ -328,15 +328,16 @@ impl Entry {
     fn wipe(&mut self, node: u16, now: Mono) {
         self.stored_on.retain(|other| *other != node);
         if self.owners.contains(&node) {
-            self.add_lack(node, now);
+            self.add_missing_write(node, now);
         }
     }
 
-    /// The running servers whose copies may have changed. These are the owners that lack a write, all owners if the key
+    /// The running nodes whose copies may have changed. These are the owners that lack a write, all owners if the key
     /// is in doubt, and former owners that still have a value, which they may drop.
     fn nodes_to_read(&self, world: &World) -> impl Iterator<Item = u16> {
-        let may_get_write =
-            |node: &u16| self.is_in_doubt || self.lacks.iter().any(|lack| lack.node == *node);
+        let may_get_write = |node: &u16| {
+            self.is_in_doubt || self.missing_writes.iter().any(|missing| missing.node == *node)
+        };
         let current = self.owners.iter().copied().filter(may_get_write);
         let former = self.stored_on.iter().copied().filter(|node| !self.owners.contains(node));
         current.chain(former).filter(|node| world.is_up(*node))
@@ -346,7 +347,7 @@ impl Entry {
         self.nodes_to_read(world).next().is_some()
     }
 
-    /// Reads the copies that may have changed, and ends the lacks of the owners that have caught up.
+    /// Reads the copies that may have changed, and updates which writes the owners still lack.
     fn read_copies(&mut self, world: &World, key: &[u8]) {
         let nodes: Vec<u16> = self.nodes_to_read(world).collect();
         for node in nodes {
@@ -358,15 +359,15 @@ impl Entry {
         }
 
         let latest = &self.latest;
-        self.lacks.retain(|lack| !has_write(world, lack.node, latest));
+        self.missing_writes.retain(|missing| !has_write(world, missing.node, latest));
 
         // Under steady writes, an owner may always lack the very latest one, although it keeps up. For example, it
         // lacked write 1 at the last reading, and now has write 1 but lacks write 2. Its lag then counts from write 2.
-        for lack in &mut self.lacks {
-            let is_earlier_write = !Rc::ptr_eq(&lack.write, latest);
-            if is_earlier_write && has_write(world, lack.node, &lack.write) {
-                lack.write = latest.clone();
-                lack.since = confirmed_at(latest).unwrap_or(lack.since);
+        for missing in &mut self.missing_writes {
+            let is_earlier_write = !Rc::ptr_eq(&missing.write, latest);
+            if is_earlier_write && has_write(world, missing.node, &missing.write) {
+                missing.write = latest.clone();
+                missing.since = confirmed_at(latest).unwrap_or(missing.since);
             }
         }
     }

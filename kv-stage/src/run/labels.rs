@@ -68,7 +68,7 @@ pub(super) struct ShownRequest {
     key: Bytes,
     /// Whether the request is a `Fetch`. A write of `eventual` sends a `Fetch` and then a `Store` with the same
     /// correlation id, so the id alone does not say which of the two an answer belongs to.
-    is_read: bool,
+    is_fetch: bool,
 }
 
 /// Which of the messages about the shown keys get a word now.
@@ -112,13 +112,13 @@ impl Labeller<'_> {
                 Keyspace::Eventual | Keyspace::Causal,
             ) if self.cluster.has(Extra::Heartbeats) => Some(Tone::Routine.word("heartbeat")),
             (Message::Raft(batch), Keyspace::Strong) => {
-                batch.iter().find_map(|part| self.raft(part))
+                batch.iter().find_map(|part| self.raft_word(part))
             }
             (Message::Strong(batch), Keyspace::Strong) => {
-                batch.iter().find_map(|part| self.strong(part))
+                batch.iter().find_map(|part| self.strong_word(part))
             }
-            (Message::Causal(message), Keyspace::Causal) => self.causal(message),
-            (Message::Eventual(message), Keyspace::Eventual) => self.eventual(message),
+            (Message::Causal(message), Keyspace::Causal) => self.causal_word(message),
+            (Message::Eventual(message), Keyspace::Eventual) => self.eventual_word(message),
             _ => None,
         }
     }
@@ -130,7 +130,7 @@ impl Labeller<'_> {
     // The words for each protocol. In these methods, the `?` after `note_request` ends the search if the request is not
     // drawn. The `?` after `take_request` does so for an answer whose request was not drawn.
 
-    fn eventual(&mut self, message: &EventualMessage) -> Option<Word> {
+    fn eventual_word(&mut self, message: &EventualMessage) -> Option<Word> {
         match message {
             EventualMessage::Store { correlation, key, object, .. } => {
                 self.note_request(*correlation, key)?;
@@ -146,11 +146,12 @@ impl Labeller<'_> {
                 if self.interest == Interest::Reading =>
             {
                 self.note_request(*correlation, key)?;
-                Some(question(key))
+                Some(read_word(key))
             }
             EventualMessage::Fetched { correlation, object: Ok(object), .. } => {
                 let key = self.take_request(*correlation)?;
-                let values = object.iter().flat_map(|object| self.cluster.values(&key, object));
+                let values =
+                    object.iter().flat_map(|object| self.cluster.values_in_copy(&key, object));
                 Some(joined(values.collect()))
             }
             EventualMessage::FetchedEqual { correlation, .. } => {
@@ -161,7 +162,7 @@ impl Labeller<'_> {
                 let (key, word) = match &**request {
                     EventualRequest::Put { key, value, .. } => (key, save_word([text(value)])?),
                     EventualRequest::Delete { key, .. } => (key, Tone::New.word("delete")),
-                    EventualRequest::Get { key, .. } if self.shows_reads() => (key, question(key)),
+                    EventualRequest::Get { key, .. } if self.shows_reads() => (key, read_word(key)),
                     _ => return None,
                 };
                 self.note_request(*correlation, key)?;
@@ -172,7 +173,7 @@ impl Labeller<'_> {
                 let outcome = result.clone().map(|reply| Reply::Eventual(*reply));
                 Some(answer_word(&outcome))
             }
-            EventualMessage::AntiEntropy(message) => self.anti_entropy(message),
+            EventualMessage::AntiEntropy(message) => self.anti_entropy_word(message),
             _ => None,
         }
     }
@@ -180,7 +181,7 @@ impl Labeller<'_> {
     /// The word for a message of anti-entropy, which also delivers hints. Two nodes compare the roots of their Merkle
     /// trees ("fingerprints"), then finer hashes, then lists of versions, and finally send the objects that are
     /// missing.
-    fn anti_entropy(&mut self, message: &AntiEntropy) -> Option<Word> {
+    fn anti_entropy_word(&mut self, message: &AntiEntropy) -> Option<Word> {
         // With `Extra::Comparisons`, every step is drawn, whichever keys it concerns. With only `Extra::Hints`, the
         // lists of versions and of missing keys are drawn if they name a shown key. Copies of a shown key always are.
         let shows_comparisons = self.cluster.has(Extra::Comparisons);
@@ -188,7 +189,7 @@ impl Labeller<'_> {
 
         let caption = match message {
             AntiEntropy::Objects(objects) => {
-                let (key, object) = objects.iter().find(|(key, _)| self.cluster.shows(key))?;
+                let (key, object) = objects.iter().find(|(key, _)| self.cluster.shows_key(key))?;
                 return Some(self.copy_word(key, object));
             }
             AntiEntropy::Roots(roots) if shows_comparisons => {
@@ -198,9 +199,9 @@ impl Labeller<'_> {
                 format!("{} finer ones", hashes.len())
             }
             AntiEntropy::Versions(versions) if shows_lists => {
-                if !shows_comparisons
-                    && !versions.objects.iter().any(|(key, _)| self.cluster.shows(key))
-                {
+                let names_shown_key =
+                    || versions.objects.iter().any(|(key, _)| self.cluster.shows_key(key));
+                if !shows_comparisons && !names_shown_key() {
                     return None;
                 }
                 match versions.objects.as_slice() {
@@ -209,7 +210,7 @@ impl Labeller<'_> {
                 }
             }
             AntiEntropy::Missing { keys, .. } if shows_lists => {
-                match keys.iter().find(|key| shows_comparisons || self.cluster.shows(key)) {
+                match keys.iter().find(|key| shows_comparisons || self.cluster.shows_key(key)) {
                     Some(key) => format!("send {}", text(key)),
                     None if shows_comparisons => "ok".into(),
                     None => return None,
@@ -220,11 +221,11 @@ impl Labeller<'_> {
         Some(Tone::Plain.word(caption))
     }
 
-    fn raft(&mut self, message: &RaftMessage) -> Option<Word> {
-        let is_shown_group = || self.cluster.group_id() == Some(message.group);
+    fn raft_word(&mut self, message: &RaftMessage) -> Option<Word> {
+        let is_shown_group = || self.cluster.shown_group_id() == Some(message.group);
         // Elections and heartbeats name no key. They are drawn only for the shown group, and only if they will arrive.
         let is_visible = || !self.info.lost && is_shown_group();
-        if let Some(word) = self.optional_raft(&message.body)
+        if let Some(word) = self.optional_raft_word(&message.body)
             && is_visible()
         {
             return Some(word);
@@ -233,7 +234,7 @@ impl Labeller<'_> {
         let caption = match &message.body {
             RaftBody::Append { entries, .. } => {
                 let shows_all = self.cluster.has(Extra::Entries) && is_visible();
-                return self.append(entries, shows_all);
+                return self.append_word(entries, shows_all);
             }
             RaftBody::AppendReply(Appended::UpTo(index)) if is_shown_group() => {
                 // An entry was noted as a request, with its index in place of a correlation id.
@@ -251,7 +252,7 @@ impl Labeller<'_> {
     }
 
     /// The word for new entries of a Raft log. With `shows_all`, no-ops and changes of the members are named too.
-    fn append(&mut self, entries: &[Entry], shows_all: bool) -> Option<Word> {
+    fn append_word(&mut self, entries: &[Entry], shows_all: bool) -> Option<Word> {
         let captions = entries.iter().filter_map(|entry| match &entry.payload {
             Payload::Empty if shows_all => Some("no-op".into()),
             Payload::Membership(members) if shows_all => Some(membership(members)),
@@ -269,7 +270,7 @@ impl Labeller<'_> {
 
     /// The word for a message of Raft that is shown only if the script asks for heartbeats or for *probes*: the
     /// messages with which a leader finds where a follower's log matches its own, or sends a snapshot.
-    fn optional_raft(&self, body: &RaftBody) -> Option<Word> {
+    fn optional_raft_word(&self, body: &RaftBody) -> Option<Word> {
         let shows_probes = self.cluster.has(Extra::Probes);
         let shows_heartbeats = self.cluster.has(Extra::Heartbeats);
 
@@ -293,7 +294,7 @@ impl Labeller<'_> {
         })
     }
 
-    fn strong(&mut self, message: &StrongMessage) -> Option<Word> {
+    fn strong_word(&mut self, message: &StrongMessage) -> Option<Word> {
         match message {
             StrongMessage::Forward { correlation, request, .. } => match &**request {
                 StrongRequest::Write { operations, .. } => {
@@ -301,7 +302,7 @@ impl Labeller<'_> {
                 }
                 StrongRequest::Get { key, .. } if self.shows_reads() => {
                     self.note_request(*correlation, key)?;
-                    Some(question(key))
+                    Some(read_word(key))
                 }
                 _ => None,
             },
@@ -313,10 +314,10 @@ impl Labeller<'_> {
         }
     }
 
-    fn causal(&mut self, message: &CausalMessage) -> Option<Word> {
+    fn causal_word(&mut self, message: &CausalMessage) -> Option<Word> {
         match message {
             CausalMessage::Updates(updates) => {
-                let shown = updates.iter().filter(|update| self.cluster.shows(&update.key));
+                let shown = updates.iter().filter(|update| self.cluster.shows_key(&update.key));
                 save_word(shown.filter_map(|update| update.version.value.as_deref().map(text)))
             }
             CausalMessage::Forward { correlation, request, .. } => {
@@ -328,7 +329,7 @@ impl Labeller<'_> {
                 match access {
                     Access::Put(value) => save_word([text(value)]),
                     Access::Delete => Some(Tone::New.word("delete")),
-                    Access::Get => Some(question(key)),
+                    Access::Get => Some(read_word(key)),
                 }
             }
             CausalMessage::Answer { correlation, .. } => {
@@ -346,7 +347,7 @@ impl Labeller<'_> {
 
     /// The word for a message that carries a copy of an eventual key.
     fn copy_word(&self, key: &[u8], object: &Object) -> Word {
-        let Word { text, tone } = joined(self.cluster.values(key, object));
+        let Word { text, tone } = joined(self.cluster.values_in_copy(key, object));
         tone.word(if object.is_live() { format!("save {text}") } else { "delete".into() })
     }
 
@@ -372,24 +373,24 @@ impl Labeller<'_> {
         let is_repeated = self.requests.iter().any(|request| {
             request.from == from && request.to == to && request.correlation == correlation
         });
-        if !self.cluster.shows(key) || (is_repeated && self.info.lost) {
+        if !self.cluster.shows_key(key) || (is_repeated && self.info.lost) {
             return None;
         }
 
-        let is_read = self.info.kind == "fetch";
-        self.requests.insert(0, ShownRequest { from, to, correlation, key: key.clone(), is_read });
+        let is_fetch = self.info.kind == "fetch";
+        self.requests.insert(0, ShownRequest { from, to, correlation, key: key.clone(), is_fetch });
         self.requests.truncate(REQUESTS_MAX);
         Some(())
     }
 
     /// Forgets the request that this message answers, and returns its key. `None` unless that request was shown.
     fn take_request(&mut self, correlation: CorrelationId) -> Option<Bytes> {
-        let is_read = self.info.kind == "fetched";
+        let answers_fetch = self.info.kind == "fetched";
         let is_answered = |request: &ShownRequest| {
             request.from == self.info.to
                 && request.to == self.info.from
                 && request.correlation == correlation
-                && request.is_read == is_read
+                && request.is_fetch == answers_fetch
         };
 
         let index = self.requests.iter().position(is_answered)?;
@@ -410,6 +411,6 @@ fn save_word(values: impl IntoIterator<Item = String>) -> Option<Word> {
     Some(Tone::New.word(format!("save {values}")))
 }
 
-fn question(key: &[u8]) -> Word {
+fn read_word(key: &[u8]) -> Word {
     Tone::Plain.word(format!("{}?", text(key)))
 }

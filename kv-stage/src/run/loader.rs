@@ -12,33 +12,35 @@ const READS_MAX: usize = 300;
 #[derive(Clone, Default)]
 pub(crate) struct Loader {
     /// The number of the next key. Some earlier numbers were skipped, because their keys had no suitable owner.
-    items: u32,
+    next_item: u32,
 }
 
 impl Loader {
     pub(crate) fn has_loaded(&self) -> bool {
-        self.items > 0
+        self.next_item > 0
     }
 
     /// A write of the next key in the keyspace that is shown, with a value of this many bytes. The write goes to an
-    /// owner that is awake: the `wanted` node, or without one, the first. If there is no such owner, the key is skipped
+    /// owner that is awake: `wanted_node`, or without one, the first. If there is no such owner, the key is skipped
     /// and the result is `None`.
-    pub(crate) fn write(
+    pub(crate) fn next_write(
         &mut self,
         cluster: &Cluster,
-        wanted: Option<u16>,
+        wanted_node: Option<u16>,
         bytes: usize,
     ) -> Option<Action> {
-        let item = self.items;
+        let item = self.next_item;
         let key = format!("item{item}");
-        self.items += 1;
+        self.next_item += 1;
 
         let mut owners = cluster.world.replicas(cluster.setup.keyspace, key.as_bytes());
         // The causal keyspace has no owners until its first request, so any node will do then.
         if owners.is_empty() {
             owners = cluster.nodes().collect();
         }
-        owners.retain(|owner| cluster.is_awake(*owner) && wanted.is_none_or(|node| node == *owner));
+        owners.retain(|owner| {
+            cluster.is_awake(*owner) && wanted_node.is_none_or(|node| node == *owner)
+        });
         let node = *owners.first()?;
 
         // The value is the key's number, padded with zeros.
@@ -48,7 +50,7 @@ impl Loader {
     }
 
     /// For `load all`: a write of `k1`, `k2` or another key of the background traffic. `None` unless an owner is awake.
-    pub(crate) fn first_write(cluster: &Cluster, number: u32) -> Option<Action> {
+    pub(crate) fn background_key_write(cluster: &Cluster, number: u32) -> Option<Action> {
         let key = format!("k{number}");
         let owners = cluster.owners_of(key.as_bytes());
         let node = owners.into_iter().find(|owner| cluster.is_awake(*owner))?;
@@ -61,7 +63,7 @@ impl Loader {
     /// Reads of the latest loaded keys that a node owns in `eventual`. Empty if the node is not running.
     pub(crate) fn reads(&self, world: &World, node: u16) -> Vec<Action> {
         let Some(running) = world.node(node) else { return Vec::new() };
-        (0..self.items)
+        (0..self.next_item)
             .rev()
             .map(|item| format!("item{item}"))
             .filter(|key| running.inspect().owns(key.as_bytes()))

@@ -5,7 +5,7 @@
 //! *settings* include the number of copies of each key, which the code calls `replicas`.
 //!
 //! A change takes a while, and may be refused much later. So [`Members`] remembers what was requested. After each
-//! frame, the caller asks `take_gone`, `take_failure` and `follow_change` what has become of it.
+//! frame, the caller asks `take_departed`, `take_failure` and `follow_change` what has become of it.
 
 use std::rc::Rc;
 
@@ -16,7 +16,7 @@ use kv_core::node::metadata::METADATA;
 use kv_sim::config::refuse;
 use kv_sim::{Action, ActionRefused, World};
 
-use super::cluster::{Cluster, SMALL};
+use super::cluster::{Cluster, SMALL_CLUSTER_MAX};
 use crate::claim::Claim;
 
 #[derive(Clone, Default)]
@@ -44,7 +44,7 @@ impl Members {
 
     /// Call this before an action. If the action will change the layout, this remembers the present one, and begins
     /// to follow the change.
-    pub(crate) fn before(&mut self, world: &World, action: &Action) {
+    pub(crate) fn before_action(&mut self, world: &World, action: &Action) {
         let changes_layout = match action {
             Action::Add | Action::Remove { .. } | Action::Reshard { .. } => true,
             Action::Set { changes, .. } => {
@@ -73,6 +73,7 @@ impl Members {
         }
 
         let present = cluster.layout().map_or(0, |layout| layout.causal.shards.len() as u32);
+        // The causal keyspace has no shards until its first request, which creates one.
         present.max(1)
     }
 
@@ -85,39 +86,43 @@ impl Members {
         let node = self.operator(cluster)?;
         let action = Action::Reshard { node, shards };
 
-        self.before(&cluster.world, &action);
+        self.before_action(&cluster.world, &action);
         cluster.world.act(action)?;
         self.requested_shards = Some(shards);
         Ok(())
     }
 
     /// Changes settings on the operator's node. So that they take effect at once, other nodes get the change directly
-    /// too, but only as many as a [`SMALL`] cluster has. The remaining nodes learn it by gossip.
+    /// too, but only [`SMALL_CLUSTER_MAX`] of them. The remaining nodes learn it by gossip.
     pub(crate) fn set(
         &mut self,
         cluster: &mut Cluster,
-        mut changes: Vec<(Setting, u64)>,
+        changes: Vec<(Setting, u64)>,
     ) -> Result<(), ActionRefused> {
         let operator = self.operator(cluster)?;
         let action = Action::Set { node: operator, changes: changes.clone() };
         cluster.world.check_action(&action)?;
 
-        // Only the operator's node is told to change the number of copies, so this removes that setting from `changes`.
-        let replicas = changes.extract_if(.., |(setting, _)| *setting == Setting::Replicas).last();
-        if let Some((_, number)) = replicas {
+        // Only the operator's node is told to change the number of copies.
+        let (replica_changes, changes_for_all): (Vec<_>, Vec<_>) =
+            changes.into_iter().partition(|(setting, _)| *setting == Setting::Replicas);
+        if let Some(&(_, number)) = replica_changes.last() {
             if !self.can_change_members(cluster) {
                 return refuse("too few nodes can agree on a change; repair the cluster first");
             }
             self.requested_replicas = Some(number);
         }
-        self.before(&cluster.world, &action);
+        self.before_action(&cluster.world, &action);
 
-        let others =
-            if changes.is_empty() { Vec::new() } else { self.up_to_date_nodes(cluster, operator) };
+        let other_nodes = if changes_for_all.is_empty() {
+            Vec::new()
+        } else {
+            self.up_to_date_nodes(cluster, operator)
+        };
         cluster.world.act(action)?;
-        for node in others {
+        for node in other_nodes {
             // A node that refuses still learns the change by gossip.
-            drop(cluster.world.act(Action::Set { node, changes: changes.clone() }));
+            drop(cluster.world.act(Action::Set { node, changes: changes_for_all.clone() }));
         }
         Ok(())
     }
@@ -132,11 +137,11 @@ impl Members {
         cluster
             .awake()
             .filter(|node| *node != operator && settings_of(*node) == current)
-            .take(SMALL.into())
+            .take(SMALL_CLUSTER_MAX.into())
             .collect()
     }
 
-    /// Notes that a node was asked to leave. Such a node is *dismissed*, and runs on until `take_gone` returns it.
+    /// Notes that a node was asked to leave. Such a node is *dismissed*, and runs on until `take_departed` returns it.
     pub(crate) fn dismiss(&mut self, node: u16) {
         self.leaving.push(node);
     }
@@ -166,22 +171,35 @@ impl Members {
 
     /// The name of the member that `best_operator` chooses, and that member's report on the health of the cluster.
     pub(crate) fn diagnosis(&self, cluster: &Cluster) -> Option<(String, Box<Diagnosis>)> {
-        let node = self.best_operator(cluster, None)?;
+        let node = self.best_operator(cluster)?;
         Some((crate::words::name(node), cluster.world.diagnosis(node)?.into()))
     }
 
     /// The member that is awake and has the fewest cut links. In a tie, the current operator's node wins.
-    pub(crate) fn best_operator(&self, cluster: &Cluster, except: Option<u16>) -> Option<u16> {
+    fn best_operator(&self, cluster: &Cluster) -> Option<u16> {
+        self.best_operator_among(cluster, |_| true)
+    }
+
+    /// Like `best_operator`, but never chooses the node that is `leaving`.
+    pub(crate) fn best_operator_except(&self, cluster: &Cluster, leaving: u16) -> Option<u16> {
+        self.best_operator_among(cluster, |node| node != leaving)
+    }
+
+    fn best_operator_among(
+        &self,
+        cluster: &Cluster,
+        is_eligible: impl Fn(u16) -> bool,
+    ) -> Option<u16> {
         let is_member =
             |node: u16| cluster.world.node(node).is_some_and(|running| running.layout().is_some());
-        let awake = cluster.awake().filter(|node| is_member(*node) && Some(*node) != except);
+        let awake = cluster.awake().filter(|node| is_member(*node) && is_eligible(*node));
         let cuts = |from: u16| cluster.nodes().filter(|to| cluster.world.is_cut(from, *to)).count();
         awake.min_by_key(|node| (cuts(*node), *node != self.operator))
     }
 
     /// Makes the best member the operator's node, and keeps a copy of its settings for times when no node is awake.
     pub(crate) fn choose_operator(&mut self, cluster: &Cluster) {
-        self.operator = self.best_operator(cluster, None).unwrap_or(self.operator);
+        self.operator = self.best_operator(cluster).unwrap_or(self.operator);
 
         if let Some(settings) = self.settings(cluster)
             && self.seen_settings.as_deref() != Some(settings)
@@ -248,7 +266,7 @@ impl Members {
     }
 
     /// Returns the dismissed nodes that can now be switched off, and marks them as departed in the cluster.
-    pub(crate) fn take_gone(&mut self, cluster: &mut Cluster) -> Vec<u16> {
+    pub(crate) fn take_departed(&mut self, cluster: &mut Cluster) -> Vec<u16> {
         let world = &cluster.world;
         let is_done = |node: &mut u16| has_left(world, *node) && !world.has_open_requests(*node);
         let gone: Vec<u16> = self.leaving.extract_if(.., is_done).collect();
@@ -258,7 +276,7 @@ impl Members {
     }
 
     /// If a request of the operator has failed since the last call, forgets the requested changes. Returns the latest
-    /// error as a `Claim`, from which the page makes a sentence.
+    /// error as a `Claim`, a statement that the page prints.
     pub(crate) fn take_failure(&mut self, world: &World) -> Option<Claim> {
         let new_errors = world.operator_errors().get(self.reported_errors..)?;
         let error = new_errors.last()?;

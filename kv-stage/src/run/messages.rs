@@ -8,7 +8,7 @@
 //! - [`FirstReads`] follows the read with which an eventual write begins.
 //! - [`Flow`] draws a sample of the other messages as dots, if the page shows the *whole* cluster and not just a few
 //!   keys.
-//! - [`Gate`] stops messages halfway, so that the player of a challenge can deliver or drop them.
+//! - [`Gate`] stops messages halfway, so that in a challenge the reader can deliver or drop them.
 //!
 //! The counts and the past messages cover one *step* of a lesson.
 
@@ -19,7 +19,7 @@ use kv_core::model::message::eventual::anti_entropy::AntiEntropy;
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::{ActionRefused, InFlight, World};
 
-use super::cluster::{Cluster, SMALL};
+use super::cluster::{Cluster, SMALL_CLUSTER_MAX};
 use super::first_reads::FirstReads;
 use super::flow::Flow;
 use super::held_messages::{Gate, Visibility};
@@ -35,7 +35,7 @@ const PAST_MAX: usize = 40;
 #[derive(Clone, Default)]
 pub(crate) struct Messages {
     /// The number of the latest message that was looked at.
-    latest: u64,
+    last_seen_number: u64,
     /// The messages with a word that are still in the network.
     under_way: Vec<ShownMessage>,
     /// The latest messages of this step that have arrived or were lost.
@@ -102,7 +102,8 @@ impl Counts {
         self.sent += 1;
 
         // Finding an overtaken message means searching the whole network, so only a small cluster counts them.
-        let counts_overtaking = world.network().reordering.numerator > 0 && world.nodes() <= SMALL;
+        let counts_overtaking =
+            world.network().reordering.numerator > 0 && world.nodes() <= SMALL_CLUSTER_MAX;
         if counts_overtaking && overtakes(world, info) {
             self.overtaking += 1;
         }
@@ -134,20 +135,18 @@ impl Messages {
         // If more messages are drawn after the loop than now, a new one is among them.
         let drawn_before = self.drawn_at(world.now()).count();
 
-        for (info, message) in world.sent_after(self.latest) {
-            self.latest = info.number;
+        for (info, message) in world.sent_after(self.last_seen_number) {
+            self.last_seen_number = info.number;
             self.counts.add(cluster, info, message);
 
-            let mut word = None;
-            if interest != Interest::Nothing {
-                let mut labeller =
-                    Labeller { cluster, interest, requests: &mut self.requests, info };
-                word = labeller.word(message);
-
-                // A message that got no word may still belong to the read with which a write begins.
-                if word.is_none() && interest.includes_reads() {
-                    self.first_reads.observe(cluster, info, message);
-                }
+            let word = if interest == Interest::Nothing {
+                None
+            } else {
+                Labeller { cluster, interest, requests: &mut self.requests, info }.word(message)
+            };
+            // A message that got no word may still belong to the read with which a write begins.
+            if word.is_none() && interest.includes_reads() {
+                self.first_reads.observe(cluster, info, message);
             }
 
             if cluster.is_whole() {
@@ -214,11 +213,7 @@ impl Messages {
             .map(|message| self.gate.latency(&message.info))
             .min()?;
 
-        // A message takes 30 frames if its latency is 2 ms or less. Each doubling of the latency adds 8 frames, up to
-        // 62 frames, or about a second, for 32 ms and more.
-        // `doublings` is 0 for 2 ms, 1 for 4 ms, and so on up to 4 for 32 ms.
-        let doublings = u64::from(latency.as_millis().clamp(2, 32).ilog2()) - 1;
-        let frames = 30 + 8 * doublings;
+        let frames = frames_to_cross(latency);
         if cluster.is_whole() {
             // This is the playground. Somebody waits at its command line, so messages move twice as fast.
             Some(Micros((2 * latency.0 / frames).max(1)))
@@ -243,7 +238,7 @@ impl Messages {
 
     // The gate of a challenge.
 
-    /// The messages that the gate has stopped, and that wait for the player, oldest first.
+    /// The messages that the gate has stopped, and that wait for the reader, oldest first.
     pub(crate) fn stationary(&self) -> impl Iterator<Item = &ShownMessage> {
         self.under_way.iter().filter(|message| self.gate.is_stationary(message.info.number))
     }
@@ -290,6 +285,18 @@ impl Messages {
     pub(crate) fn counts(&self) -> Counts {
         self.counts
     }
+}
+
+/// For how many frames a message with this latency is drawn: from half a second to about a second.
+fn frames_to_cross(latency: Micros) -> u64 {
+    const FAST_MS: u64 = 2;
+    const SLOW_MS: u64 = 32;
+    const FRAMES_IF_FAST: u64 = 30;
+    const FRAMES_PER_DOUBLING: u64 = 8;
+
+    let latency_ms = latency.as_millis().clamp(FAST_MS, SLOW_MS);
+    let doublings = (latency_ms / FAST_MS).ilog2();
+    FRAMES_IF_FAST + FRAMES_PER_DOUBLING * u64::from(doublings)
 }
 
 fn is_gossip_heartbeat(info: &InFlight) -> bool {

@@ -1,8 +1,8 @@
 //! Measures a simulated cluster for the web page's charts, and for conditions in scripts such as "a read was stale".
 //!
-//! Once per simulated second, [`Meter::sample`] sums up the clients' requests, the messages and the state of the copies
-//! in a `Sample`. Between samples, the meter counts the events that nodes report, and times how long the Raft group of
-//! the shown key has no leader.
+//! Once per simulated second, [`Meter::take_sample`] sums up the clients' requests, the messages and the state of the
+//! copies in a `Sample`. Between samples, the meter counts the events that nodes report, and times how long the Raft
+//! group of the shown key has no leader.
 //!
 //! The meter starts anew with each *step* of a lesson. Some measurements are taken only for a *whole* cluster: one that
 //! is shown with all its traffic, as in the playground.
@@ -22,18 +22,18 @@ use super::inventory::Inventory;
 use crate::scene::{DotKind, Sample};
 
 /// The time between two samples.
-const PERIOD: Micros = Micros::from_millis(1_000);
+const SAMPLE_PERIOD: Micros = Micros::from_millis(1_000);
 /// How many samples are kept: those of two hours.
 const SAMPLES_MAX: usize = 7_200;
 /// A chart gets this many of the latest samples unchanged, and all earlier ones merged into at most as many again.
 const CHART_SAMPLES: usize = 64;
-/// Servers notice a silent node one after the other, but the meter notes only the first suspicion. It ignores those
-/// that follow within this time.
-const SUSPICIONS_APART: Micros = Micros::from_millis(5_000);
+/// Nodes notice a silent node one after the other, but the meter notes only the first suspicion. It ignores those that
+/// follow within this time.
+const SUSPICION_GAP_MIN: Micros = Micros::from_millis(5_000);
 /// How many of the latest samples the page uses for its current numbers.
-pub(crate) const RECENT: usize = 5;
+pub(crate) const RECENT_SECONDS: usize = 5;
 /// How many samples of the previous step a whole cluster keeps.
-const SAMPLES_CARRIED_OVER: usize = RECENT - 2;
+const SAMPLES_CARRIED_OVER: usize = RECENT_SECONDS - 2;
 
 #[derive(Clone, Default)]
 pub(crate) struct Meter {
@@ -45,7 +45,7 @@ pub(crate) struct Meter {
     sampled_at: Mono,
     /// How often each node has reported each kind of event in this step.
     events: BTreeMap<(&'static str, u16), u64>,
-    /// The latest suspicion, not counting those that came within `SUSPICIONS_APART` of the one noted before.
+    /// The latest suspicion, not counting those that came within `SUSPICION_GAP_MIN` of the one noted before.
     suspicion: Option<Suspicion>,
     leadership: Leadership,
     /// The most causal writes that waited for their dependencies at one time, since the latest sample.
@@ -96,7 +96,7 @@ impl Meter {
         let now = cluster.world.now();
         let mut samples = Vec::new();
         if cluster.is_whole() {
-            for sample in self.latest(SAMPLES_CARRIED_OVER) {
+            for sample in self.latest_samples(SAMPLES_CARRIED_OVER) {
                 // These samples are from before the step, so the charts place them at its first frame.
                 samples.push(Rc::new(Sample { frame: 0, ..sample.clone() }));
             }
@@ -117,9 +117,9 @@ impl Meter {
         *self.events.entry((event.name(), node)).or_default() += 1;
 
         let EventKind::Suspected { node: suspect, silent } = *event else { return };
-        if let Some(earlier) = self.suspicion
-            && at - earlier.at <= SUSPICIONS_APART
-        {
+        let follows_closely =
+            self.suspicion.is_some_and(|earlier| at - earlier.at <= SUSPICION_GAP_MIN);
+        if follows_closely {
             return;
         }
 
@@ -158,13 +158,13 @@ impl Meter {
     }
 
     /// The samples of the last `seconds`, merged into one.
-    pub(crate) fn last(&self, seconds: usize) -> Sample {
-        Sample::merged(&self.latest(seconds))
+    pub(crate) fn last_seconds(&self, seconds: usize) -> Sample {
+        Sample::merged(&self.latest_samples(seconds))
     }
 
     /// The samples for a chart. The earlier ones are merged, so that their number has a bound.
     pub(crate) fn chart(&self) -> Vec<Sample> {
-        let all = self.latest(SAMPLES_MAX);
+        let all = self.latest_samples(SAMPLES_MAX);
         let earlier_count = all.len().saturating_sub(CHART_SAMPLES);
         let (earlier, latest) = all.split_at(earlier_count);
         let chunk_size = earlier_count.div_ceil(CHART_SAMPLES).max(1);
@@ -195,36 +195,16 @@ impl Meter {
         let held = cluster.nodes().map(|node| cluster.world.causal_held(node) as u64).sum();
         self.most_held = self.most_held.max(held);
 
-        let leadership = &mut self.leadership;
-        let passed = cluster.world.now() - leadership.seen;
-        leadership.seen = cluster.world.now();
-
-        if cluster.group_id().is_none() {
-            // No Raft group is shown, so an outage would go unnoticed.
-            leadership.is_incomplete |= passed > Micros(0);
-            leadership.current_outage = Micros(0);
-            leadership.last_outage = None;
-            return;
-        }
-
-        leadership.observed = Micros(leadership.observed.0 + passed.0);
-        if !cluster.has_working_leader() {
-            leadership.current_outage = Micros(leadership.current_outage.0 + passed.0);
-            leadership.unsampled = Micros(leadership.unsampled.0 + passed.0);
-        } else if leadership.current_outage > Micros(0) {
-            // The group has a leader again, so the outage has just ended.
-            leadership.last_outage = Some(leadership.current_outage);
-            leadership.current_outage = Micros(0);
-        }
+        self.leadership.follow(cluster);
     }
 
     pub(crate) fn is_due(&self, now: Mono) -> bool {
-        now >= self.sampled_at + PERIOD
+        now >= self.sampled_at + SAMPLE_PERIOD
     }
 
     /// Adds a sample of the time since the previous one. This also renews the `inventory` of copies, and ends the
     /// second that `flow` counts messages for. `sent` is the number of all messages of this step.
-    pub(crate) fn sample(
+    pub(crate) fn take_sample(
         &mut self,
         cluster: &Cluster,
         inventory: &mut Inventory,
@@ -271,9 +251,35 @@ impl Meter {
         self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
     }
 
-    fn latest(&self, count: usize) -> Vec<&Sample> {
+    fn latest_samples(&self, count: usize) -> Vec<&Sample> {
         let first = self.samples.len().saturating_sub(count);
         self.samples[first..].iter().map(Rc::as_ref).collect()
+    }
+}
+
+impl Leadership {
+    /// Accounts for the time since the last call.
+    fn follow(&mut self, cluster: &Cluster) {
+        let passed = cluster.world.now() - self.seen;
+        self.seen = cluster.world.now();
+
+        if cluster.shown_group_id().is_none() {
+            // No Raft group is shown, so an outage would go unnoticed.
+            self.is_incomplete |= passed > Micros(0);
+            self.current_outage = Micros(0);
+            self.last_outage = None;
+            return;
+        }
+
+        self.observed = Micros(self.observed.0 + passed.0);
+        if !cluster.has_working_leader() {
+            self.current_outage = Micros(self.current_outage.0 + passed.0);
+            self.unsampled = Micros(self.unsampled.0 + passed.0);
+        } else if self.current_outage > Micros(0) {
+            // The group has a leader again, so the outage has just ended.
+            self.last_outage = Some(self.current_outage);
+            self.current_outage = Micros(0);
+        }
     }
 }
 

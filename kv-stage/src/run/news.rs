@@ -2,7 +2,8 @@
 //!
 //! The *news* is the next heartbeat that a chosen node, the *origin*, sends. A node has learned the news once its
 //! gossip table has that heartbeat or a later one. [`News::follow`] runs after each simulated event, and records who
-//! learned the news, from whom, and in which round. A `Claim` holds the facts for a sentence about that.
+//! learned the news, from whom, and in which round. It reports that as a `Claim`, a statement such as "after 3 rounds,
+//! 8 servers knew the news of n1".
 
 use std::collections::BTreeMap;
 
@@ -29,9 +30,9 @@ pub(crate) struct News {
     /// The length of a round: the time in which each node gossips once.
     interval: Micros,
     /// The first message with the news. `None` until the origin gossips next.
-    first: Option<FirstMessage>,
+    first_message: Option<FirstMessage>,
     /// The simulator's number of the latest message that was looked at. Messages are numbered as they are sent.
-    latest: u64,
+    last_seen_number: u64,
     /// The messages that carry the news to nodes that do not know it yet.
     under_way: Vec<InFlight>,
     learned: BTreeMap<u16, Learned>,
@@ -64,8 +65,8 @@ impl News {
             origin,
             requested: cluster.world.now(),
             interval: node.settings().span(Setting::GossipIntervalMs),
-            first: None,
-            latest: cluster.world.in_flight().map(|info| info.number).max().unwrap_or(0),
+            first_message: None,
+            last_seen_number: cluster.world.in_flight().map(|info| info.number).max().unwrap_or(0),
             under_way: Vec::new(),
             learned: BTreeMap::from([(origin, Learned { round: 0, from: None })]),
             is_spreading: true,
@@ -93,7 +94,7 @@ impl News {
     pub(crate) fn claim(&self) -> Option<Claim> {
         Some(Claim::News {
             origin: self.origin,
-            heartbeat: self.first?.heartbeat.version,
+            heartbeat: self.first_message?.heartbeat.version,
             informed: self.learned.len() as u64,
             rounds: self.rounds(),
         })
@@ -105,7 +106,7 @@ impl News {
             return None;
         }
 
-        let was_waiting = self.first.is_none();
+        let was_waiting = self.first_message.is_none();
         self.note_arrivals(cluster);
         self.note_departures(cluster);
 
@@ -113,9 +114,8 @@ impl News {
             self.is_spreading = false;
             self.under_way.clear();
         }
-        // `claim` is `None` until the first message is sent. So `was_waiting` yields a claim only in the call that has
-        // seen that message leave.
-        if was_waiting || !self.is_spreading { self.claim() } else { None }
+        let has_just_set_out = was_waiting && self.first_message.is_some();
+        if has_just_set_out || !self.is_spreading { self.claim() } else { None }
     }
 
     fn has_ended(&self, cluster: &Cluster) -> bool {
@@ -125,7 +125,8 @@ impl News {
 
         // An origin without links never sends a first message, so the limit counts from `requested`.
         let limit = self.requested + Micros(ROUNDS_MAX * self.interval.0);
-        let has_origin_stopped_early = self.first.is_none() && !cluster.is_awake(self.origin);
+        let has_origin_stopped_early =
+            self.first_message.is_none() && !cluster.is_awake(self.origin);
         has_origin_stopped_early || cluster.world.now() > limit
     }
 
@@ -136,7 +137,7 @@ impl News {
 
     /// Notes who has learned the news from the messages that have left the network.
     fn note_arrivals(&mut self, cluster: &Cluster) {
-        let Some(first) = self.first else { return };
+        let Some(first) = self.first_message else { return };
         let world = &cluster.world;
         let round = self.round_at(first, world.now());
 
@@ -157,19 +158,19 @@ impl News {
     fn note_departures(&mut self, cluster: &Cluster) {
         let origin = cluster.world.node_id(self.origin);
 
-        for (info, message) in cluster.world.sent_after(self.latest) {
-            self.latest = info.number;
+        for (info, message) in cluster.world.sent_after(self.last_seen_number) {
+            self.last_seen_number = info.number;
             let Some(&heartbeat) = heartbeats(message).iter().find(|beat| beat.node == origin)
             else {
                 continue;
             };
 
-            if self.first.is_none() && info.from == self.origin {
-                self.first = Some(FirstMessage { heartbeat, sent: info.sent });
+            if self.first_message.is_none() && info.from == self.origin {
+                self.first_message = Some(FirstMessage { heartbeat, sent: info.sent });
             }
 
             // A heartbeat is later than another if it is from a later boot, or has a higher version in the same boot.
-            let has_news = self.first.is_some_and(|first| {
+            let has_news = self.first_message.is_some_and(|first| {
                 (heartbeat.boot, heartbeat.version)
                     >= (first.heartbeat.boot, first.heartbeat.version)
             });

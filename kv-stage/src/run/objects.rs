@@ -14,27 +14,27 @@ use kv_sim::World;
 
 /// The cache, by node.
 #[derive(Clone, Default)]
-pub(super) struct Objects(RefCell<BTreeMap<u16, Readings>>);
+pub(super) struct Objects(RefCell<BTreeMap<u16, NodeCache>>);
 
 /// What has been read from one node.
 #[derive(Clone, Default)]
-struct Readings {
-    /// The state for which the readings are valid.
-    version: Option<Version>,
-    keys: BTreeMap<Vec<u8>, Reading>,
+struct NodeCache {
+    /// The state for which the cached keys are valid.
+    version: Option<StoreVersion>,
+    keys: BTreeMap<Vec<u8>, CachedKey>,
 }
 
 /// The number of the simulator's actions, and the end of a node's log. The node's store can only change if one of the
 /// two does.
 #[derive(Clone, Copy, PartialEq)]
-struct Version {
+struct StoreVersion {
     actions: usize,
     log_end: LogPosition,
 }
 
 /// What has been read about one key.
 #[derive(Clone)]
-struct Reading {
+struct CachedKey {
     object: Option<Rc<Object>>,
     /// For each write that was asked about: whether the node knows that it was replaced.
     replaced: BTreeMap<Dot, bool>,
@@ -42,7 +42,7 @@ struct Reading {
 
 impl Objects {
     pub(super) fn get(&self, world: &World, node: u16, key: &[u8]) -> Option<Rc<Object>> {
-        self.with(world, node, key, |reading| reading.object.clone())?
+        self.with_cached(world, node, key, |cached| cached.object.clone())?
     }
 
     /// Whether a running node knows that a write was replaced.
@@ -52,7 +52,7 @@ impl Objects {
     pub(super) fn knows_replaced(&self, world: &World, node: u16, key: &[u8], write: Dot) -> bool {
         let Some((running, disk)) = world.node(node).zip(world.disk(node)) else { return false };
 
-        let knows = |Reading { object, replaced }: &mut Reading| {
+        let knows = |CachedKey { object, replaced }: &mut CachedKey| {
             *replaced.entry(write).or_insert_with(|| {
                 let holds_value =
                     object.as_ref().is_some_and(|object| object.live().any(|dot| dot == write));
@@ -62,32 +62,33 @@ impl Objects {
                     && !world.is_lost(node, key)
             })
         };
-        self.with(world, node, key, knows) == Some(true)
+        self.with_cached(world, node, key, knows) == Some(true)
     }
 
-    /// Lets `look` see the reading of a key, which is made first if necessary. Returns `None` unless the node runs.
-    fn with<T>(
+    /// Lets `look` see what is cached for a key, and reads the key first if necessary. Returns `None` unless the node
+    /// runs.
+    fn with_cached<T>(
         &self,
         world: &World,
         node: u16,
         key: &[u8],
-        look: impl FnOnce(&mut Reading) -> T,
+        look: impl FnOnce(&mut CachedKey) -> T,
     ) -> Option<T> {
         let log_end = world.node(node)?.store().end();
-        let version = Some(Version { actions: world.actions().len(), log_end });
+        let version = Some(StoreVersion { actions: world.actions().len(), log_end });
 
         let mut nodes = self.0.borrow_mut();
-        let readings = nodes.entry(node).or_default();
-        if readings.version != version {
-            readings.version = version;
-            readings.keys.clear();
+        let cache = nodes.entry(node).or_default();
+        if cache.version != version {
+            cache.version = version;
+            cache.keys.clear();
         }
 
-        if !readings.keys.contains_key(key) {
+        if !cache.keys.contains_key(key) {
             let object = world.object(node, key).map(Rc::new);
-            readings.keys.insert(key.into(), Reading { object, replaced: BTreeMap::new() });
+            cache.keys.insert(key.into(), CachedKey { object, replaced: BTreeMap::new() });
         }
-        readings.keys.get_mut(key).map(look)
+        cache.keys.get_mut(key).map(look)
     }
 }
 

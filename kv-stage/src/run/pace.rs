@@ -8,7 +8,7 @@ use super::setup::FRAME;
 
 /// For how many frames slow motion outlasts its last message. Time then stays slow while a node syncs before it
 /// answers.
-const LINGER: u32 = 12;
+const LINGER_FRAMES: u32 = 12;
 
 #[derive(Clone)]
 pub(crate) struct Pace {
@@ -17,11 +17,11 @@ pub(crate) struct Pace {
     /// The simulated time that passes in one frame.
     current: Micros,
     /// For how many more frames the pace stays slow.
-    lingering: u32,
+    slow_frames_left: u32,
 }
 
 impl Pace {
-    pub(crate) const REAL_TIME: Self = Self { frame: 0, current: FRAME, lingering: 0 };
+    pub(crate) const REAL_TIME: Self = Self { frame: 0, current: FRAME, slow_frames_left: 0 };
 
     pub(crate) fn frame(&self) -> u32 {
         self.frame
@@ -36,19 +36,19 @@ impl Pace {
     }
 
     pub(crate) fn lingers(&self) -> bool {
-        self.lingering > 0
+        self.slow_frames_left > 0
     }
 
-    /// Chooses the pace of the next frame. `slow` is the pace that the messages under way need, and `quiet` the pace
-    /// without such messages.
-    pub(crate) fn adapt(&mut self, slow: Option<Micros>, quiet: Micros) {
-        match slow {
+    /// Chooses the pace of the next frame. `slow_motion` is the pace that the messages under way need, and `normal` the
+    /// pace without such messages.
+    pub(crate) fn adapt(&mut self, slow_motion: Option<Micros>, normal: Micros) {
+        match slow_motion {
             Some(pace) => {
                 self.current = pace;
-                self.lingering = LINGER;
+                self.slow_frames_left = LINGER_FRAMES;
             }
-            None if self.lingers() => self.lingering -= 1,
-            None => self.current = quiet,
+            None if self.lingers() => self.slow_frames_left -= 1,
+            None => self.current = normal,
         }
     }
 }
@@ -60,12 +60,14 @@ mod tests {
     #[test]
     fn slow_motion_outlasts_its_last_message() {
         let mut pace = Pace::REAL_TIME;
-        pace.adapt(Some(Micros(5)), FRAME);
-        for _ in 0..LINGER {
-            pace.adapt(None, FRAME);
+        let slow = Micros(5);
+        let no_messages = None;
+        pace.adapt(Some(slow), FRAME);
+        for _ in 0..LINGER_FRAMES {
+            pace.adapt(no_messages, FRAME);
         }
-        assert_eq!(pace.current(), Micros(5));
-        pace.adapt(None, FRAME);
+        assert_eq!(pace.current(), slow);
+        pace.adapt(no_messages, FRAME);
         assert_eq!(pace.current(), FRAME);
     }
 }

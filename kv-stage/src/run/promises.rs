@@ -91,7 +91,7 @@ impl Promises {
 
 /// The latest put for which a client was told "saved".
 fn latest_promise(client: &Client) -> Option<Promise<'_>> {
-    client.receipt().rev().find_map(|answer| {
+    client.answers_on_screen().rev().find_map(|answer| {
         let value = saved_value(answer)?;
         Some(Promise { client: &client.name, write: &answer.record, value })
     })
@@ -104,7 +104,7 @@ fn saved_value(answer: &Answer) -> Option<&str> {
     }
 }
 
-/// Whether a write is certainly lost: no server has it, no message carries it, and no other write can have replaced it.
+/// Whether a write is certainly lost: no node has it, no message carries it, and no other write can have replaced it.
 fn is_lost(cluster: &Cluster, disks: &Disks, write: &OperationRecord, value: &str) -> bool {
     let world = &cluster.world;
     let key = write.operation.key();
@@ -114,15 +114,15 @@ fn is_lost(cluster: &Cluster, disks: &Disks, write: &OperationRecord, value: &st
         return false;
     }
     // Only the copies of the shown key are followed.
-    if !cluster.shows(key) {
+    if !cluster.shows_key(key) {
         return false;
     }
 
-    // `holdings` also covers a server without power: it shows what that server would have after a restart.
-    let may_have = |node: u16| {
-        // A server that has halted, or whose copy of the key is damaged, cannot be read. So it may have the value.
+    // `holdings` also covers a node without power: it shows what that node would have after a restart.
+    let may_have_value = |node: u16| {
+        // A node that has halted, or whose copy of the key is damaged, cannot be read. So it may have the value.
         cluster.state(node) == State::Halted
-            || disks.holdings(cluster, node).applied.iter().any(|chip| chip.text == value)
+            || disks.holdings(cluster, node).applied.iter().any(|word| word.text == value)
             || world.is_lost(node, key)
     };
     // Any other write of the key may have replaced this one, unless it had succeeded before this one was called.
@@ -135,12 +135,14 @@ fn is_lost(cluster: &Cluster, disks: &Disks, write: &OperationRecord, value: &st
     };
     // The simulator forgets the oldest operations first. If it still has this write, it also has all later ones, so
     // `may_replace` has seen them.
-    let is_known = || world.operations().any(|record| record.number == write.number);
+    let is_remembered = || world.operations().any(|record| record.number == write.number);
 
-    // The last condition says that no write is still on its way to a replica, in a message of the kind "store".
+    let is_write_under_way =
+        || world.in_flight().any(|message| !message.lost && message.kind == "store");
+
     !cluster.nodes().any(|node| cluster.stores(node, value))
         && !world.operations().any(may_replace)
-        && is_known()
-        && !cluster.nodes().any(may_have)
-        && world.in_flight().all(|message| message.lost || message.kind != "store")
+        && is_remembered()
+        && !cluster.nodes().any(may_have_value)
+        && !is_write_under_way()
 }

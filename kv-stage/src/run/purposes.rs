@@ -5,8 +5,8 @@
 //! in rounds, and sends ordinary requests in simulated time. It can also be frozen or cut off.
 //!
 //! All clients but watchers share one purpose, and record their acknowledged writes in one [`Ledger`]. [`figures`]
-//! compares the ledger with what the nodes hold. The result is a [`Tally`], such as "28 of 40 saved items". A method
-//! that returns a `Claim` gives the page the facts for a sentence.
+//! compares the ledger with what the nodes hold. The result is a [`Tally`], such as "28 of 40 saved items". A `Claim`
+//! is a statement that the page prints, such as "Ann froze".
 
 mod figures;
 mod job;
@@ -32,7 +32,7 @@ use super::cluster::Cluster;
 use crate::claim::{Claim, Tally};
 use crate::scene::Line;
 
-/// What the named clients pursue. Each client has the same index here as in [`Clients`].
+/// The jobs of the named clients. Each client has the same index here as in [`Clients`].
 #[derive(Clone, Default)]
 pub(crate) struct Purposes {
     workers: [Worker; CLIENTS_MAX],
@@ -102,13 +102,13 @@ impl Purposes {
                 }
                 Ok(None)
             }
-            Order::Freeze(is_frozen) => {
-                worker.is_frozen = is_frozen;
-                Ok(Some(Claim::ClientFrozen(client.into(), is_frozen)))
+            Order::Freeze | Order::Wake => {
+                worker.is_frozen = matches!(order, Order::Freeze);
+                Ok(Some(Claim::ClientFrozen(client.into(), worker.is_frozen)))
             }
-            Order::Cut(is_cut_off) => {
-                worker.is_cut_off = is_cut_off;
-                Ok(Some(Claim::ClientCut(client.into(), is_cut_off)))
+            Order::Cut | Order::Reconnect => {
+                worker.is_cut_off = matches!(order, Order::Cut);
+                Ok(Some(Claim::ClientCut(client.into(), worker.is_cut_off)))
             }
         }
     }
@@ -163,14 +163,18 @@ impl Purposes {
     }
 
     /// Fails if a client is frozen or cut off, and so cannot send a request that the reader or the script gives it.
-    pub(crate) fn check_free(&self, clients: &Clients, client: &str) -> Result<(), ActionRefused> {
+    pub(crate) fn check_can_send(
+        &self,
+        clients: &Clients,
+        client: &str,
+    ) -> Result<(), ActionRefused> {
         let Ok(index) = clients.index_of(client) else { return Ok(()) };
         let worker = &self.workers[index];
 
         if worker.is_frozen {
-            refuse(format!("{} is frozen", clients[index].called()))
+            refuse(format!("{} is frozen", clients[index].name_in_sentence()))
         } else if worker.is_cut_off {
-            refuse(format!("{} is cut off", clients[index].called()))
+            refuse(format!("{} is cut off", clients[index].name_in_sentence()))
         } else {
             Ok(())
         }
@@ -180,12 +184,13 @@ impl Purposes {
 
     /// The earliest time at which a client ends a pause, and sends a request.
     pub(crate) fn next_due(&self) -> Option<Mono> {
-        let free = self.workers.iter().filter(|worker| !worker.is_frozen && !worker.is_cut_off);
-        free.filter_map(|worker| worker.job.as_ref()?.due()).min()
+        let able_to_send =
+            self.workers.iter().filter(|worker| !worker.is_frozen && !worker.is_cut_off);
+        able_to_send.filter_map(|worker| worker.job.as_ref()?.due()).min()
     }
 
     /// Lets the clients send what is due, and take their answers. Afterwards, nothing is due at the current time.
-    pub(crate) fn pursue(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
+    pub(crate) fn run_jobs(&mut self, cluster: &mut Cluster, clients: &mut Clients) {
         for (index, worker) in self.workers.iter_mut().enumerate() {
             if worker.is_frozen {
                 continue;
@@ -212,11 +217,10 @@ impl Purposes {
             job.note_watched_writes(&cluster.world);
         }
 
-        // Take the first tally that shows harm, or else the first of all: `false` sorts before `true`.
-        let tally = self.tallies(cluster).into_iter().min_by_key(Tally::holds)?;
+        let tally = self.worst_tally(cluster)?;
 
         let before = self.reported;
-        self.reported.has_failed |= !tally.holds();
+        self.reported.has_failed |= !tally.is_intact();
         self.reported.has_two_holders |= matches!(tally, Tally::Lock { holders: 2.., .. });
         self.reported.has_refusal |= matches!(tally, Tally::Lock { refused: 1.., .. });
         self.reported.has_finished |= self.have_finished();

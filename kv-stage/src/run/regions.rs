@@ -38,7 +38,7 @@ struct Distance {
     latency: Micros,
 }
 
-/// Two regions, by their positions in [`Regions::all`].
+/// Two regions, by their indices in [`Regions::all`].
 #[derive(Clone, Copy, PartialEq)]
 struct Pair {
     lower: usize,
@@ -83,12 +83,12 @@ impl Regions {
 
     /// The name of a node's region.
     pub(crate) fn of(&self, node: u16) -> Option<&str> {
-        Some(&self.all[self.position(node)?].name)
+        Some(&self.all[self.index_of_node(node)?].name)
     }
 
     /// The time that a message takes between two nodes, if they are in different regions.
     pub(crate) fn between(&self, from: u16, to: u16) -> Option<Micros> {
-        let pair = Pair::of(self.position(from)?, self.position(to)?);
+        let pair = Pair::of(self.index_of_node(from)?, self.index_of_node(to)?);
         let distance = self.distances.iter().find(|distance| distance.pair == pair)?;
         Some(distance.latency)
     }
@@ -100,7 +100,7 @@ impl Regions {
 
     /// For drawing: the names of each pair of regions, and their latency in milliseconds.
     pub(crate) fn distances(&self) -> Vec<(String, String, u64)> {
-        let name_at = |position: usize| self.all[position].name.clone();
+        let name_at = |index: usize| self.all[index].name.clone();
         self.distances
             .iter()
             .map(|Distance { pair, latency }| {
@@ -110,15 +110,14 @@ impl Regions {
     }
 
     /// The index of a node's region in `all`.
-    fn position(&self, node: u16) -> Option<usize> {
+    fn index_of_node(&self, node: u16) -> Option<usize> {
         self.all.iter().position(|region| region.nodes.contains(&node))
     }
 
-    /// The position of the region with this name.
-    fn named(&self, name: &str) -> Result<usize, ActionRefused> {
-        let position = self.all.iter().position(|region| region.name == name);
-        position
-            .ok_or_else(|| ActionRefused(format!("there is no region named {}", shortened(name))))
+    /// The index of the region with this name.
+    fn index_of_name(&self, name: &str) -> Result<usize, ActionRefused> {
+        let index = self.all.iter().position(|region| region.name == name);
+        index.ok_or_else(|| ActionRefused(format!("there is no region named {}", shortened(name))))
     }
 
     // Changing the regions, and the simulator's links with them.
@@ -129,15 +128,17 @@ impl Regions {
         self.replace(world, regions)
     }
 
-    /// Sets the latency between the two regions with these names, or else between all.
+    /// Sets the latency between the two regions that `only_pair` names, or else between all.
     pub(crate) fn set_distance(
         &mut self,
         world: &mut World,
-        names: Option<(&str, &str)>,
+        only_pair: Option<(&str, &str)>,
         latency: Micros,
     ) -> Result<(), ActionRefused> {
-        let wanted = match names {
-            Some((one, other)) => Some(Pair::of(self.named(one)?, self.named(other)?)),
+        let wanted = match only_pair {
+            Some((one, other)) => {
+                Some(Pair::of(self.index_of_name(one)?, self.index_of_name(other)?))
+            }
             None => None,
         };
         if self.all.is_empty() || wanted.is_some_and(|pair| pair.lower == pair.higher) {

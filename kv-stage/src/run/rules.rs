@@ -153,7 +153,7 @@ impl Rule {
 }
 
 /// The rules that are off.
-pub(crate) fn missing(bugs: Bugs) -> Vec<&'static Rule> {
+pub(crate) fn switched_off(bugs: Bugs) -> Vec<&'static Rule> {
     if bugs == Bugs::default() {
         return Vec::new();
     }
@@ -163,20 +163,20 @@ pub(crate) fn missing(bugs: Bugs) -> Vec<&'static Rule> {
 /// The `Bugs` with which exactly these rules are off, and all others are on.
 ///
 /// `Bugs` also holds altered constants of the core, such as the size of Bloom filters. These are kept from `before`.
-pub(crate) fn without(before: Bugs, rules: &[&Rule]) -> Bugs {
+pub(crate) fn bugs_for_rules_off(before: Bugs, rules: &[&Rule]) -> Bugs {
     before.with_only(rules.iter().flat_map(|rule| rule.bugs).map(|bug| *bug as u8))
 }
 
 /// Switches these rules off, and all others on.
 pub(crate) fn run_without(world: &mut World, rules: &[&Rule]) -> Result<(), ActionRefused> {
-    let bugs = without(world.bugs(), rules);
+    let bugs = bugs_for_rules_off(world.bugs(), rules);
     if bugs == world.bugs() { Ok(()) } else { world.act(Action::Bugs(bugs)) }
 }
 
 /// A caption such as "Without pre-vote".
 pub(crate) fn caption(world: &World) -> String {
     let titles: Vec<String> =
-        missing(world.bugs()).iter().map(|rule| rule.title.to_ascii_lowercase()).collect();
+        switched_off(world.bugs()).iter().map(|rule| rule.title.to_ascii_lowercase()).collect();
     match titles.len() {
         0 => "With all rules".into(),
         1..=3 => format!("Without {}", listed(&titles)),

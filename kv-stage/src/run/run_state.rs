@@ -1,8 +1,8 @@
 //! A read-only view of everything that the web page knows about a simulated run at one moment.
 //!
-//! [`RunState`] borrows the cluster and all the parts that follow it. Pictures, diagrams and the conditions of scripts
-//! are computed from it. Its methods answer what needs several parts: which sentence stands below the figure, and
-//! whether anything still moves. A `Claim` holds the facts for one sentence.
+//! [`RunState`] borrows the cluster and all the observers that follow it. Pictures, diagrams and the conditions of
+//! scripts are computed from it. Its methods answer what needs several observers: which sentence stands below the
+//! figure, and whether anything still moves. A `Claim` is the content of such a sentence, as in "n2 crashed".
 
 use kv_core::raft::RaftRole;
 use kv_sim::World;
@@ -28,7 +28,7 @@ use super::setup::Extra;
 use super::sliders::Sliders;
 use super::story::Story;
 use super::terminal::Terminal;
-use crate::claim::{Claim, Tally};
+use crate::claim::Claim;
 use crate::lists::distinct;
 use crate::scene::View;
 
@@ -61,7 +61,7 @@ pub(crate) struct RunState<'a> {
     pub(crate) news: Option<&'a News>,
     /// How much simulated time passes in a frame.
     pub(crate) pace: &'a Pace,
-    /// The sliders that the reader holds in place.
+    /// The sliders that the reader has pinned to a value.
     pub(crate) pins: &'a Pins,
     pub(crate) faults: &'a Faults,
     /// How far the latest attack has come, unless it has succeeded.
@@ -98,8 +98,8 @@ impl<'a> RunState<'a> {
             return vec![self.claim_about_keys()];
         }
 
-        // If the servers are drawn only in outline, the figure is about something else. It is then no news that nobody
-        // is suspected.
+        // If the nodes are drawn only in outline, the figure is about something else. It is then no news that nobody is
+        // suspected.
         let suspects = self.cluster.suspects();
         if suspects.is_empty() && self.cluster.has(Extra::Outline) {
             return Vec::new();
@@ -109,15 +109,15 @@ impl<'a> RunState<'a> {
 
     /// Says who holds the keys that are shown or, while nobody does, who owns them or leads their group.
     fn claim_about_keys(&self) -> Claim {
-        let copies = self.cluster.copies();
+        let copies = self.cluster.claim_about_copies();
         let has_no_copies = matches!(&copies, Claim::Copies(holders) if holders.is_empty());
 
         if has_no_copies && self.shows_ring() {
             // On the ring, a key has owners before it has a value.
-            Claim::Owners(self.cluster.setup.keys[0].clone(), self.cluster.owners())
-        } else if has_no_copies && self.cluster.group_id().is_some() {
+            Claim::Owners(self.cluster.setup.keys[0].clone(), self.cluster.shown_key_owners())
+        } else if has_no_copies && self.cluster.shown_group_id().is_some() {
             // No node has applied a value, but a Raft log may have one. So "nobody has a value" could mislead.
-            self.cluster.leaders()
+            self.cluster.claim_about_leaders()
         } else {
             copies
         }
@@ -130,11 +130,10 @@ impl<'a> RunState<'a> {
 
     /// The result of the clients' applications, such as "28 of 40 saved items". Of several, one that shows harm wins.
     pub(crate) fn tally(&self) -> Option<Claim> {
-        // `holds` is false for a tally that shows harm, and false is less than true.
-        self.purposes.tallies(self.cluster).into_iter().min_by_key(Tally::holds).map(Claim::Tally)
+        self.purposes.worst_tally(self.cluster).map(Claim::Tally)
     }
 
-    /// The servers whose refusals have reached a candidate since it last asked for votes.
+    /// The nodes whose refusals have reached a candidate since it last asked for votes.
     pub(crate) fn refusals(&self, candidate: u16) -> Vec<u16> {
         if !self.cluster.in_role(RaftRole::Candidate).contains(&candidate) {
             return Vec::new();

@@ -1,10 +1,11 @@
 //! Defines the sliders with which a reader of the web page changes a simulated cluster.
 //!
-//! A [`Knob`] is the fixed definition of a slider: its name, its label and its *scale*, the values that it can ever
-//! have. A `Slider` is what the page draws at one moment. For a setting of the cluster, the scale and the help come
-//! from the core. The other knobs bring their own. They control the network, the background traffic, the clients'
-//! applications, and two things in the core that only a simulation can change. A *rule* is a part of a protocol that
-//! the reader can switch off to see what breaks. A *constant* is a fixed number, such as the size of a Bloom filter.
+//! A [`SliderDefinition`] has what never changes about a slider: its name, its label and its *scale*, the values that
+//! it can ever have. A `Slider` is what the page draws at one moment. For a setting of the cluster, the scale and the
+//! help come from the core. The other sliders bring their own. They control the network, the background traffic, the
+//! clients' applications, and two things in the core that only a simulation can change. A *rule* is a part of a
+//! protocol that the reader can switch off to see what breaks. A *constant* is a fixed number, such as the size of a
+//! Bloom filter.
 
 use kv_core::model::settings::{Kind, Setting};
 use kv_core::model::time::Micros;
@@ -17,11 +18,14 @@ use crate::lists::distinct;
 use crate::scene::Slider;
 use crate::words::span;
 
+/// A setting whose values go no higher than this gets a step for each number.
+const SHORT_RANGE_MAX: u64 = 16;
+
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// The definition of a slider.
-pub(crate) struct Knob {
+pub(crate) struct SliderDefinition {
     /// The name in commands. For a setting, a rule or a constant, the core knows it by the same name.
     pub(crate) name: &'static str,
     pub(crate) label: &'static str,
@@ -45,116 +49,146 @@ struct Scale {
 }
 
 /// A slider for the setting of the cluster with this name.
-const fn setting(topic: &'static str, name: &'static str, label: &'static str) -> Knob {
-    Knob { name, label, topic, description: None }
+const fn setting(topic: &'static str, name: &'static str, label: &'static str) -> SliderDefinition {
+    SliderDefinition { name, label, topic, description: None }
 }
 
 /// A slider for anything else, such as the network or the clients.
-const fn other(
+const fn non_setting(
     topic: &'static str,
     name: &'static str,
     label: &'static str,
     scale: Scale,
     help: &'static str,
-) -> Knob {
-    Knob { name, label, topic, description: Some(Description { scale, help }) }
+) -> SliderDefinition {
+    SliderDefinition { name, label, topic, description: Some(Description { scale, help }) }
 }
 
 /// Percentages for mishaps of the network, with fine steps at the low end.
-const RARE: Scale = Scale { unit: "%", values: &[0, 1, 2, 5, 10, 20, 40, 60] };
-const SHARE: Scale = Scale { unit: "%", values: &[0, 10, 25, 50, 75, 90, 100] };
+const RARE_PERCENT: Scale = Scale { unit: "%", values: &[0, 1, 2, 5, 10, 20, 40, 60] };
+const SHARE_PERCENT: Scale = Scale { unit: "%", values: &[0, 10, 25, 50, 75, 90, 100] };
 const SWITCH: Scale = Scale { unit: "switch", values: &[0, 1] };
 
-static KNOBS: [Knob; 45] = [
+static SLIDERS: [SliderDefinition; 45] = [
     setting("Copies", "replicas", "N"),
     setting("Copies", "read_quorum", "R"),
     setting("Copies", "write_quorum", "W"),
     setting("Copies", "sloppy_quorum", "Sloppy quorum"),
     setting("Copies", "request_timeout_ms", "Request timeout"),
-    other(
+    non_setting(
         "Shards",
         "shards",
         "Shard count",
         Scale { unit: "shards", values: &[1, 2, 3, 4, 5, 6, 8, 10, 12, 16, 20, 25, 33, 50] },
         "Into how many shards the causal keys are divided. Each needs at least two servers.",
     ),
-    other(
+    non_setting(
         "Network",
         "latency",
         "Latency",
         Scale { unit: "ms", values: &[2, 5, 10, 20, 50, 100, 200, 500, 1_200] },
         "How long a message takes.",
     ),
-    other("Network", "loss", "Loss", RARE, "How many messages are lost."),
-    other("Network", "duplication", "Duplicates", RARE, "How many messages arrive twice."),
-    other("Network", "reordering", "Reordering", RARE, "How many messages may overtake others."),
-    other(
+    non_setting("Network", "loss", "Loss", RARE_PERCENT, "How many messages are lost."),
+    non_setting(
+        "Network",
+        "duplication",
+        "Duplicates",
+        RARE_PERCENT,
+        "How many messages arrive twice.",
+    ),
+    non_setting(
+        "Network",
+        "reordering",
+        "Reordering",
+        RARE_PERCENT,
+        "How many messages may overtake others.",
+    ),
+    non_setting(
         "Network",
         "stragglers",
         "Stragglers",
-        RARE,
+        RARE_PERCENT,
         "How many messages take far longer than others.",
     ),
-    other(
+    non_setting(
         "Network",
         "straggle",
         "Straggler delay",
         Scale { unit: "×", values: &[1, 2, 5, 10, 20, 50, 100, 1_000] },
         "How many times longer a straggler takes at most.",
     ),
-    other(
+    non_setting(
         "Other clients",
         "requests",
         "Requests",
         Scale { unit: "/s", values: &[0, 1, 2, 5, 10, 20, 50, 100, 200] },
         "How much traffic other clients send. They use the keys k1, k2, … on random nodes.",
     ),
-    other("Other clients", "writes", "Writes", SHARE, "How many of their requests write."),
-    other("Other clients", "strong", "Strong keys", SHARE, "How many use the strong keyspace."),
-    other("Other clients", "causal", "Causal keys", SHARE, "How many use the causal keyspace."),
-    other(
+    non_setting(
+        "Other clients",
+        "writes",
+        "Writes",
+        SHARE_PERCENT,
+        "How many of their requests write.",
+    ),
+    non_setting(
+        "Other clients",
+        "strong",
+        "Strong keys",
+        SHARE_PERCENT,
+        "How many use the strong keyspace.",
+    ),
+    non_setting(
+        "Other clients",
+        "causal",
+        "Causal keys",
+        SHARE_PERCENT,
+        "How many use the causal keyspace.",
+    ),
+    non_setting(
         "Regions",
         "distance",
         "Between regions",
         Scale { unit: "ms", values: &[2, 10, 20, 40, 80, 150, 200, 300, 500] },
         "How long a message takes from one region to another.",
     ),
-    other(
+    non_setting(
         "Clients",
         "conditional",
         "Conditional writes",
         SWITCH,
         "Whether a client writes a strong key only if nobody has changed it since its read.",
     ),
-    other(
+    non_setting(
         "Clients",
         "retries",
         "Retries",
         Scale { unit: "retries", values: &[0, 1, 2, 3, 5, 8] },
         "How often a client tries a failed round again.",
     ),
-    other(
+    non_setting(
         "Clients",
         "idempotent",
         "Idempotent retries",
         SWITCH,
         "Whether a retry sends the same write again, instead of reading and changing the value anew.",
     ),
-    other(
+    non_setting(
         "Clients",
         "lease_ms",
         "Lease",
         Scale { unit: "ms", values: &[1_000, 2_000, 5_000, 10_000, 20_000] },
         "How long a lock lasts. Its holder works for 3 s.",
     ),
-    other(
+    non_setting(
         "Clients",
         "fencing",
         "Fencing",
         SWITCH,
         "Whether a write under a lock is refused if the resource has seen a higher token.",
     ),
-    other(
+    non_setting(
         "Clients",
         "resuming",
         "Resume watches",
@@ -181,14 +215,14 @@ static KNOBS: [Knob; 45] = [
     setting("Storage", "history_ms", "History length"),
     setting("Storage", "history_bytes", "History size"),
     setting("Storage", "move_bytes_per_second", "Moving speed"),
-    other(
+    non_setting(
         "Constants",
         "timer_spread",
         "Timer spread",
         Scale { unit: "%", values: &[0, 1, 2, 5, 10, 25, 50, 100] },
         "By how much chance can lengthen an election timer. Real nodes cannot change this.",
     ),
-    other(
+    non_setting(
         "Constants",
         "filter_bits",
         "Bits per key",
@@ -198,13 +232,16 @@ static KNOBS: [Knob; 45] = [
 ];
 
 /// Each rule of the core is a switch.
-static RULE_KNOBS: LazyLock<Vec<Knob>> = LazyLock::new(|| {
-    RULES.iter().map(|rule| other("Rules", rule.name, rule.title, SWITCH, rule.text)).collect()
+static RULE_SLIDERS: LazyLock<Vec<SliderDefinition>> = LazyLock::new(|| {
+    RULES
+        .iter()
+        .map(|rule| non_setting("Rules", rule.name, rule.title, SWITCH, rule.text))
+        .collect()
 });
 
-impl Knob {
+impl SliderDefinition {
     pub(crate) fn all() -> impl Iterator<Item = &'static Self> {
-        KNOBS.iter().chain(RULE_KNOBS.iter())
+        SLIDERS.iter().chain(RULE_SLIDERS.iter())
     }
 
     pub(crate) fn rule(&self) -> Option<&'static Rule> {
@@ -212,13 +249,13 @@ impl Knob {
     }
 
     pub(crate) fn named(name: &str) -> Result<&'static Self, ActionRefused> {
-        let found = Self::all().find(|knob| knob.name == name);
+        let found = Self::all().find(|slider| slider.name == name);
         found.ok_or_else(|| ActionRefused(format!("there is no slider named {name}")))
     }
 
     /// The label with a value, such as "R = 2".
-    pub(crate) fn at(&self, value: u64) -> String {
-        format!("{} = {}", self.label, self.text(value))
+    pub(crate) fn label_with_value(&self, value: u64) -> String {
+        format!("{} = {}", self.label, self.value_text(value))
     }
 
     pub(crate) fn setting(&self) -> Option<Setting> {
@@ -230,7 +267,7 @@ impl Knob {
     }
 
     /// A value as the reader sees it, such as "2 s" or "on".
-    pub(crate) fn text(&self, value: u64) -> String {
+    pub(crate) fn value_text(&self, value: u64) -> String {
         let spec = self.setting().map(Setting::spec);
         let unit = match self.description {
             Some(description) => description.scale.unit,
@@ -264,7 +301,7 @@ impl Knob {
     }
 
     /// A slider that offers these ascending values. The caller fills in its position, and which values are refused.
-    pub(crate) fn slider(&self, values: &[u64]) -> Slider {
+    pub(crate) fn offering(&self, values: &[u64]) -> Slider {
         let help = match self.description {
             Some(description) => description.help,
             None => self.setting().map_or("", |setting| setting.spec().meaning),
@@ -275,7 +312,7 @@ impl Knob {
             label: self.label.into(),
             topic: self.topic,
             help,
-            values: values.iter().map(|value| (*value, self.text(*value))).collect(),
+            values: values.iter().map(|value| (*value, self.value_text(*value))).collect(),
             position: 0,
             refused_below: 0,
             refused_above: 0,
@@ -297,7 +334,7 @@ impl Knob {
         let (min, max, steps): (u64, u64, Vec<u64>) = match spec.kind {
             Kind::Switch => (0, 1, Vec::new()),
             Kind::PowerOfTwo { min, max } => (min, max, powers(2).collect()),
-            Kind::Number { min, max } if max <= 16 => (min, max, (min..max).collect()),
+            Kind::Number { min, max } if max <= SHORT_RANGE_MAX => (min, max, (min..max).collect()),
             Kind::Number { min, max } if spec.unit.starts_with("bytes") => {
                 (min, max, powers(4).collect())
             }

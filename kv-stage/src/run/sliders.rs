@@ -1,8 +1,9 @@
 //! Works out how each slider of the web page stands: its value, the values that it offers, and why it may be locked.
 //!
-//! A slider controls a setting of the simulated cluster, its network or its clients. Its `Knob` defines the *scale* of
-//! all possible values, but the slider offers only those that would be accepted now. For example, a quorum cannot
-//! exceed N, the number of copies. Lowering N is allowed all the same, because [`changes`] lowers the quorums with it.
+//! A slider controls a setting of the simulated cluster, its network or its clients. Its `SliderDefinition` defines the
+//! *scale* of all possible values, but the slider offers only those that would be accepted now. For example, a quorum
+//! cannot exceed N, the number of copies. Lowering N is allowed all the same, because [`changes`] lowers the quorums
+//! with it.
 //!
 //! The *reader* is the person who uses the page. A node is *awake* if it runs, and is neither frozen nor halted.
 
@@ -13,7 +14,7 @@ use kv_sim::Action;
 
 use super::cluster::Cluster;
 use super::members::Members;
-use super::slider_definitions::Knob;
+use super::slider_definitions::SliderDefinition;
 use crate::lists::distinct;
 use crate::scene::{Slider, State};
 use crate::words::names;
@@ -21,6 +22,10 @@ use crate::words::names;
 /// The core requires that version vectors have room for this many more counters than there are copies. That room is the
 /// setting `ClockThreshold`.
 const SPARE_COUNTERS: u64 = 2;
+
+// The values of the core's two alterable constants, unless the reader has altered them.
+const UNALTERED_TIMER_SPREAD_PERCENT: u64 = 100;
+const UNALTERED_FILTER_BITS: u64 = 10;
 
 /// Reads the positions of the sliders from a cluster.
 pub(crate) struct Sliders<'a> {
@@ -30,19 +35,19 @@ pub(crate) struct Sliders<'a> {
 
 impl Sliders<'_> {
     pub(crate) fn all(&self) -> Vec<Slider> {
-        Knob::all().map(|knob| self.slider(knob)).collect()
+        SliderDefinition::all().map(|slider| self.as_drawn(slider)).collect()
     }
 
     /// A slider as the page draws it now.
-    pub(crate) fn slider(&self, knob: &Knob) -> Slider {
+    pub(crate) fn as_drawn(&self, slider: &SliderDefinition) -> Slider {
         // Copies and quorums shrink to fit a cluster that has lost members.
-        let counts_nodes = ["replicas", "read_quorum", "write_quorum"].contains(&knob.name);
-        let mut value = self.value(knob);
+        let counts_nodes = ["replicas", "read_quorum", "write_quorum"].contains(&slider.name);
+        let mut value = self.value(slider);
         if counts_nodes {
             value = value.min(self.members_count());
         }
 
-        let most = if knob.name == "shards" {
+        let value_max = if slider.name == "shards" {
             // Each shard needs at least two members.
             self.members_count() / 2
         } else if counts_nodes {
@@ -50,12 +55,12 @@ impl Sliders<'_> {
         } else {
             u64::MAX
         };
-        let mut scale = knob.scale();
-        scale.retain(|step| *step <= most);
+        let mut scale = slider.scale();
+        scale.retain(|step| *step <= value_max);
 
         // The current value is always offered, so the list is never empty.
         let mut values = scale.clone();
-        values.retain(|step| self.accepts(knob, *step));
+        values.retain(|step| self.accepts(slider, *step));
         values.push(value);
         let values = distinct(values);
 
@@ -70,15 +75,15 @@ impl Sliders<'_> {
             position: values.partition_point(|offered| *offered < value),
             refused_below,
             refused_above,
-            obstacle: self.obstacle(knob),
-            ..knob.slider(&values)
+            obstacle: self.obstacle(slider),
+            ..slider.offering(&values)
         }
     }
 
     /// Whether a value fits the other settings. If the reader has requested a new N that is not in force yet, the value
     /// must fit that N too.
-    fn accepts(&self, knob: &Knob, value: u64) -> bool {
-        let fits_requested_copies = match (knob.setting(), self.members.requested_replicas()) {
+    fn accepts(&self, slider: &SliderDefinition, value: u64) -> bool {
+        let fits_requested_copies = match (slider.setting(), self.members.requested_replicas()) {
             (Some(Setting::ReadQuorum | Setting::WriteQuorum), Some(copies)) => value <= copies,
             (Some(Setting::ClockThreshold), Some(copies)) => value >= copies + SPARE_COUNTERS,
             _ => true,
@@ -89,7 +94,7 @@ impl Sliders<'_> {
 
         // While no node is awake, there are no settings with which the value could conflict.
         let Some(settings) = self.members.settings(self.cluster) else { return true };
-        settings.with(&changes(settings, knob, value)).is_ok()
+        settings.with(&changes(settings, slider, value)).is_ok()
     }
 
     /// The number of members that are not leaving. Before there is a layout, all nodes count.
@@ -102,14 +107,14 @@ impl Sliders<'_> {
     }
 
     /// Why a slider cannot be moved now; empty if it can.
-    fn obstacle(&self, knob: &Knob) -> String {
+    fn obstacle(&self, slider: &SliderDefinition) -> String {
         let has_regions = self.cluster.setup.regions.longest().is_some();
         let is_some_node_awake = self.members.operator(self.cluster).is_ok();
 
         // `None` stands for a slider that controls something other than a setting of the store.
-        match knob.setting() {
-            None if knob.name == "shards" => self.obstacle_to_resharding().into(),
-            None if knob.name == "distance" && !has_regions => {
+        match slider.setting() {
+            None if slider.name == "shards" => self.obstacle_to_resharding().into(),
+            None if slider.name == "distance" && !has_regions => {
                 "Divide the nodes into regions first.".into()
             }
             Some(_) if !is_some_node_awake => "No node is running.".into(),
@@ -147,25 +152,25 @@ impl Sliders<'_> {
     }
 
     /// The current value of a slider. For a setting, it is that of the node which an operator would ask.
-    pub(crate) fn value(&self, knob: &Knob) -> u64 {
+    pub(crate) fn value(&self, slider: &SliderDefinition) -> u64 {
         let world = &self.cluster.world;
 
         // The slider of N shows what the reader has requested, even before that is in force.
-        if knob.name == "replicas"
+        if slider.name == "replicas"
             && let Some(requested) = self.members.requested_replicas()
         {
             return requested;
         }
         // A safety rule of the core, which the reader can switch off. The simulator calls such alterations bugs.
-        if let Some(rule) = knob.rule() {
+        if let Some(rule) = slider.rule() {
             return if rule.is_off(world.bugs()) { 0 } else { 1 };
         }
         // An option of the small applications that clients run, such as the number of retries.
-        if let Some(value) = self.cluster.setup.habits.get(knob.name) {
+        if let Some(value) = self.cluster.setup.habits.get(slider.name) {
             return value;
         }
         // A constant of the core, if the reader has altered it.
-        if let Some(constant) = knob.constant()
+        if let Some(constant) = slider.constant()
             && let Some(value) = world.bugs().constant(constant)
         {
             return value.into();
@@ -173,11 +178,10 @@ impl Sliders<'_> {
 
         let network = world.network();
         let workload = world.workload();
-        match knob.name {
+        match slider.name {
             "shards" => self.members.shards(self.cluster).into(),
-            // These are the values of the two constants while they are unaltered.
-            "timer_spread" => 100,
-            "filter_bits" => 10,
+            "timer_spread" => UNALTERED_TIMER_SPREAD_PERCENT,
+            "filter_bits" => UNALTERED_FILTER_BITS,
             "distance" => {
                 self.cluster.setup.regions.longest().map_or(0, |latency| latency.as_millis())
             }
@@ -194,11 +198,11 @@ impl Sliders<'_> {
             "writes" => percent(workload.writes),
             "strong" => percent(workload.strong),
             "causal" => self.causal_percent(),
-            _ => knob.setting().map_or(0, |setting| self.setting_value(setting)),
+            _ => slider.setting().map_or(0, |setting| self.setting_value(setting)),
         }
     }
 
-    /// The share of causal requests, according to the latest action that has set it.
+    /// The share of causal requests, according to the latest action that has set it. Without one, it is 0.
     fn causal_percent(&self) -> u64 {
         for timed in self.cluster.world.actions().iter().rev() {
             if let Action::CausalShare(share) = timed.action {
@@ -221,8 +225,12 @@ fn percent(ratio: Ratio) -> u64 {
 }
 
 /// The changes of settings that move a slider to `value`. Empty if the slider controls no setting of the store.
-pub(super) fn changes(settings: &Settings, knob: &Knob, value: u64) -> Vec<(Setting, u64)> {
-    let Some(setting) = knob.setting() else { return Vec::new() };
+pub(super) fn changes(
+    settings: &Settings,
+    slider: &SliderDefinition,
+    value: u64,
+) -> Vec<(Setting, u64)> {
+    let Some(setting) = slider.setting() else { return Vec::new() };
     let mut changes = vec![(setting, value)];
 
     // The quorums and the threshold of version vectors must fit the new number of copies.

@@ -1,8 +1,8 @@
 //! Keeps the story of one step of a lesson on the web page: what has happened in the simulated cluster, and what to
 //! say.
 //!
-//! Each happening arrives as a `Claim`, the facts for one sentence. A claim is either an *act* of the reader or the
-//! script, such as a crash, or an *effect*, such as an election. The story keeps three things:
+//! Each happening arrives as a `Claim`, a statement such as "n2 crashed". A claim is either an *act* of the reader or
+//! the script, such as a crash, or an *effect*, such as an election. The story keeps three things:
 //!
 //! - The *marks*: the latest claims of both kinds, for the list of events.
 //! - The *timeline*: short labels of the acts, for the charts.
@@ -27,8 +27,8 @@ const EARLIER_ANSWERS_MAX: usize = 100;
 /// The most acts that one sentence tells.
 const ACTS_MAX: usize = 3;
 
-/// An event that repeats within this time is an *echo*, and gets no mark. After an act, it counts as new again.
-const ECHO_TIME: Micros = Micros::from_millis(12_000);
+/// An event that repeats within this time gets no second mark. After an act, it counts as new again.
+const REPETITION_TIME: Micros = Micros::from_millis(12_000);
 
 #[derive(Clone, Default)]
 pub(crate) struct Story {
@@ -92,20 +92,22 @@ impl Story {
     /// Adds an act or an effect, unless the effect only repeats an earlier one.
     pub(crate) fn add(&mut self, mut claim: Claim, now: Mono, frame: u32) {
         // Take the number before the merge removes a mark, so that the merged mark gets a new number.
-        let number = self.len();
+        let number = self.mark_count();
         self.merge_last_mark_into(&mut claim, frame);
         let sentence = claim.sentence();
 
         if claim.is_act() {
-            self.add_act(claim.label(), frame);
+            self.add_to_timeline(claim.label(), frame);
             self.put_act_in_headline(claim.clone(), frame);
         } else {
             let is_told = self.effect.as_ref().is_some_and(|effect| effect.sentence() == sentence);
-            if is_told || self.is_echo(&claim, now) {
+            if is_told || self.is_repetition(&claim, now) {
                 return;
             }
-            let is_important_enough =
-                self.effect.as_ref().is_none_or(|current| weight(&claim) >= weight(current));
+            let is_important_enough = self
+                .effect
+                .as_ref()
+                .is_none_or(|current| importance(&claim) >= importance(current));
             if is_important_enough {
                 self.effect = Some(claim.clone());
             }
@@ -116,8 +118,8 @@ impl Story {
         self.marks.drain(..self.marks.len().saturating_sub(MARKS_MAX));
     }
 
-    /// If the same happens to several servers in one frame, one sentence names them all: "n1 and n2 crashed". In that
-    /// case, this adds the servers of the last mark to `claim`, and removes that mark.
+    /// If the same happens to several nodes in one frame, one sentence names them all: "n1 and n2 crashed". In that
+    /// case, this adds the nodes of the last mark to `claim`, and removes that mark.
     fn merge_last_mark_into(&mut self, claim: &mut Claim, frame: u32) {
         let Claim::Servers(nodes, change) = claim else { return };
         let Some(TimedMark { mark: last, .. }) = self.marks.last() else { return };
@@ -144,21 +146,21 @@ impl Story {
     }
 
     /// Adds the label of an act to the timeline only. Unlike `add`, this makes no mark and leaves the headline alone.
-    pub(crate) fn add_act(&mut self, label: String, frame: u32) {
+    pub(crate) fn add_to_timeline(&mut self, label: String, frame: u32) {
         self.timeline.push(Rc::new(Act { frame, label }));
         let excess = self.timeline.len().saturating_sub(MARKS_MAX);
         self.timeline.drain(..excess);
     }
 
-    /// Whether the same server has recently reported the same event. For a suspicion or its end, a report by any
-    /// server counts, because many servers notice the same silence.
-    fn is_echo(&self, claim: &Claim, now: Mono) -> bool {
+    /// Whether the same node has recently reported the same event. For a suspicion or its end, a report by any node
+    /// counts, because many nodes notice the same silence.
+    fn is_repetition(&self, claim: &Claim, now: Mono) -> bool {
         let Claim::Reported(node, event) = claim else { return false };
         let is_shared = matches!(event, Event::Suspected(_) | Event::Trusted(_));
 
-        // Search back from the latest mark, as far as the latest act, or until `ECHO_TIME` ago.
+        // Search back from the latest mark, as far as the latest act, or until `REPETITION_TIME` ago.
         let is_recent =
-            |timed: &&TimedMark| now - timed.at < ECHO_TIME && !timed.mark.claim.is_act();
+            |timed: &&TimedMark| now - timed.at < REPETITION_TIME && !timed.mark.claim.is_act();
         self.marks.iter().rev().take_while(is_recent).any(|timed| {
             let Claim::Reported(earlier_node, earlier_event) = &timed.mark.claim else {
                 return false;
@@ -167,13 +169,13 @@ impl Story {
         })
     }
 
-    /// Adds what the servers have reported since the last call. `count` gets each event, even one that is not worth a
+    /// Adds what the nodes have reported since the last call. `on_event` gets each event, even one that is not worth a
     /// mark.
     pub(crate) fn follow(
         &mut self,
         cluster: &Cluster,
         frame: u32,
-        mut count: impl FnMut(&TraceEntry),
+        mut on_event: impl FnMut(&TraceEntry),
     ) {
         let first = self.next_event;
         self.next_event = cluster.world.trace_len();
@@ -182,8 +184,8 @@ impl Story {
         }
 
         for entry in cluster.world.trace_since(first) {
-            count(entry);
-            if let Some(event) = events::reported(cluster, &entry.event.kind) {
+            on_event(entry);
+            if let Some(event) = events::select_event(cluster, &entry.event.kind) {
                 self.add(Claim::Reported(entry.node, event), entry.at, frame);
             }
         }
@@ -200,7 +202,7 @@ impl Story {
     }
 
     /// How many marks there have been, including those that were dropped. This is the number of the next mark.
-    pub(crate) fn len(&self) -> u32 {
+    pub(crate) fn mark_count(&self) -> u32 {
         self.marks.last().map_or(0, |last| last.mark.number + 1)
     }
 
@@ -209,16 +211,22 @@ impl Story {
     }
 }
 
-/// How important an effect is. A new effect replaces the one in the headline if it weighs at least as much. Broken
-/// guarantees and failed changes weigh most, and the servers' routine work least.
-fn weight(claim: &Claim) -> u8 {
+/// A new effect replaces the one in the headline if it is at least as important.
+#[derive(PartialEq, PartialOrd)]
+enum Importance {
+    Routine,
+    Notable,
+    Alarming,
+}
+
+fn importance(claim: &Claim) -> Importance {
     match claim {
-        Claim::Broken(_) | Claim::ChangeFailed(_) => 2,
+        Claim::Broken(_) | Claim::ChangeFailed(_) => Importance::Alarming,
         Claim::Reported(
             _,
             Event::Elected { .. } | Event::Halted | Event::DiskFull | Event::FoundDamage,
-        ) => 1,
-        Claim::Reported(..) | Claim::Committed { .. } => 0,
-        _ => 1,
+        ) => Importance::Notable,
+        Claim::Reported(..) | Claim::Committed { .. } => Importance::Routine,
+        _ => Importance::Notable,
     }
 }

@@ -39,24 +39,24 @@ const WAITING_MAX: usize = 20;
 /// The most files of `--context`.
 const FILES_MAX: usize = 100;
 /// The simulator's number for the client of the first of these files. All other kinds of clients have lower numbers.
-const FIRST_CLIENT: u16 = 3_000;
+const FIRST_FILE_CLIENT: u16 = 3_000;
 /// For how many frames the page plays a request in slow motion, at most.
 const SLOW_FRAMES_MAX: u32 = 300;
-/// When a command gives up on a server that is silent, as the real one does.
+/// When a command gives up on a node that is silent, as the real one does.
 const SILENCE_TIMEOUT: Micros = Micros::from_millis(8_000);
 
 #[derive(Clone, Default)]
 pub(crate) struct Terminal {
     screen: Screen,
     waiting: VecDeque<String>,
-    running: Option<Running>,
+    running: Option<RunningCommand>,
     /// The files of `--context`, by their names.
     files: BTreeMap<String, ContextFile>,
 }
 
 /// A command that waits for the cluster.
 #[derive(Clone)]
-struct Running {
+struct RunningCommand {
     node: u16,
     /// When the command sent its latest request.
     sent: Mono,
@@ -180,8 +180,8 @@ impl Terminal {
         } else if matches!(running.awaited, Awaited::Settings { .. }) {
             self.screen.remark("the change is not complete yet; kv status tells more".into());
         } else {
-            let server = name(running.node);
-            self.screen.error(&format!("{server} does not answer; choose another with --addr"));
+            let node_name = name(running.node);
+            self.screen.error(&format!("{node_name} does not answer; choose another with --addr"));
         }
     }
 
@@ -200,7 +200,7 @@ impl Terminal {
             return Ok(());
         }
 
-        // A request can wait for a frozen server to wake. The other commands need a server that is awake now.
+        // A request can wait for a frozen node to wake. The other commands need a node that is awake now.
         let can_wait = matches!(task, Task::Key(_) | Task::Scan(_));
         let node = choose_node(cluster, node, can_wait)?;
 
@@ -227,12 +227,12 @@ impl Terminal {
                 self.screen.status(cluster, node);
                 None
             }
-            // Handled above, because it needs no server.
+            // Handled above, because it needs no node.
             Task::Help => None,
         };
 
         let sent = cluster.world.now();
-        self.running = awaited.map(|awaited| Running { node, sent, frames: 0, awaited });
+        self.running = awaited.map(|awaited| RunningCommand { node, sent, frames: 0, awaited });
         Ok(())
     }
 
@@ -272,16 +272,16 @@ impl Terminal {
         }
 
         let file = self.files.entry(name.into()).or_insert_with(|| ContextFile {
-            client: FIRST_CLIENT + count as u16,
+            client: FIRST_FILE_CLIENT + count as u16,
             eventual: Context::default(),
         });
         Ok(file)
     }
 
     fn show_settings(&mut self, world: &World, node: u16, wanted: Option<Setting>) {
-        let Some(server) = world.node(node) else { return };
+        let Some(running_node) = world.node(node) else { return };
         let is_wanted = |setting| wanted.is_none() || wanted == Some(setting);
-        self.screen.settings(server.settings(), is_wanted);
+        self.screen.settings(running_node.settings(), is_wanted);
 
         if let Some(setting) = wanted {
             self.screen.output(&format!("  {}", setting.spec().meaning));
@@ -321,7 +321,7 @@ impl Terminal {
     }
 
     /// Takes a page if it has come, and asks for the next or prints the result. Returns whether the command has ended.
-    fn follow_scan(&mut self, world: &mut World, running: &mut Running) -> bool {
+    fn follow_scan(&mut self, world: &mut World, running: &mut RunningCommand) -> bool {
         let Awaited::Page { task, scan, records } = &mut running.awaited else { return true };
         let page = match world.scanned(scan) {
             None => return false,
@@ -370,8 +370,8 @@ impl Terminal {
             return false;
         }
 
-        let Some(server) = world.node(node) else { return false };
-        self.screen.settings(server.settings(), |setting| changed.contains(&setting));
+        let Some(running_node) = world.node(node) else { return false };
+        self.screen.settings(running_node.settings(), |setting| changed.contains(&setting));
         true
     }
 }
@@ -382,11 +382,11 @@ fn find_operation(world: &World, number: u64) -> Option<&OperationRecord> {
     if record.number == number { Some(record) } else { None }
 }
 
-/// The first server that is awake and has joined the cluster. Only a member has a layout.
+/// The first node that is awake and has joined the cluster. Only a member has a layout.
 fn first_member(cluster: &Cluster) -> Result<u16, ActionRefused> {
     for node in cluster.awake() {
-        if let Some(server) = cluster.world.node(node)
-            && server.layout().is_some()
+        if let Some(running_node) = cluster.world.node(node)
+            && running_node.layout().is_some()
         {
             return Ok(node);
         }
@@ -394,7 +394,7 @@ fn first_member(cluster: &Cluster) -> Result<u16, ActionRefused> {
     refuse("no server is running; click one to start it")
 }
 
-/// The server of `--addr`, or else the first member that runs. Only a command that `can_wait` may ask a frozen one.
+/// The node of `--addr`, or else the first member that runs. Only a command that `can_wait` may ask a frozen one.
 fn choose_node(
     cluster: &Cluster,
     named: Option<u16>,

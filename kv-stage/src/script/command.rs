@@ -1,8 +1,8 @@
 //! Parses the commands that act on a figure's simulated cluster at once, such as `power n1` or `phone: save eggs`.
 //! Scripts contain them, and the page sends the same ones when the reader clicks. `Stage::act` carries them out.
 //!
-//! A [`Knob`] is a slider. A [`Rule`] is a safeguard of the core that can be switched off, such as pre-vote. A *twin*
-//! is a copy of the cluster that gets the same commands under other sliders or rules, for comparison.
+//! A [`Rule`] is a safeguard of the core that can be switched off, such as pre-vote. A *twin* is a copy of the cluster
+//! that gets the same commands under other sliders or rules, for comparison.
 //!
 //! `docs/lessons.md` lists all commands. Those that take time are in [`super::instruction`].
 
@@ -14,7 +14,7 @@ use kv_sim::config::refuse;
 
 use crate::run::rules::Rule;
 use crate::run::setup::FRAME;
-use crate::run::{ApplicationCall, Extra, Fault, Knob, Order};
+use crate::run::{ApplicationCall, Extra, Fault, Order, SliderDefinition};
 use crate::scene::View;
 use crate::words::{after_first_word, first_word, pairs};
 
@@ -34,7 +34,7 @@ pub(crate) enum Command<'a> {
     /// A client, and what it should do by itself from now on, as in `Ann: count 20`.
     Order(&'a str, Order),
     /// Starts a twin in which these sliders have these values.
-    Twin(Vec<(&'static Knob, u64)>),
+    Twin(Vec<(&'static SliderDefinition, u64)>),
     /// Starts a twin that has all rules.
     TwinWithRules,
     /// Shows the measurement with this name, such as `waiting`, above the cluster.
@@ -64,8 +64,8 @@ pub(crate) enum Command<'a> {
     Toggle(u16, u16),
     /// Lets the node's election timer run out.
     TimeOut(u16),
-    /// Moves a slider, unless the reader holds it in place.
-    Slide(&'static Knob, u64),
+    /// Moves a slider, unless the reader has pinned it to a value.
+    Slide(&'static SliderDefinition, u64),
     /// Changes settings, given as names and values, on all nodes.
     SetAll(Vec<(&'a str, &'a str)>),
     /// Writes `keys` new keys with values of `bytes` bytes. If there is an `owner`, all keys belong to that node.
@@ -127,7 +127,7 @@ impl<'a> Command<'a> {
             ("twin", [_, _] | [_, _, _, _]) => {
                 let mut sliders = Vec::new();
                 for pair in arguments.chunks(2) {
-                    sliders.push((Knob::named(pair[0])?, number(pair[1])?));
+                    sliders.push((SliderDefinition::named(pair[0])?, number(pair[1])?));
                 }
                 Self::Twin(sliders)
             }
@@ -142,7 +142,9 @@ impl<'a> Command<'a> {
             ("power", [node]) => Self::Power(node_of(node)?),
             ("toggle", [one, other]) => Self::Toggle(node_of(one)?, node_of(other)?),
             ("time_out", [node]) => Self::TimeOut(node_of(node)?),
-            ("slide", [slider, value]) => Self::Slide(Knob::named(slider)?, number(value)?),
+            ("slide", [slider, value]) => {
+                Self::Slide(SliderDefinition::named(slider)?, number(value)?)
+            }
             ("set", ["all", ..]) => Self::SetAll(pairs(after_first_word(rest))?),
             ("kv", _) => Self::Typed(rest),
             ("call", _) => Self::Call(Box::new(ApplicationCall::parse(rest)?)),
@@ -182,13 +184,15 @@ impl<'a> Command<'a> {
             ("sliders", names) => {
                 // Only check the names: an unknown one is an error.
                 for name in names {
-                    Knob::named(name)?;
+                    SliderDefinition::named(name)?;
                 }
                 Self::Sliders(texts)
             }
             ("view", []) => Self::View(None),
-            // Without a node, the diagram is about the first one.
-            ("view", [view]) => Self::View(Some((View::parse(view)?, 0))),
+            ("view", [view]) => {
+                let first_node = 0;
+                Self::View(Some((View::parse(view)?, first_node)))
+            }
             ("view", [view, node]) => Self::View(Some((View::parse(view)?, node_of(node)?))),
             ("speed", [percent]) => {
                 let percent: u64 = number(percent.trim_end_matches('%'))?;
@@ -200,6 +204,7 @@ impl<'a> Command<'a> {
             ("clients", clients) => {
                 let mut places = Vec::new();
                 for place in clients {
+                    // A client without `@` uses the first node.
                     let (client, node) = place.split_once('@').unwrap_or((place, "n1"));
                     places.push((client.into(), node_of(node)?));
                 }

@@ -8,7 +8,6 @@
 //!
 //! - A client's answer has a [`Tone`]: `New` for a current value, `Old` for a stale one, or `Failed`.
 //! - The *twin* is a second cluster that gets the same commands under other settings.
-//! - A node's *chips* are the values that it holds under the keys that the figure shows.
 //! - A [`Tally`] compares what clients were promised, such as the total of a counter, with what the nodes hold.
 //! - A script has *steps*, and the *story* records what has happened in the current one.
 
@@ -21,7 +20,7 @@ use crate::claim::{Claim, Event, Tally};
 use crate::run::answer::Answer;
 use crate::run::answer_anomalies::is_read;
 use crate::run::checkers::is_broken;
-use crate::run::{Client, Knob, RunState};
+use crate::run::{Client, RunState, SliderDefinition};
 use crate::scene::{State, Tone};
 use crate::view::diagram::ring::ring;
 use crate::view::diagram::storage::{Lookup, storage_outline, whereabouts};
@@ -112,7 +111,7 @@ impl<'a> Conditions<'a> {
 
             // Sliders, measurements and checkers.
             ["slider", name, value] => {
-                run.sliders().value(Knob::named(name)?) == number::<u64>(value)?
+                run.sliders().value(SliderDefinition::named(name)?) == number::<u64>(value)?
             }
             [quantity, "under", limit] => measure(run, quantity)?.number < number(limit)?,
             ["broken", property] => is_broken(run.checkers, property)?,
@@ -127,7 +126,7 @@ impl<'a> Conditions<'a> {
 
             // The small applications that clients run, such as counting or holding a lock.
             ["finished"] => run.purposes.have_finished(),
-            ["intact"] => run.purposes.tallies(cluster).iter().all(Tally::holds),
+            ["intact"] => run.purposes.tallies(cluster).iter().all(Tally::is_intact),
             ["holder", name] => run.purposes.is_holder(clients.index_of(name)?),
 
             // An exact measurement, as in `lost is 0`, and whether the attack has found nothing in any of its runs.
@@ -148,14 +147,15 @@ fn is_replicated(run: &RunState<'_>, client: &Client) -> bool {
     let Some(answer) = &client.answer else { return false };
     let Some(value) = answer.record.operation.value() else { return false };
 
-    let has_value = |node| run.cluster.chips(node).iter().any(|chip| chip.text == text(value));
-    run.cluster.owners().into_iter().all(has_value)
+    let has_value =
+        |node| run.cluster.shown_values(node).iter().any(|word| word.text == text(value));
+    run.cluster.shown_key_owners().into_iter().all(has_value)
 }
 
 /// Whether the running owners all have the same values, and at least one.
 fn owners_agree(run: &RunState<'_>) -> bool {
-    let owners = run.cluster.owners().into_iter().filter(|node| run.world.is_up(*node));
-    let mut copies = owners.map(|node| run.cluster.chips(node));
+    let owners = run.cluster.shown_key_owners().into_iter().filter(|node| run.world.is_up(*node));
+    let mut copies = owners.map(|node| run.cluster.shown_values(node));
     let Some(first) = copies.next() else { return false };
     !first.is_empty() && copies.all(|copy| copy == first)
 }
@@ -190,17 +190,19 @@ fn is_true_of(
 ) -> Result<bool, ActionRefused> {
     let RunState { cluster, world, .. } = *run;
     Ok(match (what, rest) {
-        ("holds", text) => world.is_up(node) && joined(cluster.chips(node)).text == text.join(" "),
+        ("holds", text) => {
+            world.is_up(node) && joined(cluster.shown_values(node)).text == text.join(" ")
+        }
         ("up", []) => cluster.is_awake(node),
         ("down", []) => cluster.state(node) == State::Down,
-        ("owns", []) => cluster.owners().contains(&node),
+        ("owns", []) => cluster.shown_key_owners().contains(&node),
         ("tombstone", []) => cluster.has_tombstone(node),
         ("uncommitted", []) => {
-            cluster.group(node).is_some_and(|group| group.commit < group.last.index)
+            cluster.group_view(node).is_some_and(|group| group.commit < group.last.index)
         }
-        ("voter", []) => {
-            cluster.group(node).is_some_and(|group| group.membership.voters.contains(&group.me))
-        }
+        ("voter", []) => cluster
+            .group_view(node)
+            .is_some_and(|group| group.membership.voters.contains(&group.me)),
         ("memtable", []) => storage_outline(run, node).memory.is_some_and(|memory| memory.has_key),
         ("lookup", [result]) => {
             let wanted = Lookup::parse(result)?;
@@ -220,11 +222,11 @@ fn is_true_of(
     })
 }
 
-/// Whether a client got an answer in this step that `is_such` accepts.
-fn has_heard(run: &RunState<'_>, is_such: &dyn Fn(&Answer) -> bool) -> bool {
+/// Whether a client got an answer in this step that `is_wanted` accepts.
+fn has_heard(run: &RunState<'_>, is_wanted: &dyn Fn(&Answer) -> bool) -> bool {
     // A client also remembers its answers from earlier steps, but the story has only those of this step.
     let mut answers = run.clients.iter().flat_map(|client| &client.answers);
-    answers.any(|answer| is_such(answer) && run.story.has_answer(answer))
+    answers.any(|answer| is_wanted(answer) && run.story.has_answer(answer))
 }
 
 /// Reports what has really happened to the subject of a condition's first fact, whether the condition holds or not.
@@ -248,7 +250,7 @@ pub(crate) fn outcome(run: &RunState<'_>, condition: &str) -> Vec<Claim> {
     // A violated guarantee is always reported. It takes the place of a tally that shows nothing wrong.
     let evidence = run.checkers.and_then(|checkers| checkers.first_evidence());
     if let Some(evidence) = evidence.or_else(|| run.promises.first_evidence()) {
-        claims.retain(|claim| !matches!(claim, Claim::Tally(tally) if tally.holds()));
+        claims.retain(|claim| !matches!(claim, Claim::Tally(tally) if tally.is_intact()));
         claims.push(Claim::Broken(evidence.clone()));
     }
     if claims.is_empty() {
@@ -272,7 +274,7 @@ pub(crate) fn outcome(run: &RunState<'_>, condition: &str) -> Vec<Claim> {
 /// The claim for one fact of a condition that begins with `told` or `answered`: a client's answer, or who leads.
 fn answer_claim(run: &RunState<'_>, fact: &[&str]) -> Option<Claim> {
     if let ["leads", _] = fact {
-        return Some(run.cluster.leaders());
+        return Some(run.cluster.claim_about_leaders());
     }
 
     if let ["heard", words @ ..] = fact {
@@ -300,17 +302,17 @@ fn subject_claim(run: &RunState<'_>, fact: &[&str]) -> Option<Claim> {
 
     Some(match *fact {
         // `listed` is a measured quantity: the number of keys that anti-entropy has listed for comparison.
-        ["holds" | "agree" | "tombstone" | "listed", ..] => cluster.copies(),
+        ["holds" | "agree" | "tombstone" | "listed", ..] => cluster.claim_about_copies(),
         ["withholds", node] => {
             let node = running(node)?;
             Claim::Withheld(node, world.causal_held(node) as u64)
         }
-        ["leads" | "stands" | "leaders", ..] => cluster.leaders(),
+        ["leads" | "stands" | "leaders", ..] => cluster.claim_about_leaders(),
         ["refused", node] => {
             let candidate = running(node)?;
             let voters = run.refusals(candidate);
             if voters.is_empty() {
-                return Some(cluster.leaders());
+                return Some(cluster.claim_about_leaders());
             }
             Claim::Refused { candidate, voters }
         }
@@ -323,7 +325,9 @@ fn subject_claim(run: &RunState<'_>, fact: &[&str]) -> Option<Claim> {
             let commit = run.story.marks().rfind(|mark| commits_value(&mark.claim))?;
             commit.claim.clone()
         }
-        ["owns", ..] => Claim::Owners(cluster.setup.keys.first()?.clone(), cluster.owners()),
+        ["owns", ..] => {
+            Claim::Owners(cluster.setup.keys.first()?.clone(), cluster.shown_key_owners())
+        }
         // These two are measured quantities, as in `moved under 30`. Both describe the latest change of the ring.
         ["moved" | "givers", ..] => {
             let ring = ring(run);

@@ -31,7 +31,12 @@ use crate::scene::References;
 use crate::words::first_word;
 
 /// The keywords of the lines that describe a lesson as a whole for the book, such as its index terms and sources.
-const REFERENCES: [&str; 8] = ["term", "about", "unlike", "textbook", "paper", "source", "$", ">"];
+const REFERENCE_KEYWORDS: [&str; 8] =
+    ["term", "about", "unlike", "textbook", "paper", "source", "$", ">"];
+
+/// How many copies of each key the playground keeps, if it has enough nodes.
+const USUAL_REPLICAS: u16 = 3;
+const RAFT_REPLICAS: u16 = 5;
 
 /// What differs between the tabs of the playground.
 struct Tab {
@@ -58,7 +63,7 @@ pub fn playground(keyspace: Keyspace, nodes: u16, seed: u64) -> String {
     };
 
     let is_raft = keyspace == Keyspace::Strong;
-    let replicas = if is_raft { nodes.min(5) } else { nodes.min(3) };
+    let replicas = nodes.min(if is_raft { RAFT_REPLICAS } else { USUAL_REPLICAS });
     let quorum = replicas / 2 + 1;
     // At least two partitions for each node, rounded up to a power of two.
     let partitions_wanted = 2 * nodes.min(1_000);
@@ -74,8 +79,8 @@ pub fn playground(keyspace: Keyspace, nodes: u16, seed: u64) -> String {
     // done, so that the diagram of the log begins with ordinary writes.
     let sessions = if is_raft { "workload per_second=200\nrun 2s\n" } else { "" };
 
-    // The shards of `causal` get three nodes each.
-    let shards = nodes / 3;
+    // The shards of `causal` get one node for each copy.
+    let shards = nodes / USUAL_REPLICAS;
     let sharding = if keyspace == Keyspace::Causal && shards >= 2 {
         format!("slide shards {shards}\nhurry until settled\n")
     } else {
@@ -108,7 +113,7 @@ lab
 /// The script of a small scene of the playground: one key, two clients, and no other traffic.
 #[must_use]
 pub fn one_key(nodes: u16, seed: u64) -> String {
-    let replicas = nodes.min(3);
+    let replicas = nodes.min(USUAL_REPLICAS);
     let quorum = nodes.min(2);
     // The line `name a b by owner` makes `{a}` and `{b}` stand for two owners of the key. The phone uses the first, and
     // the laptop the second, if there is one.
@@ -211,7 +216,7 @@ impl Lesson {
                 ("rewind", to) => {
                     lesson.rewind(to, &mut step).map_err(|error| line.blame(&error))?;
                 }
-                (word, rest) if REFERENCES.contains(&word) => {
+                (word, rest) if REFERENCE_KEYWORDS.contains(&word) => {
                     let references = lesson.references.get_or_insert_default();
                     references.add(word, rest).map_err(|error| line.blame(&error))?;
                 }
@@ -238,6 +243,7 @@ impl Lesson {
     /// step 3 before its own.
     fn rewind(&self, to: &str, step: &mut Step) -> Result<(), ActionRefused> {
         // Steps are counted from 1, so `..3` ends with step 3, the target.
+        // A number beyond the last step gives an empty list, which is refused like the number 0.
         let up_to_target = self.steps.get(..number(to)?).unwrap_or_default();
         let Some((target, earlier)) = up_to_target.split_last() else {
             return refuse(format!("no earlier step has the number {to}"));
@@ -273,7 +279,10 @@ impl Step {
                 return refuse("this step already has its button; end it with `take` first");
             }
             "ask" => self.question = rest.into(),
-            "-" | "=" => self.choices.push(Choice::parse(word == "=", rest, line.number)?),
+            "-" | "=" => {
+                let is_right = word == "=";
+                self.choices.push(Choice::parse(is_right, rest, line.number)?);
+            }
             "do" => self.button = rest.into(),
             "take" if has_button => self.end_with_takeaway(rest, line.number)?,
             // A bare `take` ends a step that has no button.
@@ -311,7 +320,8 @@ impl Step {
 }
 
 impl References {
-    /// Adds a line that begins with `word`, one of the [`REFERENCES`]. `$` gives a shell command, and `>` its output.
+    /// Adds a line that begins with `word`, one of the [`REFERENCE_KEYWORDS`]. `$` gives a shell command, and `>` its
+    /// output.
     fn add(&mut self, word: &str, text: &str) -> Result<(), ActionRefused> {
         match word {
             "term" => self.terms.extend(text.split(';').map(|term| term.trim().into())),

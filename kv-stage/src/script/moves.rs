@@ -1,4 +1,4 @@
-//! The moves of a *challenge*: a puzzle in which the player acts on a simulated cluster to reach a goal.
+//! The moves of a *challenge*: a puzzle in which the reader acts on a simulated cluster to reach a goal.
 //!
 //! A challenge names the kinds of moves that it allows, as in `allow read cut wipe:1`. [`offered`] lists the moves of
 //! those kinds in the current state, such as `read laptop` or `cut n1 n2`, and the page draws a button for each.
@@ -18,7 +18,7 @@ use crate::words::{first_word, listed, name, shortened};
 /// The kinds of moves that a challenge can allow. Waiting is always allowed.
 const KINDS: [&str; 10] =
     ["write", "read", "delete", "crash", "freeze", "wipe", "cut", "deliver", "hold", "drop"];
-/// How much time passes when the player waits.
+/// How much time passes when the reader waits.
 pub(crate) const WAIT: Micros = Micros::from_millis(3_000);
 /// The values that clients write.
 const VALUES: [&str; 8] = ["eggs", "tea", "jam", "rice", "cake", "soup", "figs", "oats"];
@@ -86,7 +86,7 @@ impl Allowed {
         self.0.iter().find(|allowance| allowance.kind == kind).map(|allowance| allowance.most)
     }
 
-    /// Whether messages stop on their way, so that the player can deliver, hold or drop each one.
+    /// Whether messages stop on their way, so that the reader can deliver, hold or drop each one.
     pub(crate) fn stops_messages(&self) -> bool {
         ["deliver", "hold", "drop"].iter().any(|kind| self.allows(kind))
     }
@@ -102,7 +102,8 @@ pub(crate) fn offered(allowed: &Allowed, run: &RunState<'_>) -> Vec<Move> {
     let wait = Move::new("wait".into(), "Time", label, Effect::Wait);
 
     let mut moves =
-        [requests(run), node_faults(run), cables(run), vec![wait], messages(run)].concat();
+        [request_moves(run), node_moves(run), cable_moves(run), vec![wait], message_moves(run)]
+            .concat();
     moves.retain(|offer| is_allowed(allowed, &offer.command));
     moves
 }
@@ -137,7 +138,7 @@ pub(crate) fn forbidden(command: &str) -> String {
     format!("this challenge does not allow “{}”", shortened(command))
 }
 
-/// Whether a command is of an allowed kind. A player who may cause a fault may also end it.
+/// Whether a command is of an allowed kind. A reader who may cause a fault may also end it.
 fn is_allowed(allowed: &Allowed, command: &str) -> bool {
     let (verb, _) = first_word(command);
     match verb {
@@ -150,19 +151,22 @@ fn is_allowed(allowed: &Allowed, command: &str) -> bool {
 }
 
 /// The moves in which a client writes, reads or deletes.
-fn requests(run: &RunState<'_>) -> Vec<Move> {
-    let value = unused_value(run, &[]);
+fn request_moves(run: &RunState<'_>) -> Vec<Move> {
+    let no_script = [];
+    let value = unused_value(run, &no_script);
     let mut moves = Vec::new();
 
     for client in run.clients.iter() {
-        let who = &client.name;
+        let client_name = &client.name;
         // `verb` is the word in the move's command, and `request` is what a script would say for it.
         let mut offer = |verb: &str, label: String, request: &str| {
-            let description = format!("{label} ({who})");
-            let effect = Effect::Command(format!("{who}: {request}"));
-            let offer =
-                Move { description, ..Move::new(format!("{verb} {who}"), who, label, effect) };
-            let obstacle = format!("{} is still waiting for an answer", client.called());
+            let description = format!("{label} ({client_name})");
+            let effect = Effect::Command(format!("{client_name}: {request}"));
+            let offer = Move {
+                description,
+                ..Move::new(format!("{verb} {client_name}"), client_name, label, effect)
+            };
+            let obstacle = format!("{} is still waiting for an answer", client.name_in_sentence());
             moves.push(offer.blocked_if(client.is_busy(), obstacle));
         };
 
@@ -176,7 +180,8 @@ fn requests(run: &RunState<'_>) -> Vec<Move> {
 /// A value that nobody has written to the shown keys, because checkers tell writes apart by their values. The value
 /// also occurs in no line of `script`, since those lines may write it later.
 pub(crate) fn unused_value(run: &RunState<'_>, script: &[&str]) -> String {
-    let shown = run.world.operations().filter(|record| run.cluster.shows(record.operation.key()));
+    let shown =
+        run.world.operations().filter(|record| run.cluster.shows_key(record.operation.key()));
     let used: Vec<_> = shown
         .filter_map(|record| record.operation.value())
         .chain(run.clients.iter().filter_map(|client| client.value()))
@@ -192,7 +197,7 @@ pub(crate) fn unused_value(run: &RunState<'_>, script: &[&str]) -> String {
 }
 
 /// The moves that crash, freeze or wipe a node, or that start or wake it again.
-fn node_faults(run: &RunState<'_>) -> Vec<Move> {
+fn node_moves(run: &RunState<'_>) -> Vec<Move> {
     let RunState { cluster, world, .. } = *run;
     // `verb` is the word on the button, and `action` is the simulator's word for it.
     let fault = |subject, verb: &str, action: &str, node| {
@@ -216,9 +221,8 @@ fn node_faults(run: &RunState<'_>) -> Vec<Move> {
             moves.push(fault("Process", "Wake", "resume", node));
         } else {
             let freeze = fault("Process", "Freeze", "pause", node);
-            moves.push(
-                freeze.blocked_if(state != State::Up, format!("{} is not running", name(node))),
-            );
+            let is_not_running = state != State::Up;
+            moves.push(freeze.blocked_if(is_not_running, format!("{} is not running", name(node))));
         }
     }
 
@@ -231,7 +235,7 @@ fn node_faults(run: &RunState<'_>) -> Vec<Move> {
 }
 
 /// The moves that cut or repair a cable, which is the page's word for the link between two nodes.
-fn cables(run: &RunState<'_>) -> Vec<Move> {
+fn cable_moves(run: &RunState<'_>) -> Vec<Move> {
     let mut moves = Vec::new();
     for one in run.cluster.nodes() {
         for other in one + 1..run.world.nodes() {
@@ -253,7 +257,7 @@ fn cables(run: &RunState<'_>) -> Vec<Move> {
 /// A message is named by its link and its place there: `drop n1 n2 2` drops the second message from n1 to n2. The
 /// simulator's number for the message would not do. A solution is also replayed against a core that sends other
 /// messages, and the numbers would then differ.
-fn messages(run: &RunState<'_>) -> Vec<Move> {
+fn message_moves(run: &RunState<'_>) -> Vec<Move> {
     let mut moves = Vec::new();
     // The link of each message so far, to count the messages on one link.
     let mut links = Vec::new();
@@ -276,14 +280,14 @@ fn messages(run: &RunState<'_>) -> Vec<Move> {
             [("Deliver", Handling::Deliver), ("Hold", Handling::Hold), ("Drop", Handling::Drop)]
         {
             // A message that is held already cannot be held again, but it can still be delivered or dropped.
-            let is_held = handling == Handling::Hold && run.messages.gate.is_held(info.number);
+            let is_redundant = handling == Handling::Hold && run.messages.gate.is_held(info.number);
             let command = format!("{verb} {arguments}").to_ascii_lowercase();
-            let label = if is_held { "Held" } else { verb };
+            let label = if is_redundant { "Held" } else { verb };
             let effect = Effect::Message(info.number, handling);
 
             let mut offer = Move::new(command, &subject, label.into(), effect);
             offer.description = format!("{verb} {subject}");
-            moves.push(offer.blocked_if(is_held, "this message is held already".into()));
+            moves.push(offer.blocked_if(is_redundant, "this message is held already".into()));
         }
     }
     moves

@@ -12,7 +12,7 @@ use super::lesson::Line;
 #[derive(Clone, Default)]
 pub(crate) struct Queue {
     lines: VecDeque<Line>,
-    waiting_since: Option<Moment>,
+    first_attempt: Option<Moment>,
 }
 
 /// A point of a run, both in frames and in simulated time.
@@ -31,9 +31,9 @@ impl Queue {
         self.lines.front()
     }
 
-    /// Returns when the first command was first tried. On its first try, this records `now` as that moment.
-    pub(crate) fn waiting_since(&mut self, now: Moment) -> Moment {
-        *self.waiting_since.get_or_insert(now)
+    /// Notes that the first command is being tried `now`. Returns the moment of its first attempt.
+    pub(crate) fn note_attempt(&mut self, now: Moment) -> Moment {
+        *self.first_attempt.get_or_insert(now)
     }
 
     pub(crate) fn append(&mut self, lines: Vec<Line>) {
@@ -41,15 +41,15 @@ impl Queue {
     }
 
     /// Puts commands before all others. Their mistakes are blamed on the line with this number.
-    pub(crate) fn prepend(&mut self, number: u32, texts: Vec<String>) {
+    pub(crate) fn prepend(&mut self, line_number: u32, texts: Vec<String>) {
         for text in texts.into_iter().rev() {
-            self.lines.push_front(Line { number, text });
-            self.waiting_since = None;
+            self.lines.push_front(Line { number: line_number, text });
+            self.first_attempt = None;
         }
     }
 
     pub(crate) fn finish_first(&mut self) {
         self.lines.pop_front();
-        self.waiting_since = None;
+        self.first_attempt = None;
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The line `vary servers 4 | 2 3 5 | Servers` declares the variable `servers`, with the default 4, three other values
 //! and a label. Other lines of the script then use it as `{servers}`. The built-in sliders, such as `read_quorum`, are
-//! [`Knob`]s instead.
+//! [`SliderDefinition`]s instead.
 
 use kv_sim::ActionRefused;
 use kv_sim::action::command::number;
@@ -10,7 +10,7 @@ use kv_sim::config::refuse;
 
 use super::placeholders::Placeholders;
 use crate::lists::distinct;
-use crate::run::Knob;
+use crate::run::SliderDefinition;
 use crate::scene::Slider;
 use crate::words::first_word;
 
@@ -39,7 +39,7 @@ impl Variables {
         };
 
         let (name, default) = first_word(head);
-        if Knob::named(name).is_ok() || self.names().any(|taken| taken == name) {
+        if SliderDefinition::named(name).is_ok() || self.names().any(|taken| taken == name) {
             return refuse(format!("there already is a slider named {name}"));
         }
 
@@ -105,7 +105,10 @@ impl Variables {
     pub(crate) fn describe(&self, name: &str, value: u64) -> String {
         match self.all.iter().find(|variable| variable.name == name) {
             Some(variable) => format!("{} = {value}", variable.label),
-            None => Knob::named(name).map_or_else(|_| name.into(), |knob| knob.at(value)),
+            None => match SliderDefinition::named(name) {
+                Ok(slider) => slider.label_with_value(value),
+                Err(_) => name.into(),
+            },
         }
     }
 }

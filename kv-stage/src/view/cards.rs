@@ -2,34 +2,46 @@
 //!
 //! A card has the sliders of its mechanism, and an *effect*: a sentence with a current measurement, so that the reader
 //! sees what the sliders do. It may also name a diagram, and *offer* an experiment: a button that causes the fault in
-//! which the mechanism matters. Most functions here build the card that they are named after.
+//! which the mechanism matters.
 
 use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
 
-use crate::run::meter::RECENT;
+use crate::run::meter::RECENT_SECONDS;
 use crate::run::{Experiment, RunState};
 use crate::scene::{Card, Sample, Tone, View, Word};
 use crate::words::{count, name, span};
 
 /// For how long a card tells of a suspicion.
-const SUSPICION_SHOWN: Micros = Micros::from_millis(12_000);
+const SUSPICION_SHOWN_FOR: Micros = Micros::from_millis(12_000);
 /// Over how many seconds the work of anti-entropy is summed up. By default, each node has one round in that time.
-const COMPARISON_SECONDS: usize = 10;
+const ANTI_ENTROPY_SECONDS: usize = 10;
 
-/// The cards for the keyspace that is shown. `recent` below sums up the measurements of the last few seconds.
+/// The cards for the keyspace that is shown.
 pub(crate) fn cards(run: &RunState<'_>) -> Vec<Card> {
-    let recent = run.meter.last(RECENT);
+    let last_seconds = run.meter.last_seconds(RECENT_SECONDS);
     let mut cards = match run.cluster.setup.keyspace {
         Keyspace::Eventual => {
-            vec![quorum(&recent), gossip(run, &recent), anti_entropy(run), clocks(run)]
+            vec![
+                quorum_card(&last_seconds),
+                gossip_card(run, &last_seconds),
+                anti_entropy_card(run),
+                clocks_card(run),
+            ]
         }
-        Keyspace::Causal => vec![shards(run), replication(&recent), gossip(run, &recent)],
+        Keyspace::Causal => {
+            vec![shards_card(run), replication_card(&last_seconds), gossip_card(run, &last_seconds)]
+        }
         Keyspace::Strong => {
-            vec![replicas(&recent), elections(run), heartbeats(&recent), pre_vote(&recent)]
+            vec![
+                replicas_card(&last_seconds),
+                elections_card(run),
+                heartbeats_card(&last_seconds),
+                pre_vote_card(&last_seconds),
+            ]
         }
     };
-    cards.extend([network(&recent), load(&recent)]);
+    cards.extend([network_card(&last_seconds), load_card(&last_seconds)]);
 
     // Only the playground shows the whole cluster. A figure of the book has too little traffic to measure, so its
     // cards have neither effects nor offers.
@@ -62,39 +74,46 @@ impl Card {
     }
 }
 
-fn latencies(recent: &Sample) -> String {
-    if recent.answered == 0 {
+fn latency_sentence(last_seconds: &Sample) -> String {
+    if last_seconds.answered == 0 {
         return "No request has succeeded lately.".into();
     }
 
     let time = |answers: u64, millis: u64| {
         if answers == 0 { "–".into() } else { format!("{millis} ms") }
     };
-    let reads = time(recent.reads, recent.read_ms);
-    let writes = time(recent.answered - recent.reads, recent.write_ms);
+    let reads = time(last_seconds.reads, last_seconds.read_ms);
+    let writes = time(last_seconds.answered - last_seconds.reads, last_seconds.write_ms);
     format!("Reads take {reads}, writes {writes}.")
 }
 
-fn quorum(recent: &Sample) -> Card {
-    let mut card = card("Quorum", &["replicas", "write_quorum", "read_quorum"], latencies(recent));
-    if recent.stale > 0 {
-        card.effect = stale_reads(recent);
+fn quorum_card(last_seconds: &Sample) -> Card {
+    let mut card = card(
+        "Quorum",
+        &["replicas", "write_quorum", "read_quorum"],
+        latency_sentence(last_seconds),
+    );
+    if last_seconds.stale > 0 {
+        card.effect = stale_reads(last_seconds);
     }
     card.showing(View::Ring)
 }
 
-fn stale_reads(recent: &Sample) -> Word {
-    let verb = if recent.stale == 1 { "was" } else { "were" };
-    Tone::Old.word(format!("{} of the last {} reads {verb} stale.", recent.stale, recent.reads))
+fn stale_reads(last_seconds: &Sample) -> Word {
+    let verb = if last_seconds.stale == 1 { "was" } else { "were" };
+    Tone::Old.word(format!(
+        "{} of the last {} reads {verb} stale.",
+        last_seconds.stale, last_seconds.reads
+    ))
 }
 
-fn gossip(run: &RunState<'_>, recent: &Sample) -> Card {
-    let messages = count(recent.per_second(recent.heartbeats), "message");
+fn gossip_card(run: &RunState<'_>, last_seconds: &Sample) -> Card {
+    let messages = count(last_seconds.per_second(last_seconds.heartbeats), "message");
     let sliders = ["gossip_interval_ms", "gossip_allowed_ms"];
     let mut card = card("Gossip", &sliders, format!("{messages} per second."));
 
     if let Some(suspicion) = run.meter.latest_suspicion()
-        && run.world.now() - suspicion.at < SUSPICION_SHOWN
+        && run.world.now() - suspicion.at < SUSPICION_SHOWN_FOR
     {
         let suspect = run.cluster.name_of(suspicion.suspect);
         let text = format!("{suspect} was suspected after {}.", span(suspicion.silence));
@@ -108,8 +127,8 @@ fn gossip(run: &RunState<'_>, recent: &Sample) -> Card {
     card.showing(View::Gossip).offering(Experiment::Freeze)
 }
 
-fn anti_entropy(run: &RunState<'_>) -> Card {
-    let period = run.meter.last(COMPARISON_SECONDS);
+fn anti_entropy_card(run: &RunState<'_>) -> Card {
+    let period = run.meter.last_seconds(ANTI_ENTROPY_SECONDS);
     let seconds = period.span_ms / 1_000;
     let rounds = count(period.comparisons, "round");
     let keys = count(period.keys_compared, "key");
@@ -121,7 +140,7 @@ fn anti_entropy(run: &RunState<'_>) -> Card {
 }
 
 /// Shows the most pairs of a node and a counter in any vector clock, and how many keys have concurrent values.
-fn clocks(run: &RunState<'_>) -> Card {
+fn clocks_card(run: &RunState<'_>) -> Card {
     let copies = run.inventory.summary(run.world);
     let pairs = count(copies.longest_vector, "pair");
     let keys = count(copies.keys_with_siblings, "key");
@@ -132,7 +151,7 @@ fn clocks(run: &RunState<'_>) -> Card {
         .offering(Experiment::ReplaceDisks)
 }
 
-fn shards(run: &RunState<'_>) -> Card {
+fn shards_card(run: &RunState<'_>) -> Card {
     let effect = if run.members.is_busy(run.cluster) {
         "Keys are moving to their shards.".into()
     } else {
@@ -143,8 +162,8 @@ fn shards(run: &RunState<'_>) -> Card {
     card("Shards", &["shards"], effect).showing(View::Ring)
 }
 
-fn replication(recent: &Sample) -> Card {
-    let effect = match recent.held {
+fn replication_card(last_seconds: &Sample) -> Card {
+    let effect = match last_seconds.held {
         0 => "No write is held back.".into(),
         held => format!("Up to {} held back at once.", count(held, "write")),
     };
@@ -153,11 +172,11 @@ fn replication(recent: &Sample) -> Card {
         .offering(Experiment::CutReplica)
 }
 
-fn replicas(recent: &Sample) -> Card {
-    card("Replicas", &["replicas"], latencies(recent)).showing(View::Log)
+fn replicas_card(last_seconds: &Sample) -> Card {
+    card("Replicas", &["replicas"], latency_sentence(last_seconds)).showing(View::Log)
 }
 
-fn elections(run: &RunState<'_>) -> Card {
+fn elections_card(run: &RunState<'_>) -> Card {
     let effect = if let Some(leader) = run.cluster.leader()
         && run.cluster.has_working_leader()
     {
@@ -176,29 +195,29 @@ fn elections(run: &RunState<'_>) -> Card {
         .offering(Experiment::CrashLeader)
 }
 
-fn heartbeats(recent: &Sample) -> Card {
-    let sent = count(recent.per_second(recent.heartbeats), "heartbeat");
+fn heartbeats_card(last_seconds: &Sample) -> Card {
+    let sent = count(last_seconds.per_second(last_seconds.heartbeats), "heartbeat");
     let effect = format!("{sent} per second.");
     card("Heartbeats", &["raft_heartbeat_ms"], effect).showing(View::Log)
 }
 
-fn pre_vote(recent: &Sample) -> Card {
-    let effect = match recent.term {
+fn pre_vote_card(last_seconds: &Sample) -> Card {
+    let effect = match last_seconds.term {
         0 => "No term is known.".into(),
         term => format!("The highest term is {term}."),
     };
     card("Rules", &["pre_vote"], effect).showing(View::Log).offering(Experiment::CutFollower)
 }
 
-fn network(recent: &Sample) -> Card {
-    let sent = count(recent.per_second(recent.messages), "message");
-    let lost = recent.per_second(recent.lost);
+fn network_card(last_seconds: &Sample) -> Card {
+    let sent = count(last_seconds.per_second(last_seconds.messages), "message");
+    let lost = last_seconds.per_second(last_seconds.lost);
     let effect = format!("{sent} per second, {lost} lost.");
     card("Network", &["latency", "loss"], effect)
 }
 
-fn load(recent: &Sample) -> Card {
-    let answers = count(recent.per_second(recent.answered), "answer");
+fn load_card(last_seconds: &Sample) -> Card {
+    let answers = count(last_seconds.per_second(last_seconds.answered), "answer");
     let effect = format!("{answers} per second.");
     card("Load", &["requests"], effect)
 }

@@ -7,7 +7,7 @@ use kv_core::model::version::Context;
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::run::Knob;
+use crate::run::SliderDefinition;
 use crate::run::terminal::{COMMANDS, FLAGS, HELP};
 use crate::scene::{Slider, Spelling};
 
@@ -30,7 +30,7 @@ pub struct Controls {
 #[must_use]
 pub fn controls() -> Controls {
     Controls {
-        sliders: Knob::all().map(|knob| knob.slider(&knob.scale())).collect(),
+        sliders: SliderDefinition::all().map(|slider| slider.offering(&slider.scale())).collect(),
         commands: COMMANDS.into(),
         flags: FLAGS.into(),
         help: HELP,

@@ -56,12 +56,12 @@ pub struct Inspection {
 pub(crate) fn inspect(run: &RunState<'_>, inspected: Inspected) -> Option<Inspection> {
     let nodes = run.world.nodes();
     match inspected {
-        Inspected::Server(node) if node < nodes => Some(server(run, node)),
+        Inspected::Server(node) if node < nodes => Some(inspect_server(run, node)),
         Inspected::Cable(one, other) if one < nodes && other < nodes => {
-            Some(cable(run, one, other))
+            Some(inspect_cable(run, one, other))
         }
         Inspected::Server(_) | Inspected::Cable(..) => None,
-        Inspected::Message(number) => message(run, number),
+        Inspected::Message(number) => inspect_message(run, number),
     }
 }
 
@@ -73,15 +73,17 @@ pub(crate) fn stepping_stops<'a>(run: &RunState<'a>) -> impl Iterator<Item = &'a
     let has_just_acted = run.world.actions().last().is_some_and(|action| action.at >= now);
     let is_still = run.is_still() && !has_just_acted;
 
-    notable(run).map(|(info, _)| info).filter(move |info| {
+    inspectable_messages(run).map(|(info, _)| info).filter(move |info| {
         let will_arrive = !info.lost && info.arrives > now && run.world.is_up(info.to);
         will_arrive && (is_still || is_drawn(run, info))
     })
 }
 
 /// The messages that are drawn or belong to the shown Raft group.
-fn notable<'a>(run: &RunState<'a>) -> impl Iterator<Item = (&'a InFlight, &'a Message)> {
-    let group = run.cluster.group_id();
+fn inspectable_messages<'a>(
+    run: &RunState<'a>,
+) -> impl Iterator<Item = (&'a InFlight, &'a Message)> {
+    let group = run.cluster.shown_group_id();
     let is_of_group = move |message: &Message| match message {
         Message::Raft(parts) => parts.iter().any(|part| Some(part.group) == group),
         _ => false,
@@ -101,7 +103,7 @@ fn is_drawn(run: &RunState<'_>, info: &InFlight) -> bool {
 /// first that is not routine, or else the very first. The earlier parts stay because the receiver handles them first.
 fn raft_parts<'a>(run: &RunState<'_>, message: &'a Message) -> Vec<&'a RaftMessage> {
     let Message::Raft(all) = message else { return Vec::new() };
-    let group = run.cluster.group_id();
+    let group = run.cluster.shown_group_id();
     let mut parts: Vec<_> = all.iter().filter(|part| Some(part.group) == group).collect();
 
     let main_part = parts.iter().position(|part| !is_routine(&part.body)).unwrap_or(0);
@@ -124,23 +126,23 @@ fn title(run: &RunState<'_>, info: &InFlight, message: &Message) -> String {
     }
 }
 
-fn way(info: &InFlight) -> String {
+fn route(info: &InFlight) -> String {
     format!("{} → {}", name(info.from), name(info.to))
 }
 
-/// The first few of the `notable` messages that `is_wanted` accepts, each with its number and a description.
-fn listed(run: &RunState<'_>, is_wanted: &dyn Fn(&InFlight) -> bool) -> Vec<(u64, String)> {
-    let wanted = notable(run).filter(|(info, _)| is_wanted(info)).take(MESSAGES_MAX);
+/// The first few of the `inspectable_messages` that `is_wanted` accepts, each with its number and a description.
+fn list_messages(run: &RunState<'_>, is_wanted: &dyn Fn(&InFlight) -> bool) -> Vec<(u64, String)> {
+    let wanted = inspectable_messages(run).filter(|(info, _)| is_wanted(info)).take(MESSAGES_MAX);
     wanted
         .map(|(info, message)| {
-            (info.number, format!("{} {}", title(run, info, message), way(info)))
+            (info.number, format!("{} {}", title(run, info, message), route(info)))
         })
         .collect()
 }
 
-fn server(run: &RunState<'_>, node: u16) -> Inspection {
+fn inspect_server(run: &RunState<'_>, node: u16) -> Inspection {
     let cluster = run.cluster;
-    let group = cluster.group(node);
+    let group = cluster.group_view(node);
     let state = match cluster.state(node) {
         State::Up => None,
         State::Frozen => Some("frozen"),
@@ -152,7 +154,7 @@ fn server(run: &RunState<'_>, node: u16) -> Inspection {
 
     let mut fields = group.map_or_else(Vec::new, |group| fields::of_replica(cluster, node, &group));
     if cluster.world.is_up(node) {
-        fields.push(("holds", joined(cluster.labelled_chips(node)).text));
+        fields.push(("holds", joined(cluster.labelled_values(node)).text));
     }
     if let Some(reason) = cluster.world.failure(node) {
         fields.push(("cannot start", reason.into()));
@@ -162,14 +164,14 @@ fn server(run: &RunState<'_>, node: u16) -> Inspection {
         title: name(node),
         subtitle: role.into_iter().chain(state).collect::<Vec<_>>().join(", "),
         fields,
-        messages: listed(run, &|info| info.to == node),
+        messages: list_messages(run, &|info| info.to == node),
         // The action that makes an election timer run out is possible only while such a timer runs.
         has_timer: click_actions::time_out(cluster, node).is_ok(),
         ..Inspection::default()
     }
 }
 
-fn cable(run: &RunState<'_>, one: u16, other: u16) -> Inspection {
+fn inspect_cable(run: &RunState<'_>, one: u16, other: u16) -> Inspection {
     let subtitle = match (run.world.is_cut(one, other), run.world.is_cut(other, one)) {
         (true, true) => "cut",
         (false, false) => "connected",
@@ -178,12 +180,14 @@ fn cable(run: &RunState<'_>, one: u16, other: u16) -> Inspection {
     Inspection {
         title: format!("The cable between {}", names(&[one, other])),
         subtitle: subtitle.into(),
-        messages: listed(run, &|info| [(one, other), (other, one)].contains(&(info.from, info.to))),
+        messages: list_messages(run, &|info| {
+            [(one, other), (other, one)].contains(&(info.from, info.to))
+        }),
         ..Inspection::default()
     }
 }
 
-fn message(run: &RunState<'_>, number: u64) -> Option<Inspection> {
+fn inspect_message(run: &RunState<'_>, number: u64) -> Option<Inspection> {
     let RunState { world, messages, .. } = *run;
     // A message that is no longer under way cannot be inspected.
     world.message(number)?;
@@ -213,7 +217,7 @@ fn message(run: &RunState<'_>, number: u64) -> Option<Inspection> {
 
     Some(Inspection {
         title,
-        subtitle: way(info),
+        subtitle: route(info),
         fields,
         verdict: verdict::of(run, info, &parts),
         flight: Some(flight),

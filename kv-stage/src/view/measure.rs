@@ -1,8 +1,7 @@
 //! Measures the *quantities* that a figure's script can name, such as `messages` or `stale`.
 //!
 //! A script shows a quantity with `compare stale`, or tests it in a condition such as `listed under 20`. Each quantity
-//! has a number for conditions, and a text for the reader. Those that concern a single node are read from n1, whose
-//! index is 0.
+//! has a number for conditions, and a text for the reader. Those that concern a single node are read from n1.
 
 use kv_core::model::id::PartitionId;
 use kv_sim::ActionRefused;
@@ -11,6 +10,9 @@ use kv_sim::config::refuse;
 use super::diagram::ring::ring;
 use crate::run::{Cluster, News, RunState};
 use crate::words::count;
+
+/// The index of the node n1.
+const N1: u16 = 0;
 
 /// The value of a quantity.
 pub(crate) struct Measurement {
@@ -40,7 +42,7 @@ pub(crate) fn measure(run: &RunState<'_>, quantity: &str) -> Result<Measurement,
         "stale" => counted(meter.total().stale, "stale read", ""),
         "suspicions" => counted(meter.events("suspected"), "suspicion", ""),
         "missing" => counted(missing_copies(cluster), "copy", " missing"),
-        "owners" => counted(cluster.owners().len() as u64, "owner", ""),
+        "owners" => counted(cluster.shown_key_owners().len() as u64, "owner", ""),
         "informed" => {
             let informed = run.news.map_or(0, |news| news.learned().len());
             counted(informed as u64, "server", " informed")
@@ -54,17 +56,17 @@ pub(crate) fn measure(run: &RunState<'_>, quantity: &str) -> Result<Measurement,
             Measurement { number: percent, text }
         }
         "unmerged" => {
-            let levels = world.node(0).map(|node| node.store().view().levels).unwrap_or_default();
+            let levels = world.node(N1).map(|node| node.store().view().levels).unwrap_or_default();
             let tables = levels.first().map_or(0, |level| level.tables.len() as u64);
             counted(tables, "unmerged table", " on n1")
         }
         "history" => {
-            let kept = world.node(0).and_then(|node| node.inspect().revisions_kept(cluster.key()));
+            let kept = world.node(N1).and_then(|node| node.inspect().revisions_kept(cluster.key()));
             counted(kept.unwrap_or(0), "revision", " kept on n1")
         }
         "pairs" => {
             // A pair is one entry of the key's version vector: a writer and its counter.
-            let copy = world.object(0, cluster.key());
+            let copy = world.object(N1, cluster.key());
             counted(copy.map_or(0, |copy| copy.clock().pairs()), "counter", " on n1")
         }
         "waiting" => {

@@ -2,8 +2,8 @@
 //! clients, the messages, and the links that are cut or slow.
 //!
 //! A figure of the book follows a few *shown keys*, and its script asks for [`Extra`]s, such as election timers. The
-//! playground instead shows the *whole* cluster under steady traffic. A cluster of more than [`SMALL`] nodes is drawn
-//! with less detail.
+//! playground instead shows the *whole* cluster under steady traffic. A cluster of more than [`SMALL_CLUSTER_MAX`]
+//! nodes is drawn with less detail.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,12 @@ use super::receipt::device;
 use super::slots;
 use crate::run::answer_anomalies::is_read;
 use crate::run::faults::badges;
-use crate::run::{AttackProgress, Cluster, Extra, Holdings, RunState, SMALL};
+use crate::run::{AttackProgress, Cluster, Extra, Holdings, RunState, SMALL_CLUSTER_MAX};
 use crate::scene::{Picture, Server, State, Stats, Tone, Word};
 use crate::words::{count, name, names, span};
 
 /// The most cut links that are drawn, and also the most links with a label. All links of a small cluster fit.
-const CUTS_MAX: usize = (SMALL * SMALL) as usize;
+const CUTS_MAX: usize = (SMALL_CLUSTER_MAX * SMALL_CLUSTER_MAX) as usize;
 /// The value of an election timer that is completely full. What is left of a timer is given in thousandths.
 const FULL_TIMER: u64 = 1_000;
 
@@ -39,7 +39,7 @@ struct Relations<'a> {
 pub(crate) fn picture(run: &RunState<'_>) -> Picture {
     let RunState { cluster, world, clients, messages, .. } = *run;
     let mut cuts = cluster.cuts();
-    let owners = cluster.owners();
+    let owners = cluster.shown_key_owners();
     let servers = servers(run, &owners, &cuts);
 
     // Of too many cuts, only those are drawn that lie between owners and the nodes of clients.
@@ -92,7 +92,7 @@ fn figures(run: &RunState<'_>) -> Vec<Word> {
     // A *tally* compares what clients were promised, such as their count, with what the nodes hold. It gets the colour
     // of a success (`New`) if the promise holds, and otherwise that of a stale value (`Old`).
     for tally in run.purposes.tallies(run.cluster) {
-        let tone = if tally.holds() { Tone::New } else { Tone::Old };
+        let tone = if tally.is_intact() { Tone::New } else { Tone::Old };
         figures.push(tone.word(tally.summary()));
     }
 
@@ -164,12 +164,13 @@ fn servers(run: &RunState<'_>, owners: &[u16], cuts: &[(u16, u16)]) -> Vec<Serve
 fn server(run: &RunState<'_>, node: u16, relations: &Relations<'_>) -> Server {
     let cluster = run.cluster;
     let state = cluster.state(node);
-    let group = cluster.group(node);
-    let is_small = cluster.world.nodes() <= SMALL;
+    let group = cluster.group_view(node);
+    let is_small = cluster.world.nodes() <= SMALL_CLUSTER_MAX;
 
     // A large cluster does not draw all cuts, so a badge marks a node that has lost half of its links.
     let mut badges = badges(cluster, node);
-    if !is_small && 2 * relations.cut_links >= cluster.nodes().len() {
+    let has_lost_half_its_links = 2 * relations.cut_links >= cluster.nodes().len();
+    if !is_small && has_lost_half_its_links {
         badges.push("cut off".into());
     }
 
@@ -227,7 +228,7 @@ fn election_timer(cluster: &Cluster, node: u16, group: &GroupView) -> Option<u64
 
 /// The numbers on a server in the playground.
 fn stats(run: &RunState<'_>, node: u16) -> Stats {
-    let stock = run.inventory.key_counts(node);
+    let counts = run.inventory.key_counts(node);
     let mut hints = 0;
     if let Some(running) = run.world.node(node) {
         for (_, writes) in running.inspect().hints() {
@@ -235,7 +236,7 @@ fn stats(run: &RunState<'_>, node: u16) -> Stats {
         }
     }
 
-    Stats { keys: stock.keys, behind: stock.behind, hints, load: run.messages.flow.load(node) }
+    Stats { keys: counts.keys, behind: counts.behind, hints, load: run.messages.flow.load(node) }
 }
 
 /// The servers of each shard of `causal`, if the whole cluster is shown.
@@ -286,7 +287,7 @@ fn role_note(cluster: &Cluster, node: u16, group: Option<&GroupView>) -> Option<
         return Some("joining");
     };
 
-    let is_outside_group = group.is_none() && cluster.group_id().is_some();
+    let is_outside_group = group.is_none() && cluster.shown_group_id().is_some();
     if member.leaving {
         Some("leaving")
     } else if is_outside_group && shows_elections {
@@ -304,7 +305,7 @@ fn data_note(cluster: &Cluster, node: u16) -> Option<String> {
     }
 
     // Siblings are concurrent values of one key. Without this note, they would look like the items of one list.
-    let siblings = cluster.chips_of_key(node, cluster.key()).len();
+    let siblings = cluster.values_of_key(node, cluster.key()).len();
     if siblings > 1 && !cluster.is_whole() {
         return Some(count(siblings as u64, "sibling"));
     }
@@ -327,8 +328,8 @@ fn extra_note(cluster: &Cluster, node: u16, extra: Extra, suspected_by: &[u16]) 
         },
         Extra::Heartbeats if cluster.world.is_paused(node) => {
             let id = cluster.world.node_id(node);
-            let opinions = cluster.opinions().filter(|opinion| opinion.node == id);
-            let silence = opinions.map(|opinion| opinion.silent).max()?;
+            let rows = cluster.all_gossip_rows().filter(|row| row.node == id);
+            let silence = rows.map(|row| row.silent).max()?;
             Some(format!("silent for {}", span(silence)))
         }
         Extra::Hints if cluster.setup.keyspace == Keyspace::Eventual => {

@@ -47,7 +47,7 @@ pub(super) fn device(run: &RunState<'_>, index: usize, client: &Client) -> Devic
 
     // The request or answer that is under way, with how far it has got. Siblings in it read "eggs or tea".
     let message = client
-        .message()
+        .travelling_message()
         .map(|(word, progress)| (word.tone.word(alternatives(&word.text)), progress));
     Device {
         name: client.name.clone(),
@@ -94,14 +94,14 @@ fn latency(client: &Client) -> String {
 
 /// The lines for a client's latest write, and then for its latest read or the request that it waits for.
 fn request_lines(run: &RunState<'_>, client: &Client) -> Vec<Line> {
-    let answers: Vec<&Answer> = client.receipt().collect();
+    let answers: Vec<&Answer> = client.answers_on_screen().collect();
     let mut lines = Vec::new();
     for (index, answer) in answers.iter().enumerate() {
-        let answer_lines = of_answer(run, answer);
+        let answer_lines = answer_to_lines(run, answer);
         // A write that was confirmed and then lost stays, even if later requests would replace it.
         let is_broken_promise =
             !is_read(&answer.record) && answer_lines.iter().any(|line| line.verdict.is_harm());
-        if is_broken_promise || is_current(run, client, answer, &answers[index + 1..]) {
+        if is_broken_promise || is_still_on_screen(run, client, answer, &answers[index + 1..]) {
             lines.extend(answer_lines);
         }
     }
@@ -124,7 +124,12 @@ fn unanswered(client: &Client) -> Option<&ClientOperation> {
 
 /// Whether an answer is still on the screen, given the `later` answers. A write replaces the previous write of its key,
 /// because a list of both would look like two items in a cart.
-fn is_current(run: &RunState<'_>, client: &Client, answer: &Answer, later: &[&Answer]) -> bool {
+fn is_still_on_screen(
+    run: &RunState<'_>,
+    client: &Client,
+    answer: &Answer,
+    later: &[&Answer],
+) -> bool {
     let was_read = is_read(&answer.record);
     // A read stays only until the next request, except in a chat, which shows the latest read of each key.
     if was_read && !run.cluster.has(Extra::Chat) {
@@ -141,7 +146,7 @@ fn is_current(run: &RunState<'_>, client: &Client, answer: &Answer, later: &[&An
 }
 
 /// The line for an answer, and a second one if a read has missed a value.
-fn of_answer(run: &RunState<'_>, answer: &Answer) -> Vec<Line> {
+fn answer_to_lines(run: &RunState<'_>, answer: &Answer) -> Vec<Line> {
     let Claim::Answered { told, .. } = &answer.claim else { unreachable!("it is an answer") };
     let written = |value: &Option<String>| value.clone().unwrap_or_else(|| "delete".into());
     let is_lost = |value| run.checkers.is_some_and(|checkers| checkers.lost().contains(value));

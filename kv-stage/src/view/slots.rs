@@ -29,27 +29,28 @@ struct QuorumKind {
     /// The setting that says how many answers are needed.
     setting: Setting,
     /// The kind of the coordinator's messages to the owners.
-    question: &'static str,
+    request_kind: &'static str,
     /// The kind of their answers.
-    answer: &'static str,
+    answer_kind: &'static str,
 }
 
 const READ: QuorumKind = QuorumKind {
     goal: "to read",
     setting: Setting::ReadQuorum,
-    question: "fetch",
-    answer: "fetched",
+    request_kind: "fetch",
+    answer_kind: "fetched",
 };
 const WRITE: QuorumKind = QuorumKind {
     goal: "to save",
     setting: Setting::WriteQuorum,
-    question: "store",
-    answer: "stored",
+    request_kind: "store",
+    answer_kind: "stored",
 };
 
 /// The quorum of each client's latest request, if that is eventual. The latest comes first.
 pub(super) fn of_requests(run: &RunState<'_>) -> Vec<RequestQuorum> {
-    let mut records: Vec<_> = run.clients.iter().filter_map(|client| latest(run, client)).collect();
+    let mut records: Vec<_> =
+        run.clients.iter().filter_map(|client| latest_request(run, client)).collect();
     // A request that was typed into the command line counts too, while it is shown in slow motion.
     records.extend(run.terminal.slow_operation(run.world));
     records.retain(|record| record.operation.keyspace() == Keyspace::Eventual);
@@ -89,18 +90,18 @@ fn copies_of_last_entry(leader: &GroupView) -> u64 {
 }
 
 /// The request that a client waits for, or else the one that was answered last.
-fn latest<'a>(run: &RunState<'a>, client: &'a Client) -> Option<&'a OperationRecord> {
+fn latest_request<'a>(run: &RunState<'a>, client: &'a Client) -> Option<&'a OperationRecord> {
     client.awaited(run.world).or_else(|| client.answer.as_ref().map(|answer| &answer.record))
 }
 
 fn of_request(run: &RunState<'_>, record: &OperationRecord) -> Option<RequestQuorum> {
-    let kind = if is_read(record) { &READ } else { &WRITE };
+    let quorum = if is_read(record) { &READ } else { &WRITE };
 
     // The reply to a request that has succeeded has a receipt, which names its coordinator and its quorum.
     if let Some(receipt) = receipt(record) {
         return Some(RequestQuorum {
             coordinator: run.world.index_of(receipt.coordinator)?,
-            slots: slots(receipt.acknowledged.len() as u64, receipt.needed, kind.goal),
+            slots: slots(receipt.acknowledged.len() as u64, receipt.needed, quorum.goal),
         });
     }
 
@@ -109,18 +110,18 @@ fn of_request(run: &RunState<'_>, record: &OperationRecord) -> Option<RequestQuo
         && let Unavailable::ReadQuorum { reachable, needed, .. }
         | Unavailable::WriteQuorum { reachable, needed, .. } = *cause
     {
-        let slots = slots(reachable.into(), needed.into(), kind.goal);
+        let slots = slots(reachable.into(), needed.into(), quorum.goal);
         return Some(RequestQuorum { coordinator: record.node, slots });
     }
 
-    from_messages(run, record, kind)
+    from_messages(run, record, quorum)
 }
 
 /// Finds out from the messages how far a request has come that is still waiting, or has failed in another way.
 fn from_messages(
     run: &RunState<'_>,
     record: &OperationRecord,
-    kind: &QuorumKind,
+    quorum: &QuorumKind,
 ) -> Option<RequestQuorum> {
     let ended = match &record.outcome {
         Some((ended, _)) => *ended,
@@ -130,25 +131,28 @@ fn from_messages(
 
     // The coordinator is the node that has asked the owners. That is the client's node, unless that node is no owner:
     // it then forwards the request, and any node may be the coordinator.
-    let is_forwarded = !run.cluster.owners().contains(&record.node);
-    let question = past
+    let is_forwarded = !run.cluster.shown_key_owners().contains(&record.node);
+    let first_request = past
         .iter()
         .chain(run.messages.under_way())
         .map(|message| &message.info)
         .filter(|info| (record.called..=ended).contains(&info.sent))
-        .find(|info| info.kind == kind.question && (is_forwarded || info.from == record.node))?;
-    let coordinator = question.from;
+        .find(|info| {
+            info.kind == quorum.request_kind && (is_forwarded || info.from == record.node)
+        })?;
+    let coordinator = first_request.from;
 
     let answers = past.iter().filter(|ShownMessage { info, word }| {
         // The label "no" marks an owner's refusal to store the write.
-        let is_answer = info.kind == kind.answer && info.to == coordinator && word.text != "no";
+        let is_answer =
+            info.kind == quorum.answer_kind && info.to == coordinator && word.text != "no";
         let is_in_time = info.sent >= record.called && info.arrives <= ended;
         is_answer && is_in_time && !info.lost
     });
     let senders = distinct(answers.map(|answer| answer.info.from).collect());
     // The coordinator counts itself.
     let filled = 1 + senders.len() as u64;
-    let needed = run.world.node(coordinator)?.settings().get(kind.setting);
+    let needed = run.world.node(coordinator)?.settings().get(quorum.setting);
 
     // `of_request` has handled the requests that have succeeded. So one that has ended has failed, and never had its
     // quorum. If the count says otherwise, some of these answers belong to other requests, and no slots are shown.
@@ -156,7 +160,7 @@ fn from_messages(
     if has_failed && filled >= needed {
         return None;
     }
-    Some(RequestQuorum { coordinator, slots: slots(filled, needed, kind.goal) })
+    Some(RequestQuorum { coordinator, slots: slots(filled, needed, quorum.goal) })
 }
 
 fn slots(filled: u64, needed: u64, goal: &'static str) -> Slots {

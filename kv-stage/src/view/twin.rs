@@ -7,7 +7,7 @@
 
 use super::picture::picture;
 use crate::claim::Claim;
-use crate::run::{Knob, RunState, rules};
+use crate::run::{RunState, SliderDefinition, rules};
 use crate::scene::Comparison;
 
 /// A stage and its twin, side by side.
@@ -15,26 +15,26 @@ pub(crate) struct Twins<'a> {
     pub(crate) original: RunState<'a>,
     pub(crate) twin: RunState<'a>,
     /// The slider in which they differ; `None` if they differ in their rules.
-    pub(crate) knob: Option<&'static Knob>,
+    pub(crate) slider: Option<&'static SliderDefinition>,
 }
 
 impl Twins<'_> {
     /// What sets the original and the twin apart, such as "R = 2" or "Without pre-vote".
     pub(crate) fn captions(&self) -> (String, String) {
         let caption = |run: &RunState<'_>| {
-            let Some(knob) = self.knob else { return rules::caption(run.world) };
-            let value = run.sliders().value(knob);
-            let label = knob.label.to_ascii_lowercase();
-            match &*knob.text(value) {
+            let Some(slider) = self.slider else { return rules::caption(run.world) };
+            let value = run.sliders().value(slider);
+            let label = slider.label.to_ascii_lowercase();
+            match &*slider.value_text(value) {
                 "on" => format!("With {label}"),
                 "off" => format!("Without {label}"),
-                _ => knob.at(value),
+                _ => slider.label_with_value(value),
             }
         };
         (caption(&self.original), caption(&self.twin))
     }
 
-    /// What the page draws of the twin. `claims` are the facts for the sentence below it.
+    /// What the page draws of the twin. `claims` are the statements to print below it.
     pub(crate) fn comparison(&self, claims: &[Claim]) -> Comparison {
         let mut picture = picture(&self.twin);
 
@@ -42,7 +42,7 @@ impl Twins<'_> {
         // way, the client shows the message of the original's client.
         for (in_twin, original) in picture.clients.iter_mut().zip(self.original.clients.iter()) {
             if original.is_sending() {
-                in_twin.message = original.message();
+                in_twin.message = original.travelling_message();
             }
         }
 

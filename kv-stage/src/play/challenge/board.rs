@@ -1,8 +1,8 @@
-//! What the web page shows of a *challenge*, a puzzle on a simulated cluster, after the player's last move. The
+//! What the web page shows of a *challenge*, a puzzle on a simulated cluster, after the reader's last move. The
 //! animation of that move may still be playing.
 //!
-//! In a *game of moves*, the player crashes nodes or sends requests to reach a goal. In the other kind of challenge,
-//! the player chooses settings, which must then survive scripted *attacks*.
+//! In a *game of moves*, the reader crashes nodes or sends requests to reach a goal. In the other kind of challenge,
+//! the reader chooses settings, which must then survive scripted *attacks*.
 
 use serde::Serialize;
 use tsify::Tsify;
@@ -10,10 +10,10 @@ use tsify::Tsify;
 use super::Move;
 use crate::scene::{Slider, Word};
 
-/// What the player needs in order to choose the next move.
+/// What the reader needs in order to choose the next move.
 #[derive(Debug, PartialEq, Serialize, Tsify)]
 pub struct Board {
-    /// What the player must achieve.
+    /// What the reader must achieve.
     pub goal: String,
     /// The parts of the goal, each with whether it is reached.
     pub parts: Vec<(String, bool)>,
@@ -29,7 +29,7 @@ pub struct Board {
     pub offered: Vec<Move>,
     /// The settings to choose, if they are attacked.
     pub sliders: Vec<Slider>,
-    /// Whether messages wait for the player.
+    /// Whether messages wait for the reader.
     pub stops_messages: bool,
     /// How many attacks the settings have survived, and how many they must survive. Both are 0 in a game of moves.
     pub attacks: (u32, u32),

@@ -22,7 +22,7 @@ use super::variant::variant;
 use super::{Board, Challenge, MOVES_MAX, MadeMove, Move, Status};
 use crate::play::player::{GO, Player};
 use crate::play::tape::Tape;
-use crate::run::{Knob, Pin, RunState, SMALL};
+use crate::run::{Pin, RunState, SMALL_CLUSTER_MAX, SliderDefinition};
 use crate::scene::{Slider, Tone};
 use crate::script::lesson::{LessonError, Line};
 use crate::script::moves;
@@ -30,6 +30,9 @@ use crate::words::{count, shortened};
 
 /// How many effects of a move are listed.
 const EFFECTS_MAX: usize = 3;
+
+/// A challenge has no *twin*, the second cluster that other figures run beside the first for comparison.
+const NO_TWIN: Option<&Pin> = None;
 
 /// Given to `Tape::seek`, goes to the last frame.
 const LAST_FRAME: u32 = u32::MAX;
@@ -58,8 +61,8 @@ pub struct Game {
 #[derive(Default)]
 struct Attacks {
     survived: u32,
-    /// The sentence that says how an attack has succeeded, if one has. No further attack follows it.
-    success: Option<String>,
+    /// The sentence that says how an attack has defeated the settings, if one has. No further attack follows it.
+    defeat: Option<String>,
 }
 
 /// The state of the run between two moves.
@@ -91,15 +94,16 @@ impl Game {
         let challenge = Rc::new(Challenge::parse(&variant(source, student)?)?);
 
         // The preparation runs with all rules, so both cores begin in the same state.
-        let mut player = prepare(&challenge, None, &[])?;
-        let rule_off = if core == Core::AsWritten { challenge.without } else { None };
+        let attack_seed = None;
+        let no_pins = [];
+        let mut player = prepare(&challenge, attack_seed, &no_pins)?;
+        let rule_off = if core == Core::AsWritten { challenge.rule_off } else { None };
         player.run_without(rule_off.as_slice())?;
         let player = Rc::new(player);
 
-        // `SMALL` is the size up to which the page draws a cluster in full detail.
-        if player.world().nodes() > SMALL {
+        if player.world().nodes() > SMALL_CLUSTER_MAX {
             // `refuse` returns an `ActionRefused`. Here and below, the `?` converts that into a `LessonError`.
-            return refuse(format!("a challenge can have at most {SMALL} nodes"))?;
+            return refuse(format!("a challenge can have at most {SMALL_CLUSTER_MAX} nodes"))?;
         }
         if let Some(goal) = &challenge.condition
             && player.is_decided()
@@ -109,7 +113,7 @@ impl Game {
             );
         }
         // Evaluate the conditions of the goal's parts once to report mistakes in them. `board` ignores such errors.
-        for condition in challenge.parts.iter().filter_map(|part| part.condition.as_ref()) {
+        for condition in challenge.checklist.iter().filter_map(|part| part.condition.as_ref()) {
             holds(&player, condition)?;
         }
 
@@ -207,7 +211,7 @@ impl Game {
 
         // In a game of settings, the script gives a result only when the settings have failed.
         match end.result() {
-            Some(how) => self.attacks.success = Some(how.clone()),
+            Some(how) => self.attacks.defeat = Some(how.clone()),
             None => self.attacks.survived += 1,
         }
 
@@ -235,7 +239,7 @@ impl Game {
 
         // The goal may be divided into parts, which the page ticks off one by one.
         let mut parts = Vec::new();
-        for part in &challenge.parts {
+        for part in &challenge.checklist {
             let is_reached = part
                 .condition
                 .as_ref()
@@ -246,7 +250,7 @@ impl Game {
         Board {
             goal: player.fill_in(&challenge.goal),
             parts,
-            rule: challenge.without.map_or("", |rule| rule.text).into(),
+            rule: challenge.rule_off.map_or("", |rule| rule.text).into(),
             par: challenge.par,
             hints: challenge.hints.iter().map(|hint| player.fill_in(hint)).collect(),
             made: made.clone(),
@@ -272,7 +276,7 @@ impl Game {
     }
 
     fn status(&self) -> Status {
-        if self.attacks.success.is_some() {
+        if self.attacks.defeat.is_some() {
             Status::Failed
         } else if self.has_survived_all() || self.position().player.is_decided() {
             Status::Solved
@@ -288,7 +292,7 @@ impl Game {
     /// The evidence for the status; empty while the game is open.
     fn verdict(&self) -> String {
         let survived = self.attacks.survived;
-        if let Some(how) = &self.attacks.success {
+        if let Some(how) = &self.attacks.defeat {
             format!("Attack {} succeeded. {how}", survived + 1)
         } else if self.has_survived_all() {
             format!("The settings survived {}.", count(survived.into(), "attack"))
@@ -365,14 +369,14 @@ impl Game {
         let mut player = Player::clone(&self.positions[0].player);
         let mut made = Vec::new();
         for slider in offered_sliders(&current) {
-            let knob = Knob::named(&slider.name)?;
+            let definition = SliderDefinition::named(&slider.name)?;
             let is_moved = slider.name == name;
-            let wanted = if is_moved { value } else { current.sliders().value(knob) };
+            let wanted = if is_moved { value } else { current.sliders().value(definition) };
 
             // The range of a slider may depend on the earlier ones: a quorum cannot exceed the copies. So each
             // slider takes the possible value that is nearest to the wanted one. For example, lowering the copies to 2
             // also lowers a quorum of 3. The slider that the command names must get exactly the wanted value.
-            let possible = player.run_state().sliders().slider(knob).values;
+            let possible = player.run_state().sliders().as_drawn(definition).values;
             let nearest = possible
                 .into_iter()
                 .map(|(value, _)| value)
@@ -383,10 +387,14 @@ impl Game {
             }
 
             // Only a slider that differs from its initial value counts as a move.
-            if nearest != player.run_state().sliders().value(knob) {
+            if nearest != player.run_state().sliders().value(definition) {
                 let command = format!("set {} {nearest}", slider.name);
-                player.pin_sliders(&[(slider.name, nearest)], None)?;
-                made.push(MadeMove { command, description: knob.at(nearest), effects: Vec::new() });
+                player.pin_sliders(&[(slider.name, nearest)], NO_TWIN)?;
+                made.push(MadeMove {
+                    command,
+                    description: definition.label_with_value(nearest),
+                    effects: Vec::new(),
+                });
             }
         }
         Ok(Position { player: player.into(), made })
@@ -431,7 +439,7 @@ fn offered_sliders(run: &RunState<'_>) -> Vec<Slider> {
 /// reader has set.
 fn prepare(challenge: &Challenge, seed: Option<u32>, pins: &[Pin]) -> Result<Player, LessonError> {
     let mut player = Player::new(challenge.lesson(seed))?;
-    player.pin_sliders(pins, None)?;
-    player.begin_contest(challenge.allowed.clone(), challenge.condition.clone())?;
+    player.pin_sliders(pins, NO_TWIN)?;
+    player.begin_challenge(challenge.allowed.clone(), challenge.condition.clone())?;
     Ok(player)
 }

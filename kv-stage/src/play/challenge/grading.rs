@@ -14,11 +14,11 @@ use kv_sim::config::refuse;
 use serde::{Deserialize, Serialize};
 use tsify::Tsify;
 
-use super::{Board, Core, Game, Status, rules};
+use super::{Board, Core, Game, Status, binding_lines};
 use crate::script::lesson::{LessonError, lines};
 use crate::words::{count, sentence, shortened};
 
-/// How many `wait` moves stand for a player who does nothing.
+/// How many `wait` moves stand for a student who does nothing.
 const IDLE_WAITS: usize = 5;
 /// The students whose variants are checked with the challenge.
 const SAMPLE_STUDENTS: [&str; 2] = ["a", "b"];
@@ -118,12 +118,12 @@ pub fn verify_variant(source: &str, student: &str) -> Result<String, LessonError
     // Doing nothing must lose. Where settings are attacked, that means making no move at all.
     let waits = if challenge.attacks_settings() { 0 } else { IDLE_WAITS };
     let idle = vec!["wait".into(); waits];
-    let idled = play(&mut game, &idle);
+    let idle_outcome = play(&mut game, &idle);
     if game.board().status == Status::Solved {
         return refuse("doing nothing solves this challenge; make its goal harder")?;
     }
     // If the idle moves have failed, report that only now, so that the more helpful message above comes first.
-    idled?;
+    idle_outcome?;
 
     // The author's solution must win within par.
     let Some(line) = challenge.solution.first() else {
@@ -146,7 +146,7 @@ pub fn verify_variant(source: &str, student: &str) -> Result<String, LessonError
     }
 
     // If the challenge switches a safeguard of the core off, the solution must depend on that.
-    if challenge.without.is_some() {
+    if challenge.rule_off.is_some() {
         let mut correct = Game::for_student(source, student, Core::Correct)?;
         if play(&mut correct, &solution)?.status == Status::Solved {
             return Err(blame("this solution also works against the correct core".into()));
@@ -165,16 +165,16 @@ fn play(game: &mut Game, moves: &[String]) -> Result<Board, LessonError> {
 
 /// Checks that a solution was made for this challenge, with this release.
 fn check_origin(source: &str, title: &str, solution: &Solution) -> Result<(), ActionRefused> {
-    // The *rules* of a challenge are the lines of its text that affect the game.
-    let our_rules = rules(source);
-    let their_rules = rules(&solution.source);
+    // Only the lines that affect the game are compared. The others may be reworded.
+    let our_lines = binding_lines(source);
+    let their_lines = binding_lines(&solution.source);
     let their_title = lines(&solution.source)
         .filter_map(|line| line.text.strip_prefix("title ").map(|title| title.trim().to_owned()))
         .last()
         .unwrap_or_default();
 
     // If the title differs too, this is another challenge. Otherwise it is a changed copy, which is reported below.
-    if our_rules != their_rules && their_title != title {
+    if our_lines != their_lines && their_title != title {
         let title = shortened(&their_title);
         return refuse(format!("the link belongs to another challenge: “{title}”"));
     }
@@ -187,19 +187,19 @@ fn check_origin(source: &str, title: &str, solution: &Solution) -> Result<(), Ac
         ));
     }
 
-    if our_rules != their_rules {
+    if our_lines != their_lines {
         return refuse(format!(
             "the link changes the rules: {}",
-            difference(&our_rules, &their_rules)
+            difference(&our_lines, &their_lines)
         ));
     }
     Ok(())
 }
 
-/// Describes the first line that a link has added to the rules, and the first that it has removed.
+/// Describes the first line that a link has added, and the first that it has removed.
 fn difference(original: &[String], changed: &[String]) -> String {
-    let added = changed.iter().find(|rule| !original.contains(rule)).map(|rule| shortened(rule));
-    let removed = original.iter().find(|rule| !changed.contains(rule)).map(|rule| shortened(rule));
+    let added = changed.iter().find(|line| !original.contains(line)).map(|line| shortened(line));
+    let removed = original.iter().find(|line| !changed.contains(line)).map(|line| shortened(line));
 
     match (added, removed) {
         (Some(added), Some(removed)) => format!("it has “{added}” in place of “{removed}”"),

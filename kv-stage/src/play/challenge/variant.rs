@@ -24,11 +24,12 @@ pub(super) fn variant(source: &str, student: &str) -> Result<String, LessonError
     let name = normalized(student);
     let mut rng = if name.is_empty() { None } else { Some(Rng::new(hash::of(name.as_bytes()))) };
 
-    let rows = arguments_of(source, "variant");
-    // Without a name, the first row is chosen. `max(1)` keeps the range from being empty if there are no rows.
-    let chosen = rng.as_mut().map_or(0, |rng| rng.below(rows.len().max(1) as u64) as usize);
-    let values = match rows.get(chosen) {
-        Some(row) => values(row)?,
+    let variant_lines = arguments_of(source, "variant");
+    // Without a name, the first line is chosen. `max(1)` keeps the range from being empty if there is no such line.
+    let chosen =
+        rng.as_mut().map_or(0, |rng| rng.below(variant_lines.len().max(1) as u64) as usize);
+    let values = match variant_lines.get(chosen) {
+        Some(line) => parse_values(line)?,
         None => Vec::new(),
     };
 
@@ -72,24 +73,24 @@ fn normalized(student: &str) -> String {
 }
 
 /// The placeholders of a line such as `variant copies=5, quorum=3`, each with its text.
-fn values(row: &Line) -> Result<Vec<Replacement>, LessonError> {
+fn parse_values(line: &Line) -> Result<Vec<Replacement>, LessonError> {
     let pair = |text: &str| match text.split_once('=') {
         Some((name, value)) => {
             Ok(Replacement { old: format!("{{{}}}", name.trim()), new: value.trim().into() })
         }
-        None => Err(row.blame(&ActionRefused(
+        None => Err(line.blame(&ActionRefused(
             "a variant is a list of pairs, as in `variant copies=5, quorum=3`".into(),
         ))),
     };
-    row.text.split(',').map(pair).collect()
+    line.text.split(',').map(pair).collect()
 }
 
 /// Permutes the words of a text at random.
 fn shuffled(text: &str, rng: &mut Rng) -> Vec<Replacement> {
-    let mut left: Vec<&str> = text.split_whitespace().collect();
+    let mut undrawn: Vec<&str> = text.split_whitespace().collect();
     let mut replacements = Vec::new();
     for word in text.split_whitespace() {
-        let drawn = left.remove(rng.below(left.len() as u64) as usize);
+        let drawn = undrawn.remove(rng.below(undrawn.len() as u64) as usize);
         replacements.push(Replacement { old: word.into(), new: drawn.into() });
     }
     replacements
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_that_is_no_list_of_pairs_is_reported_with_its_line() {
+    fn a_variant_that_is_no_list_of_pairs_is_reported_with_its_line() {
         assert_eq!(variant("cluster\nvariant 5", "").unwrap_err().line, Some(2));
     }
 }

@@ -18,14 +18,14 @@ use super::attack::{Attack, Search, commands_for};
 use super::{NOT_IN_SCRIPT, Player, Progress, QueueRun};
 use crate::play::stage::Stage;
 use crate::run::Cluster;
-use crate::run::faults::preparation;
+use crate::run::faults::commands_to_inject;
 use crate::scene::{Phase, Tone};
 use crate::script::instruction::Instruction;
 use crate::script::queue::Queue;
 use crate::words::{count, name, pairs, prose};
 
 /// When a script ends at the latest: after a day, in microseconds.
-const END: Mono = Mono(86_400_000_000);
+const SCRIPT_END_MAX: Mono = Mono(86_400_000_000);
 /// How much time `hurry` skips before it checks its condition again.
 const HURRY_SPAN: Micros = Micros::from_millis(100);
 /// How often `hurry` skips at most, which makes a simulated minute.
@@ -41,12 +41,12 @@ impl Player {
         let run = self.run_state();
         let conditions = self.stage.conditions();
         // The commands that take the place of this one. If none are added, the command is done.
-        let mut sequel = Vec::new();
+        let mut replacement = Vec::new();
 
         match *instruction {
             // `pairs` are the options of the new cluster, each as `name=value`. `begin` replaces the old cluster.
             Instruction::Cluster(pairs) => {
-                sequel = vec![format!("begin {pairs}"), "hurry until ready".into()]
+                replacement = vec![format!("begin {pairs}"), "hurry until ready".into()]
             }
             Instruction::Begin(pairs) => self.stage.replace(pairs)?,
             // `name a b by owner` sorts the nodes with `nodes_by`, and lets `{a}` and `{b}` stand for the first two.
@@ -65,7 +65,8 @@ impl Player {
                 // The run lasts for a random time between `min` and `max`. That time depends only on the seed and on
                 // `since`, so each frame computes the same end.
                 let spread = max.0.saturating_sub(min.0).max(1);
-                let duration = min.0 + seeded_random(run.world, since, 0) % spread;
+                let only_draw = 0;
+                let duration = min.0 + seeded_random(run.world, since, only_draw) % spread;
                 return wait_until(run.world, Mono(since.0.saturating_add(duration)));
             }
             Instruction::RunUntil(end) => return wait_until(run.world, end),
@@ -81,17 +82,20 @@ impl Player {
                 }
             }
             Instruction::ForEach(verb, nodes) => {
-                sequel = nodes.split('-').map(|node| format!("{verb} {node}")).collect();
+                replacement = nodes.split('-').map(|node| format!("{verb} {node}")).collect();
             }
             Instruction::Fail(text) => self.fail_if(text)?,
             Instruction::Attack(pairs) => return self.go_on_attacking(pairs),
             Instruction::Fault { node, fault, ref file } => {
-                // The sequel injects the fault. First it may write keys, to have a table to damage.
-                sequel = preparation(run.cluster, node, fault, file, run.loader.has_loaded())?;
+                // The replacement injects the fault. First it may write keys, to have a table to damage.
+                replacement =
+                    commands_to_inject(run.cluster, node, fault, file, run.loader.has_loaded())?;
             }
-            // The sequel consists of the commands that make an injected fault show its effect.
-            Instruction::Provoke(node, fault) => sequel = self.stage.provoke(node, fault),
-            Instruction::Experiment(experiment) => sequel = experiment.commands(run.cluster)?,
+            // The replacement consists of the commands that make an injected fault show its effect.
+            Instruction::Provoke(node, fault) => replacement = self.stage.provoke(node, fault),
+            Instruction::Experiment(experiment) => {
+                replacement = experiment.commands(run.cluster)?
+            }
             Instruction::Stage(ref command) => self.stage.act(command)?,
         }
 
@@ -100,13 +104,13 @@ impl Player {
         if self.phase == Phase::Free || self.run_state().cluster.is_whole() {
             self.stage.steer_traffic()?;
         }
-        Ok(Progress::Becomes(sequel))
+        Ok(Progress::ReplacedBy(replacement))
     }
 
     /// Carries out `fail SENTENCE | CONDITION`, with which a challenge tests the reader's settings. If the condition
     /// holds, the settings have failed: the sentence becomes the result, and the remaining commands are dropped.
     fn fail_if(&mut self, line: &str) -> Result<(), ActionRefused> {
-        let Some(contest) = &mut self.contest else {
+        let Some(challenge) = &mut self.challenge else {
             return refuse("only the attack of a challenge can fail");
         };
         let Some((sentence, condition)) = line.split_once('|') else {
@@ -114,15 +118,15 @@ impl Player {
         };
 
         if self.stage.conditions().holds(condition)? {
-            contest.decide(sentence.trim().into());
+            challenge.decide(sentence.trim().into());
             self.queue = Queue::default();
         }
         Ok(())
     }
 
-    /// Does one step of the search of `attack`. Once the search has ended, its moves take the place of the command.
+    /// Does one trial of the search of `attack`. Once the search has ended, its moves take the place of the command.
     fn go_on_attacking(&mut self, text: &str) -> Result<Progress, ActionRefused> {
-        // Continue the search of the previous step, or begin one. Copies of the player share it through an `Rc`.
+        // Continue the search of the previous frame, or begin one. Copies of the player share it through an `Rc`.
         let mut attack = match (self.attack.take(), pairs(text)?.as_slice()) {
             (Some(attack), _) => Attack::clone(&attack),
             (None, [("runs", runs)]) => Attack::new(number(runs)?),
@@ -139,15 +143,15 @@ impl Player {
         Ok(match search {
             Search::GoesOn => {
                 self.attack = Some(Rc::new(attack));
-                Progress::Works
+                Progress::Computes
             }
             Search::Found(moves) => {
                 // The text of the script can quote this number as `{moves}`.
                 self.placeholders.assign("moves", count(moves.len() as u64, "move"));
-                Progress::Becomes(commands_for(&moves))
+                Progress::ReplacedBy(commands_for(&moves))
             }
             // No stale read was found. The reader is shown a round of moves that did no harm.
-            Search::Survived(round) => Progress::Becomes(commands_for(&round)),
+            Search::Survived(round) => Progress::ReplacedBy(commands_for(&round)),
         })
     }
 
@@ -180,13 +184,13 @@ impl Player {
 
 /// The progress of a command that waits for a simulated time.
 fn wait_until(world: &World, until: Mono) -> Result<Progress, ActionRefused> {
-    if until > END {
+    if until > SCRIPT_END_MAX {
         return refuse("a lesson can last at most one simulated day");
     }
     Ok(if world.now() < until {
         Progress::WaitsUntil(until)
     } else {
-        Progress::Becomes(Vec::new())
+        Progress::ReplacedBy(Vec::new())
     })
 }
 
@@ -209,10 +213,13 @@ fn hurry(stage: &mut Stage, condition: &str) -> Result<(), ActionRefused> {
 /// All nodes, sorted for a command such as `name a b by owner`: owners of the shown key first, by their election
 /// timers, or at random.
 fn nodes_by(cluster: &Cluster, order: &str) -> Result<Vec<u16>, ActionRefused> {
-    let owners = cluster.owners();
+    let owners = cluster.shown_key_owners();
     // The node with the lowest rank comes first.
     let rank = |node: u16| match order {
-        "owner" => Ok(if owners.contains(&node) { 0 } else { 1 }),
+        "owner" => {
+            let is_no_owner = !owners.contains(&node);
+            Ok(u64::from(is_no_owner))
+        }
         "chance" => Ok(seeded_random(&cluster.world, cluster.world.now(), node)),
         "timer" => Ok(rank_by_timer(cluster, node)),
         _ => refuse(format!("nodes can be named by owner, timer or chance, not by {order}")),
@@ -229,7 +236,7 @@ fn nodes_by(cluster: &Cluster, order: &str) -> Result<Vec<u16>, ActionRefused> {
 /// Ranks a leader first, then the other replicas by the time left on their election timers, and then the nodes outside
 /// the Raft group.
 fn rank_by_timer(cluster: &Cluster, node: u16) -> u64 {
-    let Some(group) = cluster.group(node) else { return u64::MAX };
+    let Some(group) = cluster.group_view(node) else { return u64::MAX };
     match cluster.time_left(node, &group) {
         // A leader has no timer.
         None => 0,

@@ -17,6 +17,11 @@ const VALUES: [&str; 6] = ["eggs", "tea", "jam", "rice", "cake", "soup"];
 /// How many times an attack injects a fault, writes and reads.
 const ROUNDS: usize = 2;
 
+/// The index of the client that writes, and reads its own write.
+const WRITING_CLIENT: usize = 0;
+/// The index of the client that only reads.
+const OTHER_CLIENT: usize = 1;
+
 /// The search for a stale read. It tries up to `runs` random lists of moves, and shortens the first that works.
 #[derive(Clone)]
 pub(crate) struct Attack {
@@ -84,7 +89,8 @@ impl Attack {
         }
 
         if self.survived == self.runs {
-            let mut first_round = random_moves(run, 0);
+            let first_seed = 0;
+            let mut first_round = random_moves(run, first_seed);
             first_round.truncate(first_round.len().div_ceil(ROUNDS));
             return Search::Survived(first_round);
         }
@@ -114,59 +120,67 @@ pub(super) fn commands_for(moves: &[String]) -> Vec<String> {
 
 /// How a round of an attack harms its victim.
 #[derive(Clone, Copy)]
-enum Harm {
+enum FaultKind {
     Partition,
     Crash,
     CutCable,
     PartitionDuringWrite,
 }
 
-const HARMS: [Harm; 4] = [Harm::Partition, Harm::Crash, Harm::CutCable, Harm::PartitionDuringWrite];
+const FAULT_KINDS: [FaultKind; 4] =
+    [FaultKind::Partition, FaultKind::Crash, FaultKind::CutCable, FaultKind::PartitionDuringWrite];
 
 /// Random moves among the owners of the key that is shown. Each round injects a fault, writes, reads twice, ends the
 /// fault, and reads from its victim.
 fn random_moves(run: &RunState<'_>, seed: u64) -> Vec<String> {
     let cluster = run.cluster;
-    let owners = cluster.owners();
+    let owners = cluster.shown_key_owners();
     let key = cluster.key();
 
     let mut rng = Rng::new(seed);
     let mut random_owner =
         || owners.get(rng.below(owners.len() as u64) as usize).copied().unwrap_or(0);
-    // Client 0 writes and reads its own write. Client 1 only reads.
     let client = |index: usize| &run.clients[index].name;
-    let read = |index, node| format!("{}: {}", client(index), cluster.operation("get", node, key));
+    let read =
+        |index, node| format!("{}: {}", client(index), cluster.request_command("get", node, key));
 
     let mut moves = Vec::new();
-    // The seed also decides the first value, the first harm, and whether the write always goes to the victim.
+    // The seed also decides the first value, the first kind of fault, and whether the write always goes to the victim.
     let values = VALUES.iter().cycle().skip(seed as usize % 2);
     for (round, value) in values.take(ROUNDS).enumerate() {
         let victim = random_owner();
         let other = random_owner();
-        // The node to which the client sends its write.
-        let writer = if seed % 2 == 1 { victim } else { random_owner() };
+        let writes_at_victim = seed % 2 == 1;
+        let write_node = if writes_at_victim { victim } else { random_owner() };
 
-        let harm = HARMS[(seed as usize + round) % HARMS.len()];
-        let fault = match harm {
-            Harm::Partition | Harm::PartitionDuringWrite => format!("partition {}", name(victim)),
-            Harm::Crash => format!("power {}", name(victim)),
-            Harm::CutCable => format!("toggle {} {}", name(victim), name(other)),
+        let kind = FAULT_KINDS[(seed as usize + round) % FAULT_KINDS.len()];
+        let fault = match kind {
+            FaultKind::Partition | FaultKind::PartitionDuringWrite => {
+                format!("partition {}", name(victim))
+            }
+            FaultKind::Crash => format!("power {}", name(victim)),
+            FaultKind::CutCable => format!("toggle {} {}", name(victim), name(other)),
         };
-        let repair = match harm {
-            Harm::Partition | Harm::PartitionDuringWrite => "heal".into(),
+        let repair = match kind {
+            FaultKind::Partition | FaultKind::PartitionDuringWrite => "heal".into(),
             // `power` and `toggle` undo themselves.
-            Harm::Crash | Harm::CutCable => fault.clone(),
+            FaultKind::Crash | FaultKind::CutCable => fault.clone(),
         };
 
-        let put = cluster.operation("put", writer, key);
-        let write = format!("{}: {put} {}", client(0), quoted(value.as_bytes()));
-        if matches!(harm, Harm::PartitionDuringWrite) {
-            // These three lines are one move, so that the partition comes as soon as the writer has the value.
-            moves.push(format!("{write}\nuntil holds {} {value}\n{fault}", name(writer)));
+        let put = cluster.request_command("put", write_node, key);
+        let write = format!("{}: {put} {}", client(WRITING_CLIENT), quoted(value.as_bytes()));
+        if matches!(kind, FaultKind::PartitionDuringWrite) {
+            // These three lines are one move, so that the partition comes as soon as the node has the value.
+            moves.push(format!("{write}\nuntil holds {} {value}\n{fault}", name(write_node)));
         } else {
             moves.extend([fault, write]);
         }
-        moves.extend([read(0, writer), read(1, random_owner()), repair, read(1, victim)]);
+        moves.extend([
+            read(WRITING_CLIENT, write_node),
+            read(OTHER_CLIENT, random_owner()),
+            repair,
+            read(OTHER_CLIENT, victim),
+        ]);
     }
     moves
 }

@@ -23,23 +23,29 @@ impl Player {
         let step = self.current_step();
         for choice in &step.choices {
             let Some(line) = &choice.condition else { continue };
-            let claim = if choice.is_right {
+            let assertion = if choice.is_right {
                 "this answer is marked as right"
             } else {
                 "this answer is marked as wrong"
             };
-            self.check_condition(line, choice.is_right, claim)?;
+            self.check_condition(line, choice.is_right, assertion)?;
         }
 
         // The *proof* is a further condition, which must hold for the conclusion to be true.
         if let Some(line) = &step.proof {
-            self.check_condition(line, true, "this is the conclusion")?;
+            let must_hold = true;
+            self.check_condition(line, must_hold, "this is the conclusion")?;
         }
         Ok(())
     }
 
-    /// Fails unless a condition has the expected value. The error begins with what the script claims.
-    fn check_condition(&self, line: &Line, expected: bool, claim: &str) -> Result<(), LessonError> {
+    /// Fails unless a condition has the expected value. The error begins with the script's `assertion`.
+    fn check_condition(
+        &self,
+        line: &Line,
+        expected: bool,
+        assertion: &str,
+    ) -> Result<(), LessonError> {
         let condition = self.fill_in(&line.text);
         let holds =
             self.stage.conditions().holds(&condition).map_err(|error| line.blame(&error))?;
@@ -48,14 +54,14 @@ impl Player {
         }
 
         let truth = prose(&outcome(&self.run_state(), &condition));
-        Err(line.blame(&ActionRefused(format!("{claim}, but `{condition}` is {holds}. {truth}"))))
+        Err(line
+            .blame(&ActionRefused(format!("{assertion}, but `{condition}` is {holds}. {truth}"))))
     }
 
-    /// The facts for the sentence below the cluster in `run`. Once the step has ended without commands of the reader,
-    /// they answer the step's question. Otherwise, they tell the latest events.
+    /// The statements, such as "the phone got eggs", that are printed below the cluster in `run`. Once the step has
+    /// ended without commands of the reader, they answer the step's question. Otherwise, they tell the latest events.
     pub(crate) fn claims(&self, run: &RunState<'_>) -> Vec<Claim> {
-        // `is_touched` is set once the reader has given a command of their own.
-        if self.phase == Phase::Done && !self.is_touched {
+        if self.phase == Phase::Done && !self.has_reader_intervened {
             let step = self.current_step();
             let right_choice = step.choices.iter().find(|choice| choice.is_right);
             let right_condition = right_choice.and_then(|choice| choice.condition.as_ref());
@@ -104,7 +110,7 @@ impl Player {
         };
 
         // The explanation is only known to be true if the step has gone as it is written. `is_changed` covers more than
-        // `is_touched`: a slider that the reader has moved counts, too.
+        // `has_reader_intervened`: a slider that the reader has moved counts, too.
         if self.phase == Phase::Done && !self.is_changed() {
             text.happened = step.choices.iter().position(|choice| choice.is_right);
             text.explanation = fill_in_all(&step.explanation);
@@ -118,7 +124,7 @@ impl Player {
 
     /// The node that the step's button will crash, which the page invites the reader to click.
     fn target(&self) -> Option<u16> {
-        if self.phase != Phase::Asking || self.is_touched {
+        if self.phase != Phase::Asking || self.has_reader_intervened {
             return None;
         }
 

@@ -1,12 +1,12 @@
 //! Carries out a [`Command`] of a script or of the reader, such as `power n1`, on the stage's simulated cluster.
 //!
-//! Most commands become actions of the simulator. Many also yield a [`Claim`]: a fact such as "n1 crashed", which
+//! Most commands become actions of the simulator. Many also yield a [`Claim`]: a statement such as "n1 crashed", which
 //! `tell` adds to the timeline and to the sentence below the figure, the *headline*.
 //!
 //! This file also starts the *twin*, a copy of the stage that gets the same commands for comparison. The twin differs
-//! in a slider (a [`Knob`]) or in its [`Rule`]s: safeguards of the core, such as pre-vote, that can be switched off.
+//! in a slider or in its [`Rule`]s: safeguards of the core, such as pre-vote, that can be switched off.
 //!
-//! The reader can *pin* a slider, which holds it at a value that the script cannot change.
+//! The reader can *pin* a slider, so that the script cannot move it.
 
 use kv_core::model::Keyspace;
 use kv_core::model::time::Micros;
@@ -17,7 +17,9 @@ use super::{Role, Stage, Twin, store_upkeep};
 use crate::claim::{Change, Claim};
 use crate::run::faults::faulty_nodes;
 use crate::run::rules::{self, Rule};
-use crate::run::{Checkers, Disks, Fault, Knob, Loader, News, Promises, click_actions, events};
+use crate::run::{
+    Checkers, Disks, Fault, Loader, News, Promises, SliderDefinition, click_actions, events,
+};
 use crate::scene::State;
 use crate::script::command::{Command, KEYS_MAX};
 use crate::view::measure::measure;
@@ -27,10 +29,10 @@ const SHOWN_KEYS_MAX: usize = 4;
 
 /// How long a moved slider waits at most until the copies have moved, and how often it looks.
 const COPIES_WAIT_MAX: Micros = Micros::from_millis(30_000);
-const COPIES_WAIT_STEP: Micros = Micros::from_millis(100);
+const COPIES_POLL_INTERVAL: Micros = Micros::from_millis(100);
 /// How long a moved slider waits at most until the nodes have applied its setting, and how often it looks.
 const SETTINGS_WAIT_MAX: Micros = Micros::from_millis(100);
-const SETTINGS_WAIT_STEP: Micros = Micros::from_millis(1);
+const SETTINGS_POLL_INTERVAL: Micros = Micros::from_millis(1);
 
 impl Stage {
     /// Carries out a command, also in the twin.
@@ -40,13 +42,13 @@ impl Stage {
             // request, but later, when the request reaches the node: see `Stage::send`.
             Command::Request(client, request) => {
                 // A client that is frozen or cut off can send no request.
-                self.purposes.check_free(&self.clients, client)?;
+                self.purposes.check_can_send(&self.clients, client)?;
                 return self.clients.request(&self.cluster, client, request);
             }
             Command::Twin(ref sliders) => return self.start_twin(sliders),
             Command::TwinWithRules => return self.start_twin_with_rules(),
             Command::Without(ref rules) => return self.run_without(rules),
-            _ => self.act_here(command)?,
+            _ => self.act_without_twin(command)?,
         };
 
         self.tell(claim);
@@ -66,7 +68,7 @@ impl Stage {
     }
 
     /// Carries out a command on this stage only. Returns a claim that has yet to be told.
-    fn act_here(&mut self, command: &Command<'_>) -> Result<Option<Claim>, ActionRefused> {
+    fn act_without_twin(&mut self, command: &Command<'_>) -> Result<Option<Claim>, ActionRefused> {
         let Self { cluster, clients, members, pins, faults, .. } = self;
         let setup = &mut cluster.setup;
         let mut claim = None;
@@ -102,19 +104,18 @@ impl Stage {
                     clients.place(cluster, client, *node)?;
                 }
             }
-            Command::Repeat(ref name) => self.asking.repeat(clients.index_of(name)?),
-            Command::Power(node) => self.power(node)?,
+            Command::Repeat(ref name) => self.automatic_reads.repeat(clients.index_of(name)?),
+            Command::Power(node) => self.toggle_power(node)?,
             Command::TimeOut(node) => {
                 self.perform(click_actions::time_out(&self.cluster, node)?)?
             }
             Command::Toggle(one, other) => {
-                claim = Some(click_actions::toggle(cluster, one, other)?)
+                claim = Some(click_actions::toggle_cable(cluster, one, other)?)
             }
-            Command::Slide(knob, value) => {
-                claim = pins.slide(cluster, members, knob, value)?;
+            Command::Slide(slider, value) => {
+                claim = pins.move_unless_pinned(cluster, members, slider, value)?;
             }
-            // `free` leaves out the settings whose sliders the reader has pinned.
-            Command::SetAll(ref pairs) => members.set(cluster, pins.free(pairs)?)?,
+            Command::SetAll(ref pairs) => members.set(cluster, pins.unpinned_settings(pairs)?)?,
             Command::Load { owner, keys, bytes } => self.load(owner, keys, bytes)?,
             Command::Reread(node) => {
                 for read in self.loader.reads(&cluster.world, node) {
@@ -159,20 +160,20 @@ impl Stage {
     /// Carries out an action, and tells of it.
     fn perform(&mut self, action: Action) -> Result<(), ActionRefused> {
         // These observers must see the cluster before the action changes it.
-        self.members.before(&self.cluster.world, &action);
-        self.cluster.before(&action);
-        self.inventory.before(&self.cluster, &action);
-        self.disks.before(&self.cluster, &action);
-        self.logs.note_before_crash(&self.cluster, &action);
+        self.members.before_action(&self.cluster.world, &action);
+        self.cluster.before_action(&action);
+        self.inventory.before_action(&self.cluster, &action);
+        self.disks.before_action(&self.cluster, &action);
+        self.logs.before_action(&self.cluster, &action);
 
         self.cluster.world.act(action.clone())?;
-        self.tell(events::done(&self.cluster, &action));
+        self.tell(events::describe_action(&self.cluster, &action));
         Ok(())
     }
 
     /// Stops a node that runs, or starts any other, as a click on its power button does.
-    fn power(&mut self, node: u16) -> Result<(), ActionRefused> {
-        for action in click_actions::power(&self.cluster, node) {
+    fn toggle_power(&mut self, node: u16) -> Result<(), ActionRefused> {
+        for action in click_actions::toggle_power(&self.cluster, node) {
             self.perform(action)?;
         }
         Ok(())
@@ -191,18 +192,17 @@ impl Stage {
         const ATTEMPTS_PER_KEY_AND_NODE: u32 = 4;
 
         let attempts = keys * u32::from(self.world().nodes()) * ATTEMPTS_PER_KEY_AND_NODE;
-        let mut left = keys;
+        let mut written = 0;
         for _ in 0..attempts {
-            if left > 0
-                && let Some(write) = self.loader.write(&self.cluster, owner, bytes)
-            {
-                self.send_unseen(write)?;
-                left -= 1;
+            if written == keys {
+                break;
             }
+            let Some(write) = self.loader.next_write(&self.cluster, owner, bytes) else { continue };
+            self.send_unseen(write)?;
+            written += 1;
         }
 
-        let has_written_none = left == keys;
-        if has_written_none && keys > 0 {
+        if written == 0 && keys > 0 {
             refuse("no running node can take these keys")
         } else {
             Ok(())
@@ -217,7 +217,7 @@ impl Stage {
         }
 
         for number in 1..=keys {
-            let Some(write) = Loader::first_write(&self.cluster, number) else {
+            let Some(write) = Loader::background_key_write(&self.cluster, number) else {
                 return refuse("no running node can take these keys");
             };
             self.send_unseen(write)?;
@@ -236,7 +236,7 @@ impl Stage {
 
     /// Adds a phone and then a laptop, until there are two clients.
     pub(crate) fn ensure_two_clients(&mut self) -> Result<(), ActionRefused> {
-        let owners = self.cluster.owners();
+        let owners = self.cluster.shown_key_owners();
         for (client, node) in [("phone", owners.first()), ("laptop", owners.last())] {
             if self.clients.len() < 2 && self.clients.index_of(client).is_err() {
                 self.act(&Command::Clients(vec![(client.into(), node.copied().unwrap_or(0))]))?;
@@ -247,7 +247,7 @@ impl Stage {
 
     /// Removes a member after it has handed its keys over, and then switches it off.
     fn dismiss(&mut self, node: u16) -> Result<(), ActionRefused> {
-        let Some(by) = self.members.best_operator(&self.cluster, Some(node)) else {
+        let Some(by) = self.members.best_operator_except(&self.cluster, node) else {
             return refuse("no other node is running; start one first");
         };
         // `by` is the node that gets the request to remove the member. `observe_members` switches the member off later,
@@ -267,7 +267,7 @@ impl Stage {
         self.faults.repair(&mut self.cluster.world, node)?;
         let has_failed_to_start = self.world().failure(node).is_some();
         if self.cluster.state(node) == State::Halted && !has_failed_to_start {
-            self.power(node)?;
+            self.toggle_power(node)?;
         }
         Ok(Claim::Servers(vec![node], Change::Repaired))
     }
@@ -279,11 +279,11 @@ impl Stage {
             self.faults.repair(&mut self.cluster.world, node)?;
             let has_failed_to_start = self.world().failure(node).is_some();
             if has_failed_to_start {
-                self.inventory.before(&self.cluster, &Action::Wipe { node });
+                self.inventory.before_action(&self.cluster, &Action::Wipe { node });
                 self.cluster.world.act(Action::Wipe { node })?;
             }
             if !self.cluster.is_awake(node) {
-                self.power(node)?;
+                self.toggle_power(node)?;
             }
         }
 
@@ -295,46 +295,56 @@ impl Stage {
 
     // Sliders, rules and the twin.
 
-    /// Holds a slider at a value, and lets time pass until the value is in force. A twin gets the value too, unless
+    /// Pins a slider to a value, and lets time pass until the value is in force. A twin gets the value too, unless
     /// this is the slider in which it differs.
     pub(crate) fn pin(&mut self, name: &str, value: u64) -> Result<(), ActionRefused> {
-        let knob = Knob::named(name)?;
-        self.pins.hold(&mut self.cluster, &mut self.members, knob, value)?;
+        let slider = SliderDefinition::named(name)?;
+        self.pins.pin(&mut self.cluster, &mut self.members, slider, value)?;
 
         if let Role::Original(twin) = &mut self.role
             && !twin.differs_in(name)
         {
             let Self { pins, cluster, members, .. } = &mut twin.stage;
             // What is impossible in the twin is left out.
-            drop(pins.hold(cluster, members, knob, value));
+            drop(pins.pin(cluster, members, slider, value));
         }
 
         // Another number of replicas is in force once the copies have moved.
         if name == "replicas" {
-            let end = self.world().now() + COPIES_WAIT_MAX;
-            while self.world().now() < end && self.members.is_busy(&self.cluster) {
-                self.skip(COPIES_WAIT_STEP);
-            }
+            self.wait_until_copies_have_moved();
         }
-
-        // Wait for the settings to be applied, because a crash right afterwards would make their change fail.
-        let end = self.world().now() + SETTINGS_WAIT_MAX;
-        while self.world().now() < end && self.world().awaits_settings() {
-            self.skip(SETTINGS_WAIT_STEP);
-        }
+        // Without this wait, a crash right afterwards would make the change fail.
+        self.wait_until_settings_are_applied();
         Ok(())
     }
 
+    fn wait_until_copies_have_moved(&mut self) {
+        let end = self.world().now() + COPIES_WAIT_MAX;
+        while self.world().now() < end && self.members.is_busy(&self.cluster) {
+            self.skip(COPIES_POLL_INTERVAL);
+        }
+    }
+
+    fn wait_until_settings_are_applied(&mut self) {
+        let end = self.world().now() + SETTINGS_WAIT_MAX;
+        while self.world().now() < end && self.world().awaits_settings() {
+            self.skip(SETTINGS_POLL_INTERVAL);
+        }
+    }
+
     /// Starts a twin in which these sliders have these values. Its caption names the first of them.
-    fn start_twin(&mut self, sliders: &[(&'static Knob, u64)]) -> Result<(), ActionRefused> {
+    fn start_twin(
+        &mut self,
+        sliders: &[(&'static SliderDefinition, u64)],
+    ) -> Result<(), ActionRefused> {
         // The twin is a copy of this stage at this moment. Its role keeps it from passing commands on.
         let mut stage = Self { role: Role::Twin, ..self.clone() };
-        for &(knob, value) in sliders {
-            stage.pins.hold(&mut stage.cluster, &mut stage.members, knob, value)?;
+        for &(slider, value) in sliders {
+            stage.pins.pin(&mut stage.cluster, &mut stage.members, slider, value)?;
         }
 
-        let knob = sliders.first().map(|&(knob, _)| knob);
-        self.role = Role::Original(Box::new(Twin { stage, knob }));
+        let slider = sliders.first().map(|&(slider, _)| slider);
+        self.role = Role::Original(Box::new(Twin { stage, slider }));
         Ok(())
     }
 
@@ -348,21 +358,21 @@ impl Stage {
     fn start_twin_with_rules(&mut self) -> Result<(), ActionRefused> {
         self.checkers.get_or_insert_with(Checkers::default);
         let mut stage = Self { role: Role::Twin, ..self.clone() };
-        // The empty list switches no rule off, and so all of them on.
-        stage.run_without(&[])?;
-        self.role = Role::Original(Box::new(Twin { stage, knob: None }));
+        let no_rules_off = [];
+        stage.run_without(&no_rules_off)?;
+        self.role = Role::Original(Box::new(Twin { stage, slider: None }));
         Ok(())
     }
 }
 
 impl Twin {
     /// Whether the slider with this name sets the twin apart from the original.
-    fn differs_in(&self, slider: &str) -> bool {
-        match self.knob {
-            Some(knob) => knob.name == slider,
+    fn differs_in(&self, name: &str) -> bool {
+        match self.slider {
+            Some(slider) => slider.name == name,
             // The twin differs in its rules, each of which has a slider of the same name. `write_quorum` is the
             // exception: old scripts use that name for a rule, but the slider sets the size of the quorum.
-            None => slider != "write_quorum" && Rule::named(slider).is_ok(),
+            None => name != "write_quorum" && Rule::named(name).is_ok(),
         }
     }
 }

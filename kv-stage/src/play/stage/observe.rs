@@ -1,8 +1,8 @@
 //! Updates the stage's observers, such as `messages` and `meter`, as the simulated cluster runs.
 //!
 //! [`Stage::observe`] runs after each event of the simulator, and [`Stage::end_frame`] once per frame of the animation.
-//! An observer that notices something returns a [`Claim`], a fact such as "n2 has left". [`Stage::tell`] adds it to the
-//! *story*, from which the timeline and the sentence below the figure are made.
+//! An observer that notices something returns a [`Claim`], a statement such as "n2 has left". [`Stage::tell`] adds it
+//! to the *story*, from which the timeline and the sentence below the figure are made.
 //!
 //! A client may have a *purpose*: a small application that it runs by itself, such as counting. A client is *repeating*
 //! if it reads again by itself although nothing has changed.
@@ -22,7 +22,7 @@ impl Stage {
     /// Takes note of what has happened. Returns whether the frame should end early, because there is something to show:
     /// a message that slows time down, a client's request or answer, or an answer to an outside application.
     pub(super) fn observe(&mut self) -> bool {
-        self.purposes.pursue(&mut self.cluster, &mut self.clients);
+        self.purposes.run_jobs(&mut self.cluster, &mut self.clients);
         self.story.follow(&self.cluster, self.pace.frame(), |entry| {
             self.meter.count_event(&self.cluster, entry.node, entry.at, &entry.event.kind);
         });
@@ -97,7 +97,7 @@ impl Stage {
         self.meter.follow(&self.cluster);
         if self.meter.is_due(self.world().now()) {
             let sent = self.messages.counts().sent;
-            self.meter.sample(
+            self.meter.take_sample(
                 &self.cluster,
                 &mut self.inventory,
                 &mut self.messages.flow,
@@ -118,7 +118,7 @@ impl Stage {
         self.tell(purpose_claim);
 
         // The diagrams need to know when the start-up has ended, and what the logs and the lock looked like earlier.
-        self.cluster.follow_founding();
+        self.cluster.note_end_of_startup();
         self.logs.follow(&self.cluster);
         self.leases.follow(&self.cluster, &self.clients, &self.purposes);
 
@@ -138,11 +138,11 @@ impl Stage {
             self.members.choose_operator(&self.cluster);
         }
 
-        for node in self.members.take_gone(&mut self.cluster) {
+        for node in self.members.take_departed(&mut self.cluster) {
             // The reader may have switched it off already.
             drop(self.cluster.world.act(Action::Crash { node }));
             // The clients of the node move to another one, if any is running.
-            let other = self.members.best_operator(&self.cluster, Some(node));
+            let other = self.members.best_operator_except(&self.cluster, node);
             self.clients.reconnect(node, other.unwrap_or(node));
             self.tell(Some(Claim::Servers(vec![node], Change::Left)));
         }
@@ -168,7 +168,7 @@ impl Stage {
 
     /// Tells of each violation that the checkers find. They start as soon as a safeguard of the core is switched off.
     fn run_checkers(&mut self) {
-        if self.checkers.is_none() && !rules::missing(self.world().bugs()).is_empty() {
+        if self.checkers.is_none() && !rules::switched_off(self.world().bugs()).is_empty() {
             self.checkers = Some(Checkers::default());
         }
 

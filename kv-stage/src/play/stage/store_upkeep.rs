@@ -15,16 +15,19 @@ use crate::words::name;
 pub(super) fn fill_memtable(stage: &mut Stage, node: u16) -> Result<(), ActionRefused> {
     const WRITES_MAX: u32 = 40;
     /// A memtable above this size is filled with large values, because small ones would take hundreds of writes.
-    const SMALL_MEMTABLE: u64 = 2_000;
+    const SMALL_MEMTABLE_BYTES: u64 = 2_000;
     const LARGE_VALUE_BYTES: usize = 2_000;
+    /// As a size, this leaves the generated value as short as it is.
+    const UNPADDED: usize = 0;
 
     check_awake(stage, node)?;
     let memtable = |stage: &Stage| Some(stage.world().node(node)?.store().view().memtable);
 
     for _ in 0..WRITES_MAX {
+        // A node that has stopped has no memtable to fill.
         let Some(before) = memtable(stage) else { break };
-        // A size of 0 leaves the generated value unpadded.
-        let value_bytes = if before.limit_bytes > SMALL_MEMTABLE { LARGE_VALUE_BYTES } else { 0 };
+        let value_bytes =
+            if before.limit_bytes > SMALL_MEMTABLE_BYTES { LARGE_VALUE_BYTES } else { UNPADDED };
         let keys = 1;
         stage.load(Some(node), keys, value_bytes)?;
         stage.run_until(stage.world().now() + Micros::from_millis(10));
@@ -39,28 +42,30 @@ pub(super) fn fill_memtable(stage: &mut Stage, node: u16) -> Result<(), ActionRe
 
 /// Lets a node merge its tables now, and drop what is replaced or deleted.
 pub(super) fn compact(stage: &mut Stage, node: u16) -> Result<(), ActionRefused> {
-    const PAUSE: Micros = Micros::from_millis(300);
+    const MERGE_WAIT: Micros = Micros::from_millis(300);
 
     check_awake(stage, node)?;
     let running = stage.world().node(node).expect("the node is awake");
-    let usual = running.settings().get(Setting::CompactionTables);
-    let merge_at =
+    let usual_threshold = running.settings().get(Setting::CompactionTables);
+    let set_merge_threshold =
         |tables| Action::Set { node, changes: vec![(Setting::CompactionTables, tables)] };
 
     // A node merges tables only if it has enough of them, so the threshold is lowered for a moment. The request of
     // `kv compact` would not do, because it rewrites each table by itself.
-    stage.cluster.world.act(merge_at(2))?;
-    stage.run_until(stage.world().now() + PAUSE);
+    let two_tables = 2;
+    stage.cluster.world.act(set_merge_threshold(two_tables))?;
+    stage.run_until(stage.world().now() + MERGE_WAIT);
 
     // A single new table is still waiting for a second one. `kv compact` begins with a flush, which provides it.
     let view = stage.world().node(node).map(|running| running.store().view());
-    if view.is_some_and(|view| !view.levels[0].tables.is_empty()) {
+    let has_unmerged_table = view.is_some_and(|view| !view.levels[0].tables.is_empty());
+    if has_unmerged_table {
         let request = Box::new(Request::Admin(AdminRequest::Compact));
         stage.cluster.world.act(Action::Ask { node, request })?;
-        stage.run_until(stage.world().now() + PAUSE);
+        stage.run_until(stage.world().now() + MERGE_WAIT);
     }
 
-    stage.cluster.world.act(merge_at(usual))
+    stage.cluster.world.act(set_merge_threshold(usual_threshold))
 }
 
 fn check_awake(stage: &Stage, node: u16) -> Result<(), ActionRefused> {

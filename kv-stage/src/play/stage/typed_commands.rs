@@ -6,7 +6,7 @@
 use kv_sim::{ClientOperation, Verb};
 
 use super::Stage;
-use crate::run::Knob;
+use crate::run::SliderDefinition;
 use crate::run::terminal::Invocation;
 use crate::words::text;
 
@@ -14,11 +14,11 @@ impl Stage {
     /// Ends the running command if its answer has come, and starts the next. Returns whether a command has sent a
     /// message that the figure shows.
     pub(super) fn run_typed_commands(&mut self) -> bool {
-        let mut has_appeared = false;
+        let mut has_new_message = false;
         self.terminal.follow(&mut self.cluster, &self.inventory);
 
         while let Some(invocation) = self.terminal.take_next(self.cluster.setup.keyspace) {
-            let labels = labels_of(&invocation);
+            let labels = chart_labels(&invocation);
             let operation = invocation.operation().cloned();
             let has_begun = self.terminal.start(invocation, &mut self.cluster, &mut self.members);
             if !has_begun {
@@ -26,21 +26,21 @@ impl Stage {
             }
 
             for label in labels {
-                self.story.add_act(label, self.pace.frame());
+                self.story.add_to_timeline(label, self.pace.frame());
             }
             if let Some(operation) = operation {
-                self.follow_key(&operation);
+                self.show_key_of(&operation);
             }
 
-            has_appeared |= self.observe_messages();
+            has_new_message |= self.observe_messages();
             // The command may have ended at once, which lets the loop take the next one.
             self.terminal.follow(&mut self.cluster, &self.inventory);
         }
-        has_appeared
+        has_new_message
     }
 
     /// Shows the key of a typed request, if that is in the keyspace on the stage.
-    fn follow_key(&mut self, operation: &ClientOperation) {
+    fn show_key_of(&mut self, operation: &ClientOperation) {
         let keyspace = self.cluster.setup.keyspace;
         let key = String::from_utf8_lossy(operation.key()).into_owned();
         if operation.keyspace() != keyspace || key.is_empty() {
@@ -56,11 +56,11 @@ impl Stage {
 }
 
 /// How the charts mark a command. A command that changes nothing has no mark.
-fn labels_of(invocation: &Invocation) -> Vec<String> {
+fn chart_labels(invocation: &Invocation) -> Vec<String> {
     let mut labels = Vec::new();
     for (setting, value) in invocation.changed_settings() {
-        if let Ok(knob) = Knob::named(setting.spec().name) {
-            labels.push(knob.at(*value));
+        if let Ok(slider) = SliderDefinition::named(setting.spec().name) {
+            labels.push(slider.label_with_value(*value));
         }
     }
 

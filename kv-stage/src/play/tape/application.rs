@@ -29,7 +29,7 @@ impl Tape {
         let input = Input { frame: self.frame(), command, waited: false };
         self.branches[self.branch].inputs.push(input);
         // A new command ends any seek or replay in progress, and outdates the commands that were saved for pins.
-        self.goal = None;
+        self.destination = None;
         self.schedule_before_pins = None;
         self.give_due_commands();
         Ok(())

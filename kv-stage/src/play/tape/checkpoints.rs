@@ -22,9 +22,9 @@ use super::{Input, Schedule};
 use crate::play::player::{GO, Player, WAIT_FRAMES};
 
 /// The number of frames between two checkpoints, until there are too many.
-const SPACING: u32 = 120;
+const INITIAL_SPACING_FRAMES: u32 = 120;
 /// The longest pause after a command, in frames, when the commands are replayed with other values of the sliders.
-const PAUSE_MAX: u32 = 600;
+const PAUSE_FRAMES_MAX: u32 = 600;
 
 /// The most checkpoints of all branches together.
 const CHECKPOINTS_MAX: usize = 80;
@@ -69,7 +69,7 @@ impl Branch {
             from: 0,
             length,
             checkpoints,
-            spacing: SPACING,
+            spacing: INITIAL_SPACING_FRAMES,
             history,
             history_frame: 0,
             violations: Vec::new(),
@@ -118,7 +118,7 @@ impl Branch {
         let pause_ends = self.inputs.iter().skip(1).map(|next| next.frame).chain([self.length]);
         for (input, pause_end) in inputs.iter_mut().zip(pause_ends) {
             // `GO` presses the button of a lesson's step. That runs the script's own commands, which need their time.
-            let longest = if input.command == GO { WAIT_FRAMES } else { PAUSE_MAX };
+            let longest = if input.command == GO { WAIT_FRAMES } else { PAUSE_FRAMES_MAX };
             let pause = (pause_end - input.frame).min(longest);
             input.frame = length;
             length += pause;
@@ -173,6 +173,19 @@ impl Branch {
     /// The old ones are useless once the twin has changed, because each contains the twin that it was played with.
     pub(super) fn forget_checkpoints(&mut self, beginning: &Player) {
         self.checkpoints = vec![Rc::new(beginning.clone())];
+    }
+
+    /// Keeps the 1st, 3rd, 5th checkpoint and so on, and the last.
+    fn halve_checkpoints(&mut self) {
+        let last = self.checkpoints.len();
+        let mut place = 0;
+        self.checkpoints.retain(|_| {
+            place += 1;
+            place % 2 == 1 || place == last
+        });
+
+        // Future checkpoints are as far apart as those that are left, but no further than the branch is long.
+        self.spacing = self.spacing.saturating_mul(2).min(self.length.max(INITIAL_SPACING_FRAMES));
     }
 
     /// Checks a property up to the frame of a player. Returns the number of operations that were checked, too.
@@ -230,16 +243,7 @@ pub(super) fn thin_out(branches: &mut [Branch]) {
         // Give up if only first and last checkpoints are left, because those always stay.
         let Some(branch) = largest.filter(|branch| branch.checkpoints.len() > 2) else { return };
 
-        // Keep the 1st, 3rd, 5th and so on, and the last.
-        let last = branch.checkpoints.len();
-        let mut place = 0;
-        branch.checkpoints.retain(|_| {
-            place += 1;
-            place % 2 == 1 || place == last
-        });
-
-        // Future checkpoints are as far apart as those that are left, but no further than the branch is long.
-        branch.spacing = branch.spacing.saturating_mul(2).min(branch.length.max(SPACING));
+        branch.halve_checkpoints();
     }
 }
 

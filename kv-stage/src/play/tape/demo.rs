@@ -1,6 +1,6 @@
 //! Saves what the reader has done as a *demo*: a script that replays those commands, with captions.
 //!
-//! A step of a script stores such a *recorded run* in lines like `pin read_quorum 2` (holds a slider at a value),
+//! A step of a script stores such a *recorded run* in lines like `pin read_quorum 2` (pins a slider to a value),
 //! `at 3s crash n1` (a command) and `at 4s say Watch n2.` (a caption). This file writes those lines from the tape,
 //! checks that they can be played, and finds out which captions still apply once the reader has stepped in.
 
@@ -70,7 +70,7 @@ impl Tape {
         let mut player = self.beginnings[self.step].clone();
         player.pin_sliders(&recorded.pins, recorded.twin.as_ref())?;
 
-        for cue in &recorded.moves {
+        for cue in &recorded.commands {
             while player.frame() < cue.frame {
                 player.advance()?;
             }
@@ -89,9 +89,8 @@ impl Tape {
     /// The commands of the recorded run. A script does not say whether its author had waited for the cluster to become
     /// quiet, so `waited` is filled in when the commands are played.
     pub(super) fn recorded_inputs(&self) -> Vec<Input> {
-        let moves = self.recorded().moves.iter();
-        moves
-            .map(|cue| Input { frame: cue.frame, command: cue.line.text.clone(), waited: false })
+        let cues = self.recorded().commands.iter();
+        cues.map(|cue| Input { frame: cue.frame, command: cue.line.text.clone(), waited: false })
             .collect()
     }
 
@@ -109,7 +108,7 @@ impl Tape {
         }
 
         let inputs = &self.current_branch().inputs;
-        let pairs = inputs.iter().zip(&recorded.moves);
+        let pairs = inputs.iter().zip(&recorded.commands);
         let shared = pairs
             .take_while(|(input, cue)| {
                 input.frame == cue.frame && input.command.trim() == cue.line.text
@@ -117,7 +116,7 @@ impl Tape {
             .count();
         // After the commands that both have in common: the frame of the reader's next one, and of the author's.
         let first_added = inputs.get(shared).map_or(u32::MAX, |input| input.frame);
-        let first_missing = recorded.moves.get(shared).map_or(u32::MAX, |cue| cue.frame);
+        let first_missing = recorded.commands.get(shared).map_or(u32::MAX, |cue| cue.frame);
 
         // A caption describes its frame after the author's commands, but before any that the reader adds. So a caption
         // in frame 10 stays true if the reader adds a command in frame 10, but not if one of the author's is missing.

@@ -1,6 +1,6 @@
 //! The methods with which the web page asks a [`Tape`] what to draw for the current frame. All return plain data.
 //!
-//! - A *claim* is a fact about the run, such as "n2 crashed". The sentence below the figure consists of claims.
+//! - A *claim* is a statement about the run, such as "n2 crashed". The sentence below the figure consists of claims.
 //! - A *mark* is a claim on the timeline.
 //! - A *twin* is a second cluster that gets the same commands under other settings.
 //! - A *rule* is a safeguard of the protocols, such as pre-vote, that the reader can switch off.
@@ -11,7 +11,7 @@ use super::Tape;
 use crate::claim::Claim;
 use crate::play::player::Player;
 use crate::run::faults::FAULTS;
-use crate::run::meter::RECENT;
+use crate::run::meter::RECENT_SECONDS;
 use crate::run::rules;
 use crate::scene::{Overview, Phase, Scene, Text};
 use crate::view::cards::cards;
@@ -30,7 +30,7 @@ impl Tape {
             client.requests = self.player.requests_of(&client.name);
         }
 
-        let lacks_rules = !rules::missing(run.world.bugs()).is_empty();
+        let lacks_rules = !rules::switched_off(run.world.bugs()).is_empty();
         let without = if lacks_rules { Some(rules::caption(run.world)) } else { None };
         // A fault that the reader could try next. None is offered while the script is playing.
         let offer =
@@ -67,15 +67,15 @@ impl Tape {
         let stage = self.player.stage();
         let run = self.player.run_state();
         // The timeline and the charts also cover the frames after the current one, if the tape was rewound.
-        let latest = self.latest().stage();
+        let latest = self.latest_player().stage();
 
         Overview {
             marks: latest.run_state().story.marks().cloned().collect(),
             acts: latest.run_state().story.timeline().cloned().collect(),
             samples: latest.with_current_numbers(|run| run.meter.chart()),
-            recent: stage.with_current_numbers(|run| run.meter.last(RECENT)),
+            recent: stage.with_current_numbers(|run| run.meter.last_seconds(RECENT_SECONDS)),
             twin_samples: latest.twins().map(|twins| twins.twin.meter.chart()).unwrap_or_default(),
-            twin_recent: self.twins().map(|twins| twins.twin.meter.last(RECENT)),
+            twin_recent: self.twins().map(|twins| twins.twin.meter.last_seconds(RECENT_SECONDS)),
             sliders: self.player.sliders(),
             cards: stage.with_current_numbers(|run| cards(&run)),
             printed: run.terminal.lines().cloned().collect(),
@@ -125,7 +125,7 @@ impl Tape {
 
     /// How many marks there have been up to this frame.
     pub fn marks(&self) -> u32 {
-        self.player.run_state().story.len()
+        self.player.run_state().story.mark_count()
     }
 
     /// A close look at a server, a cable or a message. `None` if it does not exist in this frame.
@@ -149,8 +149,9 @@ impl Tape {
     }
 
     /// The player at the latest known frame of the branch: the last checkpoint, or the current frame if that is later.
-    fn latest(&self) -> &Player {
-        let last = self.current_branch().checkpoint(u32::MAX);
+    fn latest_player(&self) -> &Player {
+        let any_frame = u32::MAX;
+        let last = self.current_branch().checkpoint(any_frame);
         if last.frame() > self.frame() { last } else { &self.player }
     }
 }

@@ -86,25 +86,30 @@ impl ApplicationCall {
         let task = match verb {
             "cancel" => Task::Cancel,
             "health" => Task::Health,
-            _ => task(verb, rest)?,
+            _ => parse_task(verb, rest)?,
         };
         Ok(Self { number: number(call)?, node: node_of(node)?, task })
     }
 }
 
 /// Parses a call that has a keyspace. `rest` is the text after the verb.
-fn task(verb: &str, rest: &str) -> Result<Task, ActionRefused> {
+fn parse_task(verb: &str, rest: &str) -> Result<Task, ActionRefused> {
     let (keyspace, rest) = first_word(rest);
     let options = Options(pairs(rest)?);
+    // A scan or a watch without a prefix covers all keys, and `session` needs no key.
     let key = options.bytes("key").unwrap_or_default();
 
     let request = match (keyspace, verb) {
         ("eventual", "watch") => return Ok(options.watch(Keyspace::Eventual, key)),
         ("strong", "watch") => return Ok(options.watch(Keyspace::Strong, key)),
-        ("eventual", "get" | "put" | "delete" | "scan") => eventual(verb, key.clone(), &options),
-        ("causal", "get" | "put" | "delete" | "scan") => causal(verb, key.clone(), &options),
+        ("eventual", "get" | "put" | "delete" | "scan") => {
+            eventual_request(verb, key.clone(), &options)
+        }
+        ("causal", "get" | "put" | "delete" | "scan") => {
+            causal_request(verb, key.clone(), &options)
+        }
         ("strong", "get" | "put" | "delete" | "scan" | "session") => {
-            strong(verb, key.clone(), &options)
+            strong_request(verb, key.clone(), &options)
         }
         _ => return refuse(format!("`{verb} {keyspace}` is not a call, unlike `get eventual`")),
     };
@@ -115,9 +120,9 @@ fn task(verb: &str, rest: &str) -> Result<Task, ActionRefused> {
     })
 }
 
-/// The request for a verb in `eventual`. `task` has checked the verb, so the last arm is `scan`, here and in `causal`
-/// and `strong` below.
-fn eventual(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
+/// The request for a verb in `eventual`. `parse_task` has checked the verb, so the last arm is `scan`, here and in the
+/// other keyspaces.
+fn eventual_request(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
     let options = QuorumOptions { ttl: given.ttl()?, ..QuorumOptions::default() };
     let basis = match given.text("context") {
         Some(text) => Basis::Context(Context::from_text(&text).ok_or_else(invalid_context)?),
@@ -138,7 +143,7 @@ pub(super) fn eventual_scan(prefix: Bytes, after: Option<Bytes>) -> Request {
     EventualRequest::Scan(scan).into()
 }
 
-fn causal(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
+fn causal_request(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
     let context = match given.text("context") {
         Some(text) => causal_context_of(&text).ok_or_else(invalid_context)?,
         None => CausalContext::default(),
@@ -162,7 +167,7 @@ fn causal(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failur
     Ok(Request::Causal { request, timeout: None })
 }
 
-fn strong(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
+fn strong_request(verb: &str, key: Bytes, given: &Options<'_>) -> Result<Request, Failure> {
     let freshness = Freshness::Linearizable;
     let request = match verb {
         "get" => StrongRequest::Get { key, freshness },
@@ -186,11 +191,11 @@ fn strong_write(key: Bytes, action: Action, given: &Options<'_>) -> Result<Stron
     };
 
     let mut session = None;
-    if let Some(name) = given.number("session")? {
+    if let Some(session_id) = given.number("session")? {
         let seq = given.number("seq")?.ok_or_else(|| invalid_option("seq"))?;
         let acknowledged = seq.checked_sub(1).ok_or_else(|| invalid_option("seq"))?;
         // A session has one id for each shard, and there is only one shard.
-        session = Some(SessionSeq { session: Session(vec![Index(name)]), seq, acknowledged });
+        session = Some(SessionSeq { session: Session(vec![Index(session_id)]), seq, acknowledged });
     }
 
     let operations = vec![WriteOperation { key, condition, action }];

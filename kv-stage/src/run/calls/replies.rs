@@ -55,16 +55,16 @@ impl From<Failure> for NoticeBody {
 }
 
 /// Converts the outcome of a request. `key` is the key that was asked for, which the core's reply does not repeat.
-pub(super) fn read(key: &Bytes, outcome: Outcome) -> Result<CallReply, Failure> {
+pub(super) fn convert(key: &Bytes, outcome: Outcome) -> Result<CallReply, Failure> {
     match outcome? {
-        Reply::Eventual(reply) => read_eventual(key, reply),
-        Reply::Causal(reply) => read_causal(key, reply),
-        Reply::Strong(reply) => read_strong(key, reply),
+        Reply::Eventual(reply) => convert_eventual(key, reply),
+        Reply::Causal(reply) => convert_causal(key, reply),
+        Reply::Strong(reply) => convert_strong(key, reply),
         _ => Err(Failure::unexpected_reply()),
     }
 }
 
-fn read_eventual(key: &Bytes, reply: EventualReply) -> Result<CallReply, Failure> {
+fn convert_eventual(key: &Bytes, reply: EventualReply) -> Result<CallReply, Failure> {
     let mut result = CallReply::default();
     match reply {
         EventualReply::Read { values, has_concurrent_delete, context, .. } => {
@@ -75,14 +75,14 @@ fn read_eventual(key: &Bytes, reply: EventualReply) -> Result<CallReply, Failure
         EventualReply::Written { context, .. } => result.context = Some(context.to_text()),
         EventualReply::Page { records, next } => {
             result.records = records.iter().map(eventual_record).collect();
-            result.next = next.as_deref().map(encoded);
+            result.next = next.as_deref().map(percent_encoded);
         }
         EventualReply::Changed(_) => return Err(Failure::unexpected_reply()),
     }
     Ok(result)
 }
 
-fn read_causal(key: &Bytes, reply: CausalReply) -> Result<CallReply, Failure> {
+fn convert_causal(key: &Bytes, reply: CausalReply) -> Result<CallReply, Failure> {
     let mut result = CallReply::default();
     match reply {
         CausalReply::Key(reply) => {
@@ -99,7 +99,7 @@ fn read_causal(key: &Bytes, reply: CausalReply) -> Result<CallReply, Failure> {
             // key.
             if page.next.partition < PARTITIONS {
                 let partition = page.next.partition.to_be_bytes();
-                result.next = Some(encoded(&partition) + &encoded(&page.next.key));
+                result.next = Some(percent_encoded(&partition) + &percent_encoded(&page.next.key));
             }
         }
         _ => return Err(Failure::unexpected_reply()),
@@ -107,7 +107,7 @@ fn read_causal(key: &Bytes, reply: CausalReply) -> Result<CallReply, Failure> {
     Ok(result)
 }
 
-fn read_strong(key: &Bytes, reply: StrongReply) -> Result<CallReply, Failure> {
+fn convert_strong(key: &Bytes, reply: StrongReply) -> Result<CallReply, Failure> {
     let mut result = CallReply::default();
     match reply {
         StrongReply::Value { record, .. } => {
@@ -119,7 +119,7 @@ fn read_strong(key: &Bytes, reply: StrongReply) -> Result<CallReply, Failure> {
             for (key, record) in &records {
                 result.records.push(strong_record(key, Some(record)));
             }
-            result.next = next.as_deref().map(encoded);
+            result.next = next.as_deref().map(percent_encoded);
         }
         StrongReply::Session(name) => {
             result.session = Some(name.0.to_string());
@@ -142,7 +142,7 @@ fn unmet_condition(found: Option<Revision>) -> Failure {
 pub(super) fn eventual_record(record: &eventual::Record) -> CallRecord {
     let siblings = record.values.iter().map(|sibling| value(&sibling.value, sibling.ttl));
     CallRecord {
-        key: encoded(&record.key),
+        key: percent_encoded(&record.key),
         siblings: siblings.collect(),
         concurrent_delete: record.has_concurrent_delete,
         ..CallRecord::default()
@@ -151,12 +151,13 @@ pub(super) fn eventual_record(record: &eventual::Record) -> CallRecord {
 
 /// The client gets the same kind of record from all keyspaces. So a single value is a list of one sibling.
 fn causal_record(key: &[u8], found: Option<&Bytes>) -> CallRecord {
-    let siblings = Vec::from_iter(found.map(|bytes| value(bytes, None)));
-    CallRecord { key: encoded(key), siblings, ..CallRecord::default() }
+    let no_ttl = None;
+    let siblings = Vec::from_iter(found.map(|bytes| value(bytes, no_ttl)));
+    CallRecord { key: percent_encoded(key), siblings, ..CallRecord::default() }
 }
 
 pub(super) fn strong_record(key: &[u8], found: Option<&strong::Record>) -> CallRecord {
-    let mut record = CallRecord { key: encoded(key), ..CallRecord::default() };
+    let mut record = CallRecord { key: percent_encoded(key), ..CallRecord::default() };
     if let Some(found) = found {
         record.siblings.push(value(&found.value, found.ttl));
         record.revision = Some(found.revision.0);
@@ -170,7 +171,7 @@ fn value(bytes: &[u8], ttl: Option<Micros>) -> CallValue {
     CallValue { value_base64: STANDARD.encode(bytes), ttl_ms: ttl.map(Micros::as_millis) }
 }
 
-fn encoded(bytes: &[u8]) -> String {
+fn percent_encoded(bytes: &[u8]) -> String {
     percent_encode(bytes, NON_ALPHANUMERIC).to_string()
 }
 

@@ -50,9 +50,9 @@ enum AnyWatcher {
 enum Phase {
     /// Waits for the watcher's first report. If the current values were read earlier, a change between that read and
     /// the start of the watcher would be missed.
-    BeforeCurrent,
+    AwaitingFirstReport,
     /// The request with this number reads a page of the current values.
-    Current(usize),
+    ReadingCurrent(usize),
     /// The watcher's reports go to the application.
     Following,
 }
@@ -87,20 +87,21 @@ impl Watch {
             AnyWatcher::Eventual(Box::new(watcher))
         };
 
-        let phase = if wants_current { Phase::BeforeCurrent } else { Phase::Following };
+        let phase = if wants_current { Phase::AwaitingFirstReport } else { Phase::Following };
         Ok(Self { node, prefix, watcher, phase, unsent: BTreeMap::new(), sent: BTreeMap::new() })
     }
 
     /// Advances the watch, and returns the next event for the application, if one is ready. An error ends the watch.
     pub(super) fn next_event(&mut self, world: &mut World) -> Result<Option<NoticeBody>, Failure> {
-        if let Phase::Current(number) = self.phase {
-            return self.next_page(world, number);
+        if let Phase::ReadingCurrent(number) = self.phase {
+            return self.report_page(world, number);
         }
 
         let Some(records) = self.next_report(world)? else { return Ok(None) };
-        if self.phase == Phase::BeforeCurrent {
+        if self.phase == Phase::AwaitingFirstReport {
             // The first report only shows that the watcher has begun. The application gets the current values instead.
-            self.ask_for_page(world, None)?;
+            let first_page = None;
+            self.ask_for_page(world, first_page)?;
             return Ok(None);
         }
         Ok(Some(NoticeBody::Event { records, position: Some(self.watcher.position()) }))
@@ -168,13 +169,13 @@ impl Watch {
             }
         };
 
-        self.phase = Phase::Current(ask(world, self.node, Box::new(request))?);
+        self.phase = Phase::ReadingCurrent(ask(world, self.node, Box::new(request))?);
         Ok(())
     }
 
     /// Reports a page of the current values, if it has arrived. Only the last page has a position, because a watch that
     /// continued from an earlier page would never get the remaining values.
-    fn next_page(
+    fn report_page(
         &mut self,
         world: &mut World,
         number: usize,
@@ -262,9 +263,9 @@ impl From<End> for Failure {
 }
 
 /// Converts the change in a watcher's report into records. All other steps stay as they are.
-fn with_records<C>(
-    step: Step<Event<C>>,
-    records_of: fn(C) -> Vec<CallRecord>,
+fn with_records<Change>(
+    step: Step<Event<Change>>,
+    records_of: fn(Change) -> Vec<CallRecord>,
 ) -> Step<Vec<CallRecord>> {
     match step {
         Step::Ask(slot, request, pause) => Step::Ask(slot, request, pause),

@@ -1,6 +1,6 @@
 //! Checks that a Raft leader which still reaches a majority stays in office (Ongaro 2014, section 9.6).
 //!
-//! Without the rule of pre-vote, a server that is cut off from the leader starts an election, and its higher term
+//! Without the rule of pre-vote, a node that is cut off from the leader starts an election, and its higher term
 //! forces the leader to step down. The web page lets its reader switch that rule off. [`Tenure::follow`] looks at the
 //! simulated cluster after each frame, and reports such a needless change.
 
@@ -39,22 +39,24 @@ impl Tenure {
             self.incumbent = find_incumbent(cluster);
             return None;
         };
-        if cluster.group(leader)?.role == RaftRole::Leader {
+        if cluster.group_view(leader)?.role == RaftRole::Leader {
             return None;
         }
         self.incumbent = None;
 
         // The leader has stepped down despite its majority. Look for a candidate that is cut off from it.
         // A node has stood for election if it has voted for itself in a later term.
-        let has_stood = |node: &u16| {
-            let view = cluster.group(*node);
+        let is_candidate_in_later_term = |node: &u16| {
+            let view = cluster.group_view(*node);
             view.is_some_and(|view| view.term > term && view.vote == Some(view.me))
         };
-        let rival =
-            cluster.awake().filter(has_stood).find(|node| !are_linked(cluster, leader, *node))?;
+        let rival = cluster
+            .awake()
+            .filter(is_candidate_in_later_term)
+            .find(|node| !are_linked(cluster, leader, *node))?;
 
-        let had_settled = since + SETTLING_TIME <= cluster.world.now();
-        if had_settled { Some(Violation::Deposed { rival, leader }) } else { None }
+        let had_majority_long_enough = since + SETTLING_TIME <= cluster.world.now();
+        if had_majority_long_enough { Some(Violation::Deposed { rival, leader }) } else { None }
     }
 }
 
@@ -64,7 +66,7 @@ fn find_incumbent(cluster: &Cluster) -> Option<Incumbent> {
         return None;
     }
 
-    let term = cluster.group(leader)?.term;
+    let term = cluster.group_view(leader)?.term;
     Some(Incumbent { leader, term, since: cluster.world.now() })
 }
 
@@ -74,7 +76,7 @@ fn has_majority(cluster: &Cluster, node: u16) -> bool {
     if !cluster.is_awake(node) {
         return false;
     }
-    let Some(view) = cluster.group(node) else { return false };
+    let Some(view) = cluster.group_view(node) else { return false };
 
     let reaches_most = |voters: &BTreeSet<Replica>| {
         let nodes = voters.iter().filter_map(|voter| cluster.world.index_of(voter.node));

@@ -25,6 +25,12 @@ impl Purposes {
         tallies
     }
 
+    /// The first tally that shows harm, or else the first of all.
+    pub(crate) fn worst_tally(&self, cluster: &Cluster) -> Option<Tally> {
+        // `false` sorts before `true`.
+        self.tallies(cluster).into_iter().min_by_key(Tally::is_intact)
+    }
+
     fn shared_tally(&self, ledger: &Ledger, cluster: &Cluster) -> Tally {
         match ledger.purpose {
             Purpose::Lock => Tally::Lock {
@@ -37,6 +43,7 @@ impl Purposes {
                 saved: ledger.items.clone(),
                 found: (ledger.items.len() - ledger.missing_items(cluster).len()) as u64,
             },
+            // A counter or a transfer. Watchers open no ledger.
             _ => {
                 let Balance { found, expected } = ledger.balance(cluster);
                 Tally::Sum { keys: ledger.key_names(), found, expected }

@@ -11,19 +11,23 @@ use kv_core::model::Keyspace;
 use kv_core::model::error::Unknown;
 use kv_core::model::time::{Micros, Mono};
 use kv_core::primitives::hash;
-use kv_sim::{ACTIONS_MAX, Action, ClientOperation, Outcome, World};
+use kv_sim::{ACTIONS_MAX, ClientOperation, Outcome, World};
 
 use super::ledger::Ledger;
 use super::lock::Locker;
 use super::order::Purpose;
 use super::update::Updater;
 use super::watch::Watcher;
+use crate::run::clients::start_operation;
 use crate::run::cluster::Cluster;
 use crate::scene::Word;
 use crate::words::span;
 
 /// How long a client waits after a request has failed.
 pub(super) const BACKOFF: Micros = Micros::from_millis(500);
+
+/// The pause before a request that follows at once. It is not zero, so that no job stays due at the current time.
+const SHORTEST_PAUSE: Micros = Micros(1);
 
 /// The pause after a round is the time that the routine asks for, plus this gap, plus a random part of `ROUND_JITTER`.
 /// Without the random part, clients that began together would stay in step.
@@ -38,12 +42,12 @@ pub(super) struct Job {
     rounds_ended: u32,
     rounds_wanted: u32,
     wait: Wait,
-    record: Record,
+    results: JobResults,
 }
 
 /// What a client has been told so far.
 #[derive(Clone, Default)]
-pub(super) struct Record {
+pub(super) struct JobResults {
     /// The latest answer, in a word.
     pub(super) told: Option<Word>,
     /// How long that answer took, unless it was a failure.
@@ -133,14 +137,14 @@ impl Job {
             rounds_ended: 0,
             rounds_wanted: rounds,
             wait: Wait::Until(cluster.world.now()),
-            record: Record::default(),
+            results: JobResults::default(),
         }
     }
 
     /// Keeps what the client has saved in an earlier job with the same ledger.
     pub(super) fn keep_results_of(&mut self, earlier: Self) {
-        self.record.saved = earlier.record.saved;
-        self.record.items = earlier.record.items;
+        self.results.saved = earlier.results.saved;
+        self.results.items = earlier.results.items;
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -168,12 +172,12 @@ impl Job {
         if let Routine::Lock(locker) = &self.routine { Some(locker) } else { None }
     }
 
-    pub(super) fn record(&self) -> &Record {
-        &self.record
+    pub(super) fn results(&self) -> &JobResults {
+        &self.results
     }
 
     pub(super) fn holds_lock(&self) -> bool {
-        self.is_active() && self.locker().is_some_and(Locker::holds)
+        self.is_active() && self.locker().is_some_and(Locker::has_token)
     }
 
     /// A word or two on what the client is doing, or how long its last write took.
@@ -181,7 +185,7 @@ impl Job {
         let ended = self.rounds_ended;
         let all = self.rounds_wanted;
 
-        match (&self.routine, self.record.took) {
+        match (&self.routine, self.results.took) {
             (Routine::Update(_), Some(took)) if ended == all => span(took),
             (Routine::Update(_), _) if self.is_active() => format!("{} of {all}", ended + 1),
             (Routine::Watch(_), _) if self.is_active() => "watching".into(),
@@ -206,13 +210,9 @@ impl Job {
             (_, None) => return self.stop(),
         };
 
-        let world = &mut cluster.world;
-        if world.act(Action::Client { client: Some(self.id), node, operation }).is_ok()
-            && let Some(record) = world.operations().last()
-        {
-            self.wait = Wait::Answer(record.number);
-        } else {
-            self.stop();
+        match start_operation(&mut cluster.world, Some(self.id), node, operation) {
+            Some(number) => self.wait = Wait::Answer(number),
+            None => self.stop(),
         }
     }
 
@@ -247,8 +247,8 @@ impl Job {
                 let saved_before = ledger.saved;
                 let items_before = ledger.items.len();
                 let reaction = updater.answer(outcome, took, ledger, habits);
-                self.record.saved += ledger.saved - saved_before;
-                self.record.items.extend_from_slice(&ledger.items[items_before..]);
+                self.results.saved += ledger.saved - saved_before;
+                self.results.items.extend_from_slice(&ledger.items[items_before..]);
                 reaction
             }
             (Routine::Lock(locker), Some(ledger)) => locker.answer(outcome, ledger, habits),
@@ -257,11 +257,11 @@ impl Job {
         };
 
         if outcome.is_err() {
-            self.record.unconfirmed += 1;
+            self.results.unconfirmed += 1;
         }
         if let Some(told) = reaction.told {
-            self.record.told = Some(told);
-            self.record.took = if outcome.is_ok() { Some(took) } else { None };
+            self.results.told = Some(told);
+            self.results.took = if outcome.is_ok() { Some(took) } else { None };
         }
         self.schedule(reaction.next, world);
     }
@@ -269,7 +269,7 @@ impl Job {
     /// Sets the time of the next request, or ends the job after its last round.
     fn schedule(&mut self, next: Next, world: &World) {
         let pause = match next {
-            Next::Request => Micros(1),
+            Next::Request => SHORTEST_PAUSE,
             Next::Pause(pause) => pause,
             Next::Round(pause) => {
                 self.rounds_ended += 1;

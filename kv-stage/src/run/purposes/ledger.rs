@@ -21,6 +21,8 @@ use crate::run::cluster::Cluster;
 
 /// What an account holds before its first write.
 const OPENING_BALANCE: i64 = 100;
+/// The position of a cart among the keys of its ledger. It is the only one.
+const CART: usize = 0;
 const GOODS: [&str; 12] =
     ["eggs", "tea", "jam", "rice", "cake", "figs", "salt", "oil", "nuts", "soap", "ham", "peas"];
 
@@ -98,7 +100,7 @@ impl Ledger {
             latest: [None, None],
         };
         ledger.opening_sum = ledger.sum(cluster);
-        ledger.earlier_items = items(&ledger.stored(cluster, 0));
+        ledger.earlier_items = items(&ledger.stored_values(cluster, CART));
         ledger
     }
 
@@ -209,7 +211,9 @@ impl Ledger {
 
     /// The sum of the numbers that the running nodes hold under the keys.
     fn sum(&self, cluster: &Cluster) -> i64 {
-        (0..self.keys.len()).map(|position| self.number(&self.stored(cluster, position))).sum()
+        (0..self.keys.len())
+            .map(|position| self.number(&self.stored_values(cluster, position)))
+            .sum()
     }
 
     /// Compares the sum on the running nodes with the bounds.
@@ -223,12 +227,12 @@ impl Ledger {
 
     /// The acknowledged items that no running node holds.
     pub(super) fn missing_items(&self, cluster: &Cluster) -> Vec<&String> {
-        let held = items(&self.stored(cluster, 0));
+        let held = items(&self.stored_values(cluster, CART));
         self.items.iter().filter(|item| held.binary_search(item).is_err()).collect()
     }
 
     /// The newest values of a key on all running nodes together.
-    fn stored(&self, cluster: &Cluster, position: usize) -> Vec<Bytes> {
+    fn stored_values(&self, cluster: &Cluster, position: usize) -> Vec<Bytes> {
         let key = &self.keys[position];
         let world = &cluster.world;
 

@@ -42,7 +42,7 @@ pub(super) struct Locker {
     token: Option<u64>,
     /// Whether the first of the round's two writes is done.
     has_written_once: bool,
-    step: Step,
+    check: FencingCheck,
     /// The client's latest token, which the page still shows after the round.
     latest: Option<Holding>,
     writes: GuardedWrites,
@@ -70,9 +70,9 @@ pub(crate) struct GuardedWrites {
     pub(crate) refused: u32,
 }
 
-/// How far a write to the resource has come.
+/// How far the read that precedes a write to the resource has come.
 #[derive(Clone, Copy)]
-enum Step {
+enum FencingCheck {
     /// The resource has not been read for this write. Without fencing, it never is.
     Unchecked,
     /// The read is under way.
@@ -87,13 +87,13 @@ impl Locker {
             name: name.into(),
             token: None,
             has_written_once: false,
-            step: Step::Unchecked,
+            check: FencingCheck::Unchecked,
             latest: None,
             writes: GuardedWrites::default(),
         }
     }
 
-    pub(super) fn holds(&self) -> bool {
+    pub(super) fn has_token(&self) -> bool {
         self.token.is_some()
     }
 
@@ -115,10 +115,12 @@ impl Locker {
 
         let key = ledger.key(RESOURCE);
         let value = Bytes::from(format!("#{token} {}", self.name));
-        match self.step {
-            Step::Checked(revision) => ClientOperation::strong(key, Verb::PutIf(value, revision)),
+        match self.check {
+            FencingCheck::Checked(revision) => {
+                ClientOperation::strong(key, Verb::PutIf(value, revision))
+            }
             _ if habits.fencing => {
-                self.step = Step::Checking;
+                self.check = FencingCheck::Checking;
                 ClientOperation::get(Keyspace::Strong, key)
             }
             _ => ClientOperation::put(Keyspace::Strong, key, value),
@@ -132,14 +134,14 @@ impl Locker {
         ledger: &mut Ledger,
         habits: Habits,
     ) -> Reaction {
-        let was_checking = matches!(self.step, Step::Checking);
-        self.step = Step::Unchecked;
+        let was_checking = matches!(self.check, FencingCheck::Checking);
+        self.check = FencingCheck::Unchecked;
 
         let Ok(reply) = outcome else {
             return Reaction::tell(outcome_word(was_checking, outcome), Next::Pause(BACKOFF));
         };
         // A client without a token has tried to take the lock.
-        let Some(token) = self.token else { return self.after_claim(reply) };
+        let Some(token) = self.token else { return self.after_lock_attempt(reply) };
 
         match reply {
             Reply::Strong(StrongReply::Written { revision, .. }) => {
@@ -154,7 +156,7 @@ impl Locker {
     }
 
     /// Reacts to an attempt to take the lock.
-    fn after_claim(&mut self, reply: &Reply) -> Reaction {
+    fn after_lock_attempt(&mut self, reply: &Reply) -> Reaction {
         let Reply::Strong(StrongReply::Written { revision, .. }) = reply else {
             // Another client holds the lock.
             return Reaction::tell(Tone::Plain.word("taken"), Next::Pause(BACKOFF));
@@ -172,7 +174,7 @@ impl Locker {
         self.writes.accepted += 1;
 
         if self.has_written_once {
-            return Reaction::tell(Tone::New.word("saved"), self.leave(habits));
+            return Reaction::tell(Tone::New.word("saved"), self.end_round(habits));
         }
         self.has_written_once = true;
         Reaction::silent(Next::Pause(WORK_TIME))
@@ -192,15 +194,15 @@ impl Locker {
             ledger.note_refusal();
             self.latest = Some(Holding { token, last_write: LastWrite::Refused });
             self.writes.refused += 1;
-            return Reaction::tell(Tone::Failed.word("refused"), self.leave(habits));
+            return Reaction::tell(Tone::Failed.word("refused"), self.end_round(habits));
         }
 
-        self.step = Step::Checked(resource.revision);
+        self.check = FencingCheck::Checked(resource.revision);
         Reaction::silent(Next::Request)
     }
 
     /// Ends the round, and stays away for long enough that others can take the lock.
-    fn leave(&mut self, habits: Habits) -> Next {
+    fn end_round(&mut self, habits: Habits) -> Next {
         self.token = None;
         self.has_written_once = false;
         Next::Round(Micros::from_millis(habits.lease_ms))

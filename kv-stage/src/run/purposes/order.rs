@@ -10,7 +10,7 @@ use kv_sim::config::refuse;
 use crate::words::first_word;
 
 /// How many rounds a client plays unless it is told a number.
-const ROUNDS: u32 = 20;
+const DEFAULT_ROUNDS: u32 = 20;
 const ROUNDS_MAX: u32 = 200;
 
 #[derive(Clone, Copy)]
@@ -20,10 +20,11 @@ pub(crate) enum Order {
         rounds: u32,
     },
     Stop,
-    /// Freezes the client, or wakes it.
-    Freeze(bool),
-    /// Cuts the client off, or reconnects it.
-    Cut(bool),
+    Freeze,
+    Wake,
+    /// Cuts the client off from all nodes.
+    Cut,
+    Reconnect,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -45,10 +46,10 @@ impl Order {
     pub(crate) fn parse(text: &str) -> Result<Option<Self>, ActionRefused> {
         let (purpose, rounds) = match first_word(text) {
             ("stop", "") => return Ok(Some(Self::Stop)),
-            ("freeze", "") => return Ok(Some(Self::Freeze(true))),
-            ("wake", "") => return Ok(Some(Self::Freeze(false))),
-            ("cut", "") => return Ok(Some(Self::Cut(true))),
-            ("reconnect", "") => return Ok(Some(Self::Cut(false))),
+            ("freeze", "") => return Ok(Some(Self::Freeze)),
+            ("wake", "") => return Ok(Some(Self::Wake)),
+            ("cut", "") => return Ok(Some(Self::Cut)),
+            ("reconnect", "") => return Ok(Some(Self::Reconnect)),
             ("count", rounds) => (Purpose::Count, rounds),
             ("shop", rounds) => (Purpose::Shop, rounds),
             ("transfer", rounds) => (Purpose::Transfer, rounds),
@@ -57,7 +58,7 @@ impl Order {
             _ => return Ok(None),
         };
 
-        let rounds = if rounds.is_empty() { ROUNDS } else { number(rounds)? };
+        let rounds = if rounds.is_empty() { DEFAULT_ROUNDS } else { number(rounds)? };
         if !(1..=ROUNDS_MAX).contains(&rounds) {
             return refuse(format!("a client can play from 1 to {ROUNDS_MAX} rounds"));
         }

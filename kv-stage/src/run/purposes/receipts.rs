@@ -2,12 +2,12 @@
 //! screen.
 //!
 //! A line has a text, a status and a `Verdict` that colours it, as in "eggs, tea: saved" or "jam: lost". A job's
-//! `Record` has what this one client was told. The shared `Ledger` compares the acknowledged writes of all clients with
-//! what the nodes hold. The sentence below the figure uses the same ledger, so both show harm at the same time.
+//! `JobResults` has what this one client was told. The shared `Ledger` compares the acknowledged writes of all clients
+//! with what the nodes hold. The sentence below the figure uses the same ledger, so both show harm at the same time.
 
 use std::cmp::Ordering;
 
-use super::job::{Job, Record};
+use super::job::{Job, JobResults};
 use super::ledger::{Balance, Ledger};
 use super::lock::{Holding, LastWrite, Locker};
 use super::order::Purpose;
@@ -28,36 +28,36 @@ pub(super) fn lines(
     cluster: &Cluster,
     is_shared: bool,
 ) -> Vec<Line> {
-    let record = job.record();
+    let results = job.results();
     if let Some(watcher) = job.watcher() {
-        let mut lines = watch_lines(record, watcher.counts());
-        lines.extend(unconfirmed_line(record));
+        let mut lines = watch_lines(results, watcher.counts());
+        lines.extend(unconfirmed_line(results));
         return lines;
     }
 
     let Some(ledger) = ledger else { return Vec::new() };
     let mut lines = match job.locker() {
-        Some(locker) => lock_lines(record, locker, ledger),
-        None if ledger.purpose == Purpose::Shop => cart_lines(record, ledger, cluster),
+        Some(locker) => lock_lines(results, locker, ledger),
+        None if ledger.purpose == Purpose::Shop => cart_lines(results, ledger, cluster),
         // `count_lines` places the line of unconfirmed requests itself, above the sum.
-        None => return count_lines(record, ledger, cluster, is_shared),
+        None => return count_lines(results, ledger, cluster, is_shared),
     };
-    lines.extend(unconfirmed_line(record));
+    lines.extend(unconfirmed_line(results));
     lines
 }
 
 /// A line that counts the requests which have failed or have an unknown outcome, if there are any.
-fn unconfirmed_line(record: &Record) -> Option<Line> {
-    if record.unconfirmed == 0 {
+fn unconfirmed_line(results: &JobResults) -> Option<Line> {
+    if results.unconfirmed == 0 {
         return None;
     }
 
-    let line = Verdict::Refused.line(record.unconfirmed.to_string(), "unconfirmed");
-    Some(Line { icon: Some(Icon::Failure), count: Some((0, record.unconfirmed)), ..line })
+    let line = Verdict::Refused.line(results.unconfirmed.to_string(), "unconfirmed");
+    Some(Line { icon: Some(Icon::Failure), count: Some((0, results.unconfirmed)), ..line })
 }
 
-fn watch_lines(record: &Record, counts: WatchCounts) -> Vec<Line> {
-    let latest = record.told.as_ref().map_or("", |word| &word.text);
+fn watch_lines(results: &JobResults, counts: WatchCounts) -> Vec<Line> {
+    let latest = results.told.as_ref().map_or("", |word| &word.text);
     let mut lines = vec![Verdict::Plain.line(latest, format!("{} seen", counts.seen))];
     if counts.skipped > 0 {
         lines.push(Verdict::Missing.line(count(counts.skipped, "change"), "skipped"));
@@ -66,11 +66,11 @@ fn watch_lines(record: &Record, counts: WatchCounts) -> Vec<Line> {
 }
 
 /// A line about the lock and, once the client has tried to write under the lock, a line about that write ("work").
-fn lock_lines(record: &Record, locker: &Locker, ledger: &Ledger) -> Vec<Line> {
+fn lock_lines(results: &JobResults, locker: &Locker, ledger: &Ledger) -> Vec<Line> {
     let with_icon = |icon, line| Line { icon: Some(icon), ..line };
     let Some(Holding { token, last_write }) = locker.latest() else {
         // The client has not held the lock yet. Once it has got any answer, it is shown as waiting.
-        let status = if record.told.is_some() { "waiting" } else { "" };
+        let status = if results.told.is_some() { "waiting" } else { "" };
         return vec![with_icon(Icon::Lock, Verdict::Waiting.line("lock", status))];
     };
 
@@ -91,10 +91,10 @@ fn lock_lines(record: &Record, locker: &Locker, ledger: &Ledger) -> Vec<Line> {
 }
 
 /// The items that this client was told are saved: one line for those that the nodes still have, and one for the rest.
-fn cart_lines(record: &Record, ledger: &Ledger, cluster: &Cluster) -> Vec<Line> {
+fn cart_lines(results: &JobResults, ledger: &Ledger, cluster: &Cluster) -> Vec<Line> {
     let missing = ledger.missing_items(cluster);
     let (gone, kept): (Vec<_>, Vec<_>) =
-        record.items.iter().partition(|item| missing.contains(item));
+        results.items.iter().partition(|item| missing.contains(item));
 
     let mut lines = Vec::new();
     lines.extend(items_line(Verdict::Done, kept, "saved"));
@@ -113,16 +113,22 @@ fn items_line(verdict: Verdict, items: Vec<&String>, status: &str) -> Option<Lin
 }
 
 /// The receipt of a counter or a transfer.
-fn count_lines(record: &Record, ledger: &Ledger, cluster: &Cluster, is_shared: bool) -> Vec<Line> {
+fn count_lines(
+    results: &JobResults,
+    ledger: &Ledger,
+    cluster: &Cluster,
+    is_shared: bool,
+) -> Vec<Line> {
     let mut lines = Vec::new();
-    if record.saved > 0 {
-        lines.push(Verdict::Done.line(count(record.saved, "write"), "saved"));
+    if results.saved > 0 {
+        lines.push(Verdict::Done.line(count(results.saved, "write"), "saved"));
     }
-    lines.extend(unconfirmed_line(record));
+    lines.extend(unconfirmed_line(results));
 
     // A sum that is right matters least, so it is left out if there are two lines already.
     let sum = sum_line(ledger, cluster, is_shared);
-    if lines.len() < 2 || sum.verdict.is_harm() {
+    let has_room = lines.len() < 2;
+    if has_room || sum.verdict.is_harm() {
         lines.push(sum);
     }
     lines
@@ -152,8 +158,8 @@ fn sum_line(ledger: &Ledger, cluster: &Cluster, is_shared: bool) -> Line {
     Line { icon: Some(icon), count: Some((correct, difference)), ..line }
 }
 
-/// The word for data that no running server has. While a server is down, the data may still be on its disk, so it is
-/// only "missing".
+/// The word for data that no running node has. While a node is down, the data may still be on its disk, so it is only
+/// "missing".
 fn loss_word(cluster: &Cluster) -> &'static str {
     if cluster.nodes().all(|node| cluster.world.is_up(node)) { "lost" } else { "missing" }
 }

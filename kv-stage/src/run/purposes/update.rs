@@ -25,13 +25,13 @@ use crate::run::answer::outcome_word;
 use crate::run::habits::Habits;
 
 /// How much a transfer moves.
-const AMOUNT: i64 = 10;
+const TRANSFER_AMOUNT: i64 = 10;
 
 /// One client's progress through its current change.
 #[derive(Clone, Default)]
 pub(super) struct Updater {
     /// Which of the ledger's keys is changed next. A transfer has two: the accounts 0 and 1.
-    position: usize,
+    key_position: usize,
     /// Whether a transfer is in its second half.
     is_depositing: bool,
     /// The item that is being added to a cart.
@@ -54,14 +54,14 @@ pub(super) struct Found {
 }
 
 impl Updater {
-    pub(super) fn new(position: usize) -> Self {
-        Self { position, ..Self::default() }
+    pub(super) fn new(key_position: usize) -> Self {
+        Self { key_position, ..Self::default() }
     }
 
     /// The next request: the read, or the write once that is prepared.
     pub(super) fn request(&mut self, ledger: &mut Ledger) -> ClientOperation {
         let Some(write) = self.write.clone() else {
-            return ClientOperation::get(ledger.keyspace, ledger.key(self.position));
+            return ClientOperation::get(ledger.keyspace, ledger.key(self.key_position));
         };
 
         // The ledger counts a change only once, however often it is sent.
@@ -103,7 +103,7 @@ impl Updater {
                 if let Reply::Strong(StrongReply::Written { revision, .. }) = reply
                     && let Some(value) = write.value()
                 {
-                    ledger.note_strong(self.position, *revision, value.clone());
+                    ledger.note_strong(self.key_position, *revision, value.clone());
                 }
                 ledger.note_acknowledged(self.change(ledger), self.item.take(), took);
                 self.after_saved_write(ledger)
@@ -116,8 +116,9 @@ impl Updater {
     /// By how much the next write changes the number under its key.
     fn change(&self, ledger: &Ledger) -> i64 {
         match ledger.purpose {
-            Purpose::Transfer if self.is_depositing => AMOUNT,
-            Purpose::Transfer => -AMOUNT,
+            Purpose::Transfer if self.is_depositing => TRANSFER_AMOUNT,
+            Purpose::Transfer => -TRANSFER_AMOUNT,
+            // A counter grows by one. A cart has no number, and only its items are reported.
             _ => 1,
         }
     }
@@ -141,7 +142,7 @@ impl Updater {
             (ledger.number(&values) + self.change(ledger)).to_string()
         };
 
-        let key = ledger.key(self.position);
+        let key = ledger.key(self.key_position);
         if habits.conditional && ledger.keyspace == Keyspace::Strong {
             ClientOperation::strong(key, Verb::PutIf(value.into(), revision))
         } else {
@@ -186,19 +187,19 @@ impl Updater {
         if !self.may_have_worked && self.is_in_ledger {
             ledger.note_no_effect(self.change(ledger));
         }
-        *self = Self::new(self.position);
+        *self = Self::new(self.key_position);
         Next::Round(BACKOFF)
     }
 
-    /// Goes on after a saved write. A withdrawal is followed by its deposit. After a deposit, `position` stays at that
-    /// account, so the next transfer moves the money back.
+    /// Goes on after a saved write. A withdrawal is followed by its deposit. After a deposit, `key_position` stays at
+    /// that account, so the next transfer moves the money back.
     fn after_saved_write(&mut self, ledger: &Ledger) -> Next {
         if ledger.purpose == Purpose::Transfer && !self.is_depositing {
-            let other_account = 1 - self.position;
+            let other_account = 1 - self.key_position;
             *self = Self { is_depositing: true, ..Self::new(other_account) };
             return Next::Request;
         }
-        *self = Self::new(self.position);
+        *self = Self::new(self.key_position);
         Next::Round(Micros(0))
     }
 }

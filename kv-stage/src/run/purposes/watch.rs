@@ -30,7 +30,7 @@ pub(super) struct Watcher {
     position: Option<Revision>,
     /// The revisions that the watcher has covered. Unlike `position`, this survives a failure. `None` until the first
     /// answer.
-    span: Option<Span>,
+    covered: Option<CoveredRevisions>,
     /// The revisions of the changes that the watcher has seen, ascending.
     seen: Vec<Revision>,
     /// The revisions of the acknowledged writes of the key, ascending.
@@ -41,7 +41,7 @@ pub(super) struct Watcher {
 
 /// The revision at which a watcher began, and the last one that it has reached.
 #[derive(Clone, Copy)]
-struct Span {
+struct CoveredRevisions {
     first: Revision,
     last: Revision,
 }
@@ -60,7 +60,7 @@ impl Watcher {
             key: Bytes::copy_from_slice(cluster.key()),
             shard: shard.unwrap_or(ShardId(0)),
             position: None,
-            span: None,
+            covered: None,
             seen: Vec::new(),
             written: Vec::new(),
             first_open: 0,
@@ -86,10 +86,10 @@ impl Watcher {
 
         let has_just_begun = self.position.is_none();
         self.position = Some(*upto);
-        let first = self.span.map_or(*upto, |span| span.first);
-        self.span = Some(Span { first, last: *upto });
+        let first = self.covered.map_or(*upto, |covered| covered.first);
+        self.covered = Some(CoveredRevisions { first, last: *upto });
         for change in changes {
-            insert(&mut self.seen, change.revision);
+            insert_sorted(&mut self.seen, change.revision);
         }
 
         let Some(latest) = changes.last() else {
@@ -119,21 +119,21 @@ impl Watcher {
                 && *record.operation.key() == self.key
                 && record.operation.value().is_some()
             {
-                insert(&mut self.written, revision);
+                insert_sorted(&mut self.written, revision);
             }
         }
     }
 
     pub(super) fn counts(&self) -> WatchCounts {
         let mut counts = WatchCounts::default();
-        let Some(span) = self.span else { return counts };
+        let Some(covered) = self.covered else { return counts };
 
         // Writes from before the watch do not count. An unseen write counts as skipped only if the watcher has gone
         // past its revision; a later one may still be seen.
-        for revision in self.written.iter().filter(|revision| **revision > span.first) {
+        for revision in self.written.iter().filter(|revision| **revision > covered.first) {
             if self.seen.binary_search(revision).is_ok() {
                 counts.seen += 1;
-            } else if *revision <= span.last {
+            } else if *revision <= covered.last {
                 counts.skipped += 1;
             }
         }
@@ -142,8 +142,8 @@ impl Watcher {
 }
 
 /// Adds a revision to an ascending list, unless the list has it.
-fn insert(revisions: &mut Vec<Revision>, revision: Revision) {
-    if let Err(position) = revisions.binary_search(&revision) {
-        revisions.insert(position, revision);
+fn insert_sorted(revisions: &mut Vec<Revision>, revision: Revision) {
+    if let Err(index) = revisions.binary_search(&revision) {
+        revisions.insert(index, revision);
     }
 }

@@ -144,7 +144,7 @@ pub(super) fn parse(line: &str, keyspace: Keyspace) -> Result<Invocation, String
         ("status", []) => Task::Status,
         ("settings", []) => Task::ShowSettings(None),
         ("settings", [name]) => Task::ShowSettings(Some(setting_named(name)?)),
-        ("settings", pairs) => Task::ChangeSettings(changes(pairs)?),
+        ("settings", pairs) => Task::ChangeSettings(parse_changes(pairs)?),
         ("help", _) => Task::Help,
         (name, _) => return Err(usage(name)),
     };
@@ -193,11 +193,11 @@ impl Arguments {
     }
 
     /// The value of an option that takes a positive number, if the option is given.
-    fn number<T: TryFrom<u64>>(&self, option: &str) -> Result<Option<T>, String> {
+    fn number<Number: TryFrom<u64>>(&self, option: &str) -> Result<Option<Number>, String> {
         let Some(text) = self.options.get(option) else { return Ok(None) };
         if let Ok(number) = text.parse::<u64>()
             && number > 0
-            && let Ok(number) = T::try_from(number)
+            && let Ok(number) = Number::try_from(number)
         {
             return Ok(Some(number));
         }
@@ -306,7 +306,8 @@ fn command_named(name: &str) -> Result<&'static Spelling, String> {
     }
 
     let names = COMMANDS.map(|command| command.name);
-    let advice = advice(name, &names, "");
+    let no_prefix = "";
+    let advice = advice(name, &names, no_prefix);
     Err(format!("the playground has no command {:?}. {advice}", shortened(name)))
 }
 
@@ -357,7 +358,7 @@ fn closest(typed: &str, known: &[&'static str]) -> Option<&'static str> {
 }
 
 /// Parses the arguments of `kv settings NAME VALUE NAME VALUE ...`.
-fn changes(words: &[&str]) -> Result<Vec<(Setting, u64)>, String> {
+fn parse_changes(words: &[&str]) -> Result<Vec<(Setting, u64)>, String> {
     let mut changes = Vec::new();
     for pair in words.chunks(2) {
         let setting = setting_named(pair[0])?;

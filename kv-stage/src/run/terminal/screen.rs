@@ -17,7 +17,9 @@ use kv_core::primitives::text::of_bytes;
 use kv_sim::{OperationRecord, ScanRecord};
 
 use super::parse::ScanTask;
-use crate::run::answer_anomalies::{has_returned, is_read, missed_write, receipt, sources};
+use crate::run::answer_anomalies::{
+    MissedWrite, has_returned, is_read, missed_write, receipt, sources,
+};
 use crate::run::cluster::Cluster;
 use crate::scene::{Printed, PrintedKind};
 use crate::words::{count, name, names, span, text};
@@ -79,7 +81,7 @@ impl Screen {
                 );
             }
             Ok(reply) if is_read(record) => {
-                self.values(record, &values_of(reply));
+                self.print_values(record, &values_of(reply));
                 self.remark(read_remark(cluster, record, latency, is_stale));
             }
             Ok(reply) => self.remark(write_remark(cluster, record, reply, latency)),
@@ -171,7 +173,7 @@ impl Screen {
     }
 
     /// Prints the values of a read. No value, or several siblings, also cause an error.
-    fn values(&mut self, record: &OperationRecord, values: &[&Bytes]) {
+    fn print_values(&mut self, record: &OperationRecord, values: &[&Bytes]) {
         for value in values {
             self.output(&of_bytes(value));
         }
@@ -226,14 +228,13 @@ fn read_remark(
         _ => format!("from {}", names(&answered_by)),
     };
 
-    // `missed_write` gives the value of the missed write. That value is itself `None` if the write was a delete.
     let warning = match missed_write(&cluster.world, read) {
         // The missed write happens to match what the read returned, so naming its value would look like a mistake.
         Some(write) if has_returned(read, write) => {
             ". Stale: it misses a later write with the same result".into()
         }
-        Some(Some(value)) => format!(". Stale: it misses “{}”", text(value)),
-        Some(None) => ". Stale: it misses a delete".into(),
+        Some(MissedWrite::Put(value)) => format!(". Stale: it misses “{}”", text(value)),
+        Some(MissedWrite::Delete) => ". Stale: it misses a delete".into(),
         None if is_stale => ". Stale: it misses a write".into(),
         None => String::new(),
     };
@@ -267,7 +268,7 @@ fn write_remark(
     format!("{result}, {}{siblings}", took(latency))
 }
 
-/// Says how long a request took. A server that needs neither another one nor its disk answers in no simulated time.
+/// Says how long a request took. A node that needs neither another one nor its disk answers in no simulated time.
 fn took(latency: Micros) -> String {
     if latency.as_millis() == 0 { "at once".into() } else { format!("in {}", span(latency)) }
 }

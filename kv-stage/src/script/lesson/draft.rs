@@ -24,7 +24,7 @@ const FIRST_NAMED_CLIENT: u16 = 1_000;
 const PLAYING_MS_MAX: u64 = 60_000;
 
 /// The button of a draft, and before it the lines that its author should fill in.
-const BLANKS: &str = "# say Describe the situation.
+const QUESTION_TEMPLATE: &str = "# say Describe the situation.
 # ask What does the phone show?
 # - An error | told phone error
 # = Milk | told phone milk
@@ -66,7 +66,7 @@ pub fn draft(run: &Run) -> Result<String, ActionRefused> {
     }
 
     // `take` ends the step.
-    script.lines.extend([wait(run.until), "take\n".into()]);
+    script.lines.extend([wait_command(run.until), "take\n".into()]);
     Ok(script.lines.join("\n"))
 }
 
@@ -110,7 +110,7 @@ impl Script {
     fn wait_until(&mut self, time: Mono) {
         if time > self.now {
             self.now = time;
-            self.lines.push(wait(time));
+            self.lines.push(wait_command(time));
         }
     }
 
@@ -170,24 +170,24 @@ fn opening(run: &Run, start: Mono, show_command: &str) -> Vec<String> {
         "title A recorded run".into(),
         format!("begin {}", pairs.join(" ")),
         "clients stay\nwith elections hints suspicions".into(),
-        format!("speed {speed}%\n{show_command}\n{}", wait(start)),
-        format!("\n{BLANKS}"),
+        format!("speed {speed}%\n{show_command}\n{}", wait_command(start)),
+        format!("\n{QUESTION_TEMPLATE}"),
     ]
 }
 
 /// The command `without` that turns one set of bugs into another. It names *rules*: safeguards of the core, each of
 /// which is off while certain bugs are injected. `None` if the sets also differ in bugs that belong to no rule.
 fn without_command(before: Bugs, after: Bugs) -> Option<String> {
-    let missing = rules::missing(after);
-    if rules::without(before, &missing) != after {
+    let rules_off = rules::switched_off(after);
+    if rules::bugs_for_rules_off(before, &rules_off) != after {
         return None;
     }
 
-    let names: Vec<_> = missing.iter().map(|rule| rule.name).collect();
+    let names: Vec<_> = rules_off.iter().map(|rule| rule.name).collect();
     Some(format!("without {}", names.join(" ")))
 }
 
-fn wait(until: Mono) -> String {
+fn wait_command(until: Mono) -> String {
     format!("run until={}", Micros(until.0))
 }
 

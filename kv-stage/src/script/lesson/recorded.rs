@@ -1,7 +1,7 @@
 //! Parses the *recorded run* in a step of a lesson: commands and captions of the author, which play by themselves.
 //!
 //! `at 3s crash n1` gives a command, `at 4s say Watch n2.` shows a caption, and `at 9s end` sets the length.
-//! `pin read_quorum 2` holds a slider at a value from the beginning. `pin twin read_quorum 1` adds a *twin*: a second
+//! `pin read_quorum 2` pins a slider to a value from the beginning. `pin twin read_quorum 1` adds a *twin*: a second
 //! cluster that gets the same commands, but has this value.
 //!
 //! The times count frames of the animation, and not simulated time. The commands are replayed exactly like those of a
@@ -23,12 +23,12 @@ const CAPTIONS_MAX: usize = 100;
 /// What the author of a step has done and said in it.
 #[derive(Clone, Default)]
 pub(crate) struct Recorded {
-    /// The sliders that are held in place from the beginning.
+    /// The sliders that are pinned from the beginning.
     pub(crate) pins: Vec<Pin>,
     /// The slider in which the twin differs, with the twin's value. `None` if there is no twin.
     pub(crate) twin: Option<Pin>,
     /// The commands, in the order of their frames.
-    pub(crate) moves: Vec<Cue>,
+    pub(crate) commands: Vec<Cue>,
     /// The captions, in the order of their frames. A frame has at most one.
     pub(crate) captions: Vec<Cue>,
     /// The last frame.
@@ -63,7 +63,7 @@ impl Recorded {
                 return refuse(format!("there is already a caption at {time}"));
             }
             ("say", caption) => insert(&mut self.captions, cue(caption)),
-            _ => insert(&mut self.moves, cue(command)),
+            _ => insert(&mut self.commands, cue(command)),
         }
         Ok(())
     }
@@ -79,17 +79,18 @@ impl Recorded {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.moves.is_empty()
+        self.commands.is_empty()
             && self.captions.is_empty()
             && self.pins.is_empty()
             && self.twin.is_none()
     }
 
     /// The frame at which the step opens: that of the first caption, or 0 if a command comes before that caption.
-    pub(crate) fn start(&self) -> u32 {
+    pub(crate) fn opening_frame(&self) -> u32 {
         let first_caption = self.captions.first().map_or(0, |caption| caption.frame);
-        let has_earlier_move = self.moves.first().is_some_and(|cue| cue.frame < first_caption);
-        if has_earlier_move { 0 } else { first_caption }
+        let has_earlier_command =
+            self.commands.first().is_some_and(|cue| cue.frame < first_caption);
+        if has_earlier_command { 0 } else { first_caption }
     }
 }
 
@@ -103,6 +104,7 @@ pub(crate) fn cue_line(frame: u32, command: &str) -> String {
 
 /// The frame that is nearest to a time such as `2s` or `2.35s`.
 fn frame_of(time: &str) -> Result<u32, ActionRefused> {
+    // Without its unit, a time becomes an empty text, which is refused below.
     let digits = time.strip_suffix('s').unwrap_or_default();
     let (seconds, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     // Zeros fill the fraction up to two digits, so `2.3s` has 30 hundredths.

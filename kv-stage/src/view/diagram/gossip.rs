@@ -77,7 +77,7 @@ pub(super) fn gossip(run: &RunState<'_>, chosen: Option<u16>) -> Gossip {
     let cluster = run.cluster;
     let members: Vec<u16> = cluster.nodes().filter(|node| !cluster.is_removed(*node)).collect();
 
-    let troubled = last_troubled(cluster).filter(|node| members.contains(node));
+    let troubled = last_crashed_or_frozen(cluster).filter(|node| members.contains(node));
     let chosen = chosen.filter(|node| members.contains(node));
     let subject = chosen.or(troubled).or_else(|| members.last().copied()).unwrap_or(0);
 
@@ -91,8 +91,8 @@ pub(super) fn gossip(run: &RunState<'_>, chosen: Option<u16>) -> Gossip {
     }
 }
 
-fn last_troubled(cluster: &Cluster) -> Option<u16> {
-    cluster.world.actions().iter().rev().find_map(|done| match done.action {
+fn last_crashed_or_frozen(cluster: &Cluster) -> Option<u16> {
+    cluster.world.actions().iter().rev().find_map(|timed| match timed.action {
         Action::Pause { node } | Action::Crash { node } => Some(node),
         _ => None,
     })

@@ -15,8 +15,10 @@ use crate::claim::Tally;
 use crate::run::{Clients, Cluster, GuardedWrites, Purposes};
 use crate::words::text;
 
-/// How many spans of each kind are kept for a client. Twice as many writes are kept.
-const KEPT_MAX: usize = 4;
+/// How many spans of each kind are kept for a client.
+const SPANS_MAX: usize = 4;
+/// How many writes are kept for a client, which writes twice under each lease.
+const WRITES_MAX: usize = 2 * SPANS_MAX;
 
 /// The time line. It has no lanes until a client asks for a lock.
 #[derive(Clone, Default, Serialize, Tsify)]
@@ -30,7 +32,7 @@ pub struct Leases {
     began: Mono,
     /// How many stale writes have been accepted so far.
     #[serde(skip)]
-    stale: u64,
+    stale_writes: u64,
 }
 
 /// The lane of one client. Each span has its beginning and its end.
@@ -73,21 +75,25 @@ impl Leases {
 
         // The lock's *tally*, its running totals, counts as `accepted` only the stale writes. It does not say whose
         // they were. So if that count has grown, all accepted writes of this frame are shown as stale.
-        let Some(&Tally::Lock { accepted: stale, .. }) = purposes.tallies(cluster).first() else {
+        let Some(&Tally::Lock { accepted: stale_writes, .. }) = purposes.tallies(cluster).first()
+        else {
             return;
         };
-        let if_accepted =
-            if stale > self.stale { GuardedWrite::Stale } else { GuardedWrite::Saved };
-        self.stale = stale;
+        let accepted_as = if stale_writes > self.stale_writes {
+            GuardedWrite::Stale
+        } else {
+            GuardedWrite::Saved
+        };
+        self.stale_writes = stale_writes;
 
         let before = self.now;
         let now = (cluster.world.now() - self.began).as_millis();
         self.now = now;
 
         // The value of the lock's key is the name of its holder. Read it on the leader, or else on any node that is
-        // awake. The *chips* of a key are the values that a node has under it.
-        let witness = cluster.leader().or_else(|| cluster.awake().next());
-        let holder = witness.and_then(|node| cluster.chips_of_key(node, cluster.key()).pop());
+        // awake.
+        let node_to_ask = cluster.leader().or_else(|| cluster.awake().next());
+        let holder = node_to_ask.and_then(|node| cluster.values_of_key(node, cluster.key()).pop());
 
         self.lanes.resize_with(clients.len(), Lane::default);
         for (index, (lane, client)) in self.lanes.iter_mut().zip(clients.iter()).enumerate() {
@@ -100,24 +106,24 @@ impl Leases {
             if purposes.faults(index).is_frozen {
                 add_span(&mut lane.frozen, before, now);
             }
-            lane.add_writes(purposes.guarded_writes(index).unwrap_or_default(), now, if_accepted);
+            lane.add_writes(purposes.guarded_writes(index).unwrap_or_default(), now, accepted_as);
         }
     }
 }
 
 impl Lane {
     /// Adds a mark at `now` if the client's count of accepted writes has grown, and one if that of refused writes has.
-    /// An accepted write is shown as `if_accepted`.
-    fn add_writes(&mut self, counts: GuardedWrites, now: u64, if_accepted: GuardedWrite) {
+    /// An accepted write is shown as `accepted_as`.
+    fn add_writes(&mut self, counts: GuardedWrites, now: u64, accepted_as: GuardedWrite) {
         if counts.accepted > self.counted.accepted {
-            self.writes.push((now, if_accepted));
+            self.writes.push((now, accepted_as));
         }
         if counts.refused > self.counted.refused {
             self.writes.push((now, GuardedWrite::Refused));
         }
 
         self.counted = counts;
-        self.writes.drain(..self.writes.len().saturating_sub(2 * KEPT_MAX));
+        self.writes.drain(..self.writes.len().saturating_sub(WRITES_MAX));
     }
 }
 
@@ -127,5 +133,5 @@ fn add_span(spans: &mut Vec<(u64, u64)>, from: u64, until: u64) {
         Some((_, end)) if *end == from => *end = until,
         _ => spans.push((from, until)),
     }
-    spans.drain(..spans.len().saturating_sub(KEPT_MAX));
+    spans.drain(..spans.len().saturating_sub(SPANS_MAX));
 }

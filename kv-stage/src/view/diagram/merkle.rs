@@ -20,7 +20,7 @@ use crate::run::Cluster;
 use crate::words::text;
 
 /// How many branches of a level are shown.
-const WIDTH: usize = 5;
+const BRANCHES_SHOWN: usize = 5;
 /// How many keys of the open bucket are shown.
 const KEYS_SHOWN: usize = 4;
 
@@ -110,9 +110,10 @@ pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
     let buckets = running.settings().get(Setting::MerkleBuckets) as usize;
     let partition_of = |key: &[u8]| ring::partition_of(key, partitions);
     let bucket_of = |key: &[u8]| TreeView::bucket_of(key, partitions, buckets) as u16;
-    let partition_level = level(trees.roots(peer), focus.partition, partition_of(cluster.key()));
+    let partition_level =
+        choose_branches(trees.roots(peer), focus.partition, partition_of(cluster.key()));
     let open_buckets = trees.buckets(peer, partition_level.open, buckets);
-    let bucket_level = level(open_buckets, focus.bucket, bucket_of(cluster.key()));
+    let bucket_level = choose_branches(open_buckets, focus.bucket, bucket_of(cluster.key()));
 
     let mut bucket_keys =
         cluster.known_keys(Keyspace::Eventual).into_iter().collect::<Vec<Vec<u8>>>();
@@ -123,8 +124,8 @@ pub(super) fn merkle(cluster: &Cluster, focus: &Focus) -> Merkle {
     // Show the version vectors of the first key that differs, or else of the key that the figure follows.
     let value = |node, key: &[u8]| value_text(cluster, node, key);
     let differing = bucket_keys.iter().find(|key| value(node, key) != value(peer, key));
-    let contested = differing.or_else(|| bucket_keys.iter().find(|key| *key == cluster.key()));
-    let contest = contested.map(|key| contest(cluster, key, [node, peer]));
+    let compared_key = differing.or_else(|| bucket_keys.iter().find(|key| *key == cluster.key()));
+    let contest = compared_key.map(|key| version_vectors(cluster, key, [node, peer]));
 
     // List the keys that have a value on either node, those that differ first.
     let mut keys: Vec<_> =
@@ -172,7 +173,7 @@ impl<'a> Trees<'a> {
             return chosen;
         }
 
-        let owners = self.cluster.owners();
+        let owners = self.cluster.shown_key_owners();
         peers.iter().copied().min_by_key(|&peer| {
             let differs = self.roots(peer).iter().any(Branch::differs);
             // `false` sorts before `true`.
@@ -183,7 +184,8 @@ impl<'a> Trees<'a> {
     /// The partitions that are shared with a peer.
     fn roots(&self, peer: u16) -> Vec<Branch> {
         // Only the root is used, so one bucket is enough.
-        let root = |node, partition| self.tree(node, partition, 1).root;
+        let buckets = 1;
+        let root = |node, partition| self.tree(node, partition, buckets).root;
         let branch = |partition: &OwnedPartition| Branch {
             number: partition.number,
             own_hash: root(self.node, partition.number),
@@ -219,7 +221,7 @@ fn value_text(cluster: &Cluster, node: u16, key: &[u8]) -> String {
 }
 
 /// The version vectors of a key on two nodes, with a column for each writer that either copy knows.
-fn contest(cluster: &Cluster, key: &[u8], nodes: [u16; 2]) -> Contest {
+fn version_vectors(cluster: &Cluster, key: &[u8], nodes: [u16; 2]) -> Contest {
     let clocks = nodes.map(|node| {
         let object = cluster.world.object(node, key);
         object.map(|object| object.clock().clone()).unwrap_or_default()
@@ -240,31 +242,32 @@ fn contest(cluster: &Cluster, key: &[u8], nodes: [u16; 2]) -> Contest {
 }
 
 /// Chooses the branches to show. It opens the one that the reader has `chosen`, or else one that differs, or else
-/// `of_key`: the branch with the key that the figure follows.
-fn level(mut branches: Vec<Branch>, chosen: Option<u16>, of_key: u16) -> Level {
+/// `branch_of_key`: the branch with the key that the figure follows.
+fn choose_branches(mut branches: Vec<Branch>, chosen: Option<u16>, branch_of_key: u16) -> Level {
     let differing = branches.iter().filter(|branch| branch.differs()).count();
     let count = (branches.len(), differing);
 
     // Branches that differ come first, then that of the key, and then those that are not empty on this node. Each part
     // of the sort key is `false` for the branches that it prefers.
     branches.sort_by_key(|branch| {
-        (!branch.differs(), branch.number != of_key, branch.own_hash == 0, branch.number)
+        (!branch.differs(), branch.number != branch_of_key, branch.own_hash == 0, branch.number)
     });
     let open = match chosen {
         Some(chosen) if branches.iter().any(|branch| branch.number == chosen) => chosen,
         _ => branches.first().map_or(0, |branch| branch.number),
     };
 
-    // Empty branches say nothing, so they go, unless they are open or have the key. Of the others, the first `WIDTH`
-    // stay. If the open branch comes later, it takes the last of those places.
-    branches
-        .retain(|branch| branch.number == open || branch.number == of_key || !branch.is_empty());
+    // Empty branches say nothing, so they go, unless they are open or have the key. Of the others, the first
+    // `BRANCHES_SHOWN` stay. If the open branch comes later, it takes the last of those places.
+    branches.retain(|branch| {
+        branch.number == open || branch.number == branch_of_key || !branch.is_empty()
+    });
     if let Some(place) = branches.iter().position(|branch| branch.number == open)
-        && place >= WIDTH
+        && place >= BRANCHES_SHOWN
     {
-        branches.swap(place, WIDTH - 1);
+        branches.swap(place, BRANCHES_SHOWN - 1);
     }
-    branches.truncate(WIDTH);
+    branches.truncate(BRANCHES_SHOWN);
     branches.sort_unstable_by_key(|branch| branch.number);
 
     // The top 16 bits are the first four hexadecimal digits.

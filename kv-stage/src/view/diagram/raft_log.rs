@@ -17,7 +17,7 @@ use crate::run::commits::{EntryLabel, entry_label};
 use crate::scene::State;
 
 /// How many indices are shown.
-const WIDTH: u64 = 6;
+const ENTRIES_SHOWN: u64 = 6;
 /// How many replaced entries are remembered.
 const REPLACED_MAX: usize = 20;
 
@@ -107,7 +107,7 @@ struct NotedWrite {
 impl Logs {
     /// Looks for writes that have been replaced since the last call. The stage calls this in each frame.
     pub(crate) fn follow(&mut self, cluster: &Cluster) {
-        let Some(id) = cluster.group_id() else { return };
+        let Some(id) = cluster.shown_group_id() else { return };
         if self.group != Some(id) {
             *self = Self { group: Some(id), ..Self::default() };
         }
@@ -131,11 +131,11 @@ impl Logs {
                 }
             }
 
-            // Note the node's first `WIDTH` unapplied writes anew, to compare them with its log next time.
+            // Note the node's first `ENTRIES_SHOWN` unapplied writes anew, to compare them with its log next time.
             let writes = log
                 .from(Index(group.applied().0 + 1))
                 .filter(|entry| matches!(entry.payload, Payload::Command(_)));
-            for entry in writes.take(WIDTH as usize) {
+            for entry in writes.take(ENTRIES_SHOWN as usize) {
                 self.unapplied.push(NotedWrite {
                     node,
                     id: entry.id,
@@ -149,14 +149,14 @@ impl Logs {
 
     /// Call this before an action is carried out. For a crash, it keeps the node's row with only the durable entries,
     /// so that they stay in view. For a wipe, it forgets the row. Other actions are ignored.
-    pub(crate) fn note_before_crash(&mut self, cluster: &Cluster, action: &Action) {
+    pub(crate) fn before_action(&mut self, cluster: &Cluster, action: &Action) {
         let (Action::Crash { node } | Action::Wipe { node }) = *action else { return };
         let row = self.raft_log(cluster).rows.into_iter().find(|row| row.node == node);
         self.crashed_rows.retain(|row| row.node != node);
 
         if matches!(action, Action::Crash { .. })
             && let Some(mut row) = row
-            && let Some(group) = cluster.group(node)
+            && let Some(group) = cluster.group_view(node)
         {
             let durable = group.durable.0;
             row.cells.retain(|cell| cell.index <= durable);
@@ -173,28 +173,28 @@ impl Logs {
 
     /// Builds the diagram, except for `lost`, which the caller gets from the checkers.
     pub(super) fn raft_log(&self, cluster: &Cluster) -> RaftLog {
-        let Some(id) = cluster.group_id() else {
+        let Some(id) = cluster.shown_group_id() else {
             return RaftLog { first: 1, ..RaftLog::default() };
         };
 
-        // The last `WIDTH` entries are shown, except those that were written while the cluster was being set up, which
-        // is called its *founding*.
+        // The last `ENTRIES_SHOWN` entries are shown, except those that were written while the cluster was starting up.
         let last = self.last_index(cluster);
-        let founding_end =
-            cluster.founding.as_ref().map_or(0, |founding| founding.last_entry(id)).min(last);
-        let last_folded = last.saturating_sub(WIDTH).max(founding_end);
+        let startup_end =
+            cluster.startup.as_ref().map_or(0, |startup| startup.last_entry(id)).min(last);
+        let last_folded = last.saturating_sub(ENTRIES_SHOWN).max(startup_end);
         let first = last_folded + 1;
 
-        let owners = cluster.owners();
+        let owners = cluster.shown_key_owners();
         let leader = cluster.leader();
         // What the leader knows about the logs of the other replicas.
-        let peers =
-            leader.and_then(|node| cluster.group(node)).map_or_else(Vec::new, |group| group.peers);
+        let peers = leader
+            .and_then(|node| cluster.group_view(node))
+            .map_or_else(Vec::new, |group| group.peers);
 
         let mut rows = Vec::new();
         for node in cluster.nodes() {
             // An *owner*, a node that should store the figure's key, gets a row even while no replica runs on it.
-            let runs_replica = cluster.group(node).is_some();
+            let runs_replica = cluster.group_view(node).is_some();
             if owners.contains(&node) || runs_replica {
                 let mut row = self
                     .running_row(cluster, node, id, first)
@@ -207,7 +207,7 @@ impl Logs {
         }
         RaftLog {
             first,
-            folds_founding: last_folded == founding_end,
+            folds_founding: last_folded == startup_end,
             leader,
             rows,
             lost: Vec::new(),
@@ -216,8 +216,10 @@ impl Logs {
 
     /// The highest index in the logs of the running replicas or, if none runs, in those of the crashed ones.
     fn last_index(&self, cluster: &Cluster) -> u64 {
-        let running =
-            cluster.nodes().filter_map(|node| cluster.group(node)).map(|group| group.last.index.0);
+        let running = cluster
+            .nodes()
+            .filter_map(|node| cluster.group_view(node))
+            .map(|group| group.last.index.0);
         let crashed = self
             .crashed_rows
             .iter()
@@ -267,7 +269,7 @@ impl Logs {
             progress: None,
             last: view.last.index.0,
             snapshot: log.base().index.0,
-            cells: (first..first + WIDTH)
+            cells: (first..first + ENTRIES_SHOWN)
                 .filter_map(|index| log.get(Index(index)))
                 .map(cell)
                 .collect(),

@@ -73,7 +73,7 @@ pub struct Load {
 }
 
 /// A number of keys that are counted at one position of the ring: a single key, or all keys of a partition.
-struct Pile {
+struct KeyCountAt {
     position: u16,
     keys: u64,
 }
@@ -88,14 +88,14 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
     // A position has moved if it has an owner that it did not have before. Getting its first owners is not a move.
     let has_moved = |position: u16| {
         let Some(earlier) = earlier else { return false };
-        let before = owners(earlier, keyspace, position);
-        let now = owners(layout, keyspace, position);
+        let before = owners_at(earlier, keyspace, position);
+        let now = owners_at(layout, keyspace, position);
         !before.is_empty() && now.iter().any(|owner| !before.contains(owner))
     };
 
-    let piles = piles(run, layout);
-    let earlier_arcs = earlier.map(|earlier| arcs(cluster, earlier, &piles));
-    let mut arcs = arcs(cluster, layout, &piles);
+    let key_counts = count_keys_by_position(run, layout);
+    let earlier_arcs = earlier.map(|earlier| arcs(cluster, earlier, &key_counts));
+    let mut arcs = arcs(cluster, layout, &key_counts);
     for arc in &mut arcs {
         let (start, _) = arc.span;
         arc.moved = has_moved(start);
@@ -118,16 +118,16 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
         keys: keys_of(node, &arcs),
         before: earlier_arcs.as_ref().map(|arcs| keys_of(node, arcs)),
     };
-    let members = members(cluster, layout);
+    let members = staying_members(cluster, layout);
     let givers: BTreeSet<u16> = arcs.iter().filter_map(|arc| arc.taken_from).collect();
-    let moved = piles.iter().filter(|pile| has_moved(pile.position));
+    let moved = key_counts.iter().filter(|count| has_moved(count.position));
 
     Ring {
         position: position(keyspace, cluster.key()),
         // The top 16 bits are the first four digits.
         hash: format!("{:04x}", hash_of(keyspace, cluster.key()) >> 48),
-        keys: piles.iter().map(|pile| pile.keys).sum(),
-        moved_keys: moved.map(|pile| pile.keys).sum(),
+        keys: key_counts.iter().map(|count| count.keys).sum(),
+        moved_keys: moved.map(|count| count.keys).sum(),
         modulo_percent: earlier.and_then(|earlier| modulo_percent(run, earlier, layout)),
         givers: givers.len() as u64,
         loads: members.iter().copied().map(load).collect(),
@@ -138,7 +138,7 @@ pub(crate) fn ring(run: &RunState<'_>) -> Ring {
 }
 
 /// The members of a layout that are not leaving.
-fn members(cluster: &Cluster, layout: &Layout) -> Vec<u16> {
+fn staying_members(cluster: &Cluster, layout: &Layout) -> Vec<u16> {
     cluster.indices(&layout.staying().collect::<Vec<_>>())
 }
 
@@ -149,17 +149,17 @@ fn spans(layout: &Layout, keyspace: Keyspace) -> impl Iterator<Item = (u16, u16)
         Keyspace::Causal => layout.causal.shards.len().max(1),
         Keyspace::Strong => layout.shards.len().max(1),
     };
-    // The parts are equally wide, and the bounds are rounded up to agree with `owners`. With 3 parts, the second begins
-    // at 1,365.3. `owners` puts position 1,365 in the first part, so the bound must be 1,366.
+    // The parts are equally wide, and the bounds are rounded up to agree with `owners_at`. With 3 parts, the second
+    // begins at 1,365.3. `owners_at` puts position 1,365 in the first part, so the bound must be 1,366.
     let bound = move |part: usize| (part * usize::from(POSITIONS)).div_ceil(parts) as u16;
     (0..parts).map(move |part| (bound(part), bound(part + 1)))
 }
 
 /// Where the stored keys lie on the ring.
-fn piles(run: &RunState<'_>, layout: &Layout) -> Vec<Pile> {
+fn count_keys_by_position(run: &RunState<'_>, layout: &Layout) -> Vec<KeyCountAt> {
     let cluster = run.cluster;
     let keyspace = cluster.setup.keyspace;
-    let single = |key: &[u8]| Pile { position: position(keyspace, key), keys: 1 };
+    let single = |key: &[u8]| KeyCountAt { position: position(keyspace, key), keys: 1 };
 
     // The playground, which shows the whole cluster, keeps a list of all keys.
     if cluster.is_whole() {
@@ -171,25 +171,25 @@ fn piles(run: &RunState<'_>, layout: &Layout) -> Vec<Pile> {
 
     // In `eventual`, the nodes count their keys per partition. An owner may lack some, so the highest count is taken.
     // The whole count is placed at the start of the partition's arc.
-    let mut piles = Vec::new();
+    let mut key_counts = Vec::new();
     for (partition, (position, _)) in (0..).map(PartitionId).zip(spans(layout, keyspace)) {
         let most = cluster.nodes().map(|node| cluster.keys_in(node, partition)).max();
-        piles.push(Pile { position, keys: most.unwrap_or(0) });
+        key_counts.push(KeyCountAt { position, keys: most.unwrap_or(0) });
     }
-    piles
+    key_counts
 }
 
 /// The arcs of one layout, without what has changed.
-fn arcs(cluster: &Cluster, layout: &Layout, piles: &[Pile]) -> Vec<RingArc> {
+fn arcs(cluster: &Cluster, layout: &Layout, key_counts: &[KeyCountAt]) -> Vec<RingArc> {
     let keyspace = cluster.setup.keyspace;
     let arc = |(start, end)| {
-        let ids = owners(layout, keyspace, start).into_iter();
+        let ids = owners_at(layout, keyspace, start).into_iter();
         let nodes: Vec<u16> = ids.filter_map(|id| cluster.world.index_of(id)).collect();
         // If the layout names no owners for the arc, it is drawn with the owners of the shown key.
-        let owners = if nodes.is_empty() { cluster.owners() } else { nodes };
+        let owners = if nodes.is_empty() { cluster.shown_key_owners() } else { nodes };
 
-        let inside = piles.iter().filter(|pile| (start..end).contains(&pile.position));
-        let keys = inside.map(|pile| pile.keys).sum();
+        let inside = key_counts.iter().filter(|count| (start..end).contains(&count.position));
+        let keys = inside.map(|count| count.keys).sum();
         RingArc { span: (start, end), owners, moved: false, taken_from: None, keys }
     };
     spans(layout, keyspace).map(arc).collect()
@@ -202,8 +202,8 @@ fn keys_of(node: u16, arcs: &[RingArc]) -> u64 {
 /// The percentage of the eventual keys that would get a new owner if their copies began at server `hash mod N`.
 fn modulo_percent(run: &RunState<'_>, earlier: &Layout, layout: &Layout) -> Option<u64> {
     let cluster = run.cluster;
-    let before = members(cluster, earlier);
-    let after = members(cluster, layout);
+    let before = staying_members(cluster, earlier);
+    let after = staying_members(cluster, layout);
     let keyspace = cluster.setup.keyspace;
     if keyspace != Keyspace::Eventual || before == after {
         return None;
@@ -254,7 +254,7 @@ fn position(keyspace: Keyspace, key: &[u8]) -> u16 {
 }
 
 /// The nodes that own the keys at a position.
-fn owners(layout: &Layout, keyspace: Keyspace, position: u16) -> Vec<NodeId> {
+fn owners_at(layout: &Layout, keyspace: Keyspace, position: u16) -> Vec<NodeId> {
     // The index of the part that contains the position, if the ring is divided into equal parts.
     let part = |parts: usize| usize::from(position) * parts / usize::from(POSITIONS);
     match keyspace {

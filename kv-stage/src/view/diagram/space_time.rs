@@ -11,7 +11,7 @@ use serde::Serialize;
 use tsify::Tsify;
 
 use crate::run::answer::request_word;
-use crate::run::{Cluster, RunState, SMALL, ShownMessage};
+use crate::run::{Cluster, RunState, SMALL_CLUSTER_MAX, ShownMessage};
 use crate::scene::Word;
 
 /// How many of each client's latest requests are shown.
@@ -97,10 +97,10 @@ pub(super) fn space_time(run: &RunState<'_>) -> SpaceTime {
     let bars = bars(run, since);
 
     // A node gets a lane if a request or a message touches it. The owners of the shown key get one even if they are
-    // idle, unless there are more than `SMALL` of them.
-    let owners = cluster.owners();
+    // idle, unless there are more than `SMALL_CLUSTER_MAX` of them.
+    let owners = cluster.shown_key_owners();
     let is_involved = |&node: &u16| {
-        (owners.contains(&node) && owners.len() <= SMALL.into())
+        (owners.contains(&node) && owners.len() <= SMALL_CLUSTER_MAX.into())
             || bars.iter().any(|bar| bar.node == node)
             || messages.iter().any(|message| message.info.from == node || message.info.to == node)
     };
@@ -179,12 +179,12 @@ impl FaultBands<'_> {
         match *action {
             Action::Crash { node } | Action::Wipe { node } => {
                 // A band of one node has that node at both ends. If the node is frozen, that band ends here.
-                self.end(at, |band| band.nodes == (node, node));
-                self.begin(at, node, node, "off");
+                self.end(at, (node, node));
+                self.begin(at, (node, node), "off");
             }
-            Action::Pause { node } => self.begin(at, node, node, "frozen"),
+            Action::Pause { node } => self.begin(at, (node, node), "frozen"),
             Action::Restart { node } | Action::Resume { node } => {
-                self.end(at, |band| band.nodes == (node, node));
+                self.end(at, (node, node));
             }
             Action::Cut { from, to } => {
                 self.cuts.insert((from, to));
@@ -213,9 +213,9 @@ impl FaultBands<'_> {
             // A band has no direction, so it names the lower node first.
             for &high in self.nodes.iter().filter(|&&high| low < high) {
                 if self.is_cut(low, high) {
-                    self.begin(at, low, high, "cut");
+                    self.begin(at, (low, high), "cut");
                 } else {
-                    self.end(at, |band| band.nodes == (low, high));
+                    self.end(at, (low, high));
                 }
             }
         }
@@ -231,7 +231,7 @@ impl FaultBands<'_> {
 
     /// Begins a band between the lanes of two nodes. Does nothing if either node has no lane, or if a band between
     /// them has not ended yet.
-    fn begin(&mut self, at: Mono, low: u16, high: u16, label: &'static str) {
+    fn begin(&mut self, at: Mono, (low, high): (u16, u16), label: &'static str) {
         let has_lanes = self.nodes.contains(&low) && self.nodes.contains(&high);
         let is_open =
             self.bands.iter().any(|band| band.nodes == (low, high) && band.until.is_none());
@@ -240,10 +240,10 @@ impl FaultBands<'_> {
         }
     }
 
-    /// Ends the open bands that `is_over` selects.
-    fn end(&mut self, at: Mono, is_over: impl Fn(&Band) -> bool) {
+    /// Ends the open band between these lanes, if there is one.
+    fn end(&mut self, at: Mono, nodes: (u16, u16)) {
         for band in &mut self.bands {
-            if band.until.is_none() && is_over(band) {
+            if band.until.is_none() && band.nodes == nodes {
                 band.until = Some(at.0);
             }
         }

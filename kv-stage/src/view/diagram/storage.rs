@@ -23,7 +23,7 @@ use crate::run::faults::{files, written_bytes};
 use crate::words::joined;
 
 /// The most bytes of a Bloom filter that are shown. Those of simulated tables are smaller.
-const FILTER_MAX: usize = 2_048;
+const FILTER_BYTES_MAX: usize = 2_048;
 /// If a node has more tables than this, only those that a lookup may try are listed with their entries.
 const TABLES_LISTED: usize = 6;
 
@@ -171,7 +171,8 @@ pub(crate) fn storage_outline(run: &RunState<'_>, node: u16) -> Storage {
     let Some(disk) = world.disk(node) else { return Storage { node, ..Storage::default() } };
     let Some(running) = world.node(node) else {
         // Of a node that is down, only the files are known. The newest comes first, as in a lookup.
-        let unopened = |file| table(file, written_bytes(disk, file).unwrap_or(0), None);
+        let no_probe = None;
+        let unopened = |file| table(file, written_bytes(disk, file).unwrap_or(0), no_probe);
         let mut tables: Vec<Table> = files(disk, FileKind::Table).map(unopened).collect();
         tables.reverse();
         return Storage { node, tables, ..Storage::default() };
@@ -196,7 +197,7 @@ pub(crate) fn storage_outline(run: &RunState<'_>, node: u16) -> Storage {
         tables.push(Table { is_damaged, ..table(stored.file, stored.bytes, probe) });
     }
 
-    let values = cluster.chips_of_key(node, cluster.key());
+    let values = cluster.values_of_key(node, cluster.key());
     let value = if values.is_empty() { String::new() } else { joined(values).text };
     Storage { node, value, memory: Some(memory), tables, ..Storage::default() }
 }
@@ -227,7 +228,7 @@ fn table(file: FileId, bytes: u64, probe: Option<&Probe>) -> Table {
     };
 
     let (filter, positions) = match probe {
-        Some(probe) if probe.bits.len() <= FILTER_MAX => {
+        Some(probe) if probe.bits.len() <= FILTER_BYTES_MAX => {
             (probe.bits.to_vec(), probe.positions.clone())
         }
         _ => (Vec::new(), Vec::new()),

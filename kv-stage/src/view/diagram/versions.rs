@@ -16,7 +16,7 @@ use kv_core::model::version::Dot;
 use serde::Serialize;
 use tsify::Tsify;
 
-use crate::run::{Client, Cluster, Knob, RunState, SMALL};
+use crate::run::{Client, Cluster, RunState, SMALL_CLUSTER_MAX, SliderDefinition};
 use crate::scene::{Tone, Word};
 use crate::words::{alternatives, joined, name};
 
@@ -49,13 +49,13 @@ struct SeenWrite {
 }
 
 /// A copy or a client with the writes that it has seen. It becomes a row once all writers, the columns, are known.
-struct Holder {
+struct RowDraft {
     name: String,
     value: Word,
     seen: Vec<SeenWrite>,
 }
 
-impl Holder {
+impl RowDraft {
     fn into_row(self, writers: &[String]) -> VersionRow {
         let latest = |writer: &String| {
             let writes = self.seen.iter().filter(|write| write.writer == *writer);
@@ -69,35 +69,35 @@ impl Holder {
 /// Builds the table.
 pub(super) fn versions(run: &RunState<'_>) -> Versions {
     let cluster = run.cluster;
-    let mut holders = Vec::new();
+    let mut drafts = Vec::new();
 
     // A large cluster may have too many owners to list.
-    let running = cluster.owners().into_iter().filter(|node| run.world.is_up(*node));
-    for node in running.take(SMALL.into()) {
-        holders.push(Holder {
+    let running = cluster.shown_key_owners().into_iter().filter(|node| run.world.is_up(*node));
+    for node in running.take(SMALL_CLUSTER_MAX.into()) {
+        drafts.push(RowDraft {
             name: name(node),
             value: values_of_copy(cluster, node),
-            seen: vector(cluster, node),
+            seen: seen_by_node(cluster, node),
         });
     }
     for client in run.clients.iter() {
         let has_succeeded = client.answer_word().is_some_and(|word| word.tone != Tone::Failed);
         if has_succeeded {
-            holders.push(Holder {
+            drafts.push(RowDraft {
                 name: client.name.clone(),
                 value: Tone::Plain.word("context"),
-                seen: context(cluster, client),
+                seen: seen_by_client(cluster, client),
             });
         }
     }
 
     // Shorter names come first, so that n2 stands before n10.
     let mut writers: Vec<String> =
-        holders.iter().flat_map(|holder| &holder.seen).map(|write| write.writer.clone()).collect();
+        drafts.iter().flat_map(|draft| &draft.seen).map(|write| write.writer.clone()).collect();
     writers.sort_by_key(|writer| (writer.len(), writer.clone()));
     writers.dedup();
 
-    let rows = holders.into_iter().map(|holder| holder.into_row(&writers)).collect();
+    let rows = drafts.into_iter().map(|draft| draft.into_row(&writers)).collect();
     Versions { writers, rows, threshold: threshold(run) }
 }
 
@@ -107,14 +107,14 @@ fn threshold(run: &RunState<'_>) -> Option<u64> {
         return None;
     }
 
-    let knob = Knob::named(Setting::ClockThreshold.spec().name).ok()?;
-    Some(run.sliders().value(knob))
+    let slider = SliderDefinition::named(Setting::ClockThreshold.spec().name).ok()?;
+    Some(run.sliders().value(slider))
 }
 
 /// The values of a copy: the siblings of one key, as in "eggs or tea", or else a list of keys with their values.
 fn values_of_copy(cluster: &Cluster, node: u16) -> Word {
     // `joined` puts " + " between the values.
-    let Word { text, tone } = joined(cluster.labelled_chips(node));
+    let Word { text, tone } = joined(cluster.labelled_values(node));
     if cluster.setup.keys.len() > 1 {
         return tone.word(text.replace(" + ", ", "));
     }
@@ -122,7 +122,7 @@ fn values_of_copy(cluster: &Cluster, node: u16) -> Word {
 }
 
 /// The writes that a node's copies of the shown keys have seen. A *dot* names one write by its actor and its counter.
-fn vector(cluster: &Cluster, node: u16) -> Vec<SeenWrite> {
+fn seen_by_node(cluster: &Cluster, node: u16) -> Vec<SeenWrite> {
     let Cluster { world, setup, .. } = cluster;
     match setup.keyspace {
         Keyspace::Eventual => {
@@ -151,7 +151,7 @@ fn vector(cluster: &Cluster, node: u16) -> Vec<SeenWrite> {
 }
 
 /// The writes that a client has seen, according to its latest answer.
-fn context(cluster: &Cluster, client: &Client) -> Vec<SeenWrite> {
+fn seen_by_client(cluster: &Cluster, client: &Client) -> Vec<SeenWrite> {
     let Some(answer) = &client.answer else { return Vec::new() };
     let Some((_, Ok(reply))) = &answer.record.outcome else { return Vec::new() };
 

@@ -92,7 +92,7 @@ pub(super) fn of_message(cluster: &Cluster, from: u16, message: &RaftMessage) ->
             leader,
             number("prevLogIndex", prev.index.0),
             number("prevLogTerm", prev.term.0),
-            ("entries", listed(cluster, entries)),
+            ("entries", describe_entries(cluster, entries)),
             number("leaderCommit", commit.0),
         ],
         RaftBody::AppendReply(Appended::UpTo(index)) => {
@@ -121,7 +121,7 @@ pub(super) fn of_message(cluster: &Cluster, from: u16, message: &RaftMessage) ->
 }
 
 /// Names the first entries of a message, and counts the others.
-fn listed(cluster: &Cluster, entries: &[Entry]) -> String {
+fn describe_entries(cluster: &Cluster, entries: &[Entry]) -> String {
     if entries.is_empty() {
         return "none".into();
     }

@@ -19,7 +19,7 @@ use crate::scene::{State, Tone, Word};
 use crate::words::{count, name, sentence};
 
 /// The most events of the simulator that may come before the arrival.
-const STEPS_MAX: u32 = 50_000;
+const EVENTS_MAX: u32 = 50_000;
 
 /// The outcome in a word, and a sentence on the rule.
 type Verdict = (Word, String);
@@ -81,7 +81,7 @@ fn at_arrival(run: &RunState<'_>, info: &InFlight, message: &RaftMessage) -> Opt
     // delivers the message. So copy the replica before each: the last copy is the one from just before the delivery.
     let arrives = world.message(info.number)?.arrives;
     let mut replica = None;
-    for _ in 0..STEPS_MAX {
+    for _ in 0..EVENTS_MAX {
         let due = world.next_due().filter(|due| *due <= arrives)?;
         if due == arrives {
             replica = world.node(info.to)?.inspect().raft_group(message.group).cloned();
@@ -153,7 +153,7 @@ impl<'a> Trial<'a> {
     /// The verdict on the message. It begins with the change of term, if the message has caused one.
     fn verdict(&self) -> Verdict {
         let Self { old, new, to, message, .. } = self;
-        let (word, rule) = self.obstacle().unwrap_or_else(|| self.by_kind());
+        let (word, rule) = self.verdict_if_dropped().unwrap_or_else(|| self.verdict_by_kind());
 
         // A node that wins a pre-vote raises its term by itself, and becomes a candidate. It has not adopted that term
         // from the message, even if the numbers are equal.
@@ -168,7 +168,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The verdict if the receiver has dropped the message or found its term outdated; otherwise `None`.
-    fn obstacle(&self) -> Option<Verdict> {
+    fn verdict_if_dropped(&self) -> Option<Verdict> {
         let Self { old, new, to, message, .. } = self;
         let ignored = |why| Some((Tone::Failed.word("Ignored"), why));
 
@@ -203,7 +203,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The verdict on a message that the receiver has acted on.
-    fn by_kind(&self) -> Verdict {
+    fn verdict_by_kind(&self) -> Verdict {
         let Self { new, from, to, message, .. } = self;
         // A member of the group always reacts to a request: it answers, or its state changes. So a receiver that does
         // neither takes no part in the group.
@@ -217,7 +217,7 @@ impl<'a> Trial<'a> {
             }
             RaftBody::PreVote { last } => {
                 let is_granted = self.reply == Some(RaftBody::PreVoteReply { granted: true });
-                self.on_candidate(*last, is_granted)
+                self.on_vote_request(*last, is_granted)
             }
             RaftBody::Vote { last, .. } => {
                 let is_granted = match self.reply {
@@ -225,13 +225,13 @@ impl<'a> Trial<'a> {
                     // The reply waits until the vote is on disk.
                     _ => new.vote == Some(self.sender),
                 };
-                self.on_candidate(*last, is_granted)
+                self.on_vote_request(*last, is_granted)
             }
             RaftBody::PreVoteReply { granted } | RaftBody::VoteReply { granted } => {
-                self.on_ballot(*granted)
+                self.on_vote_reply(*granted)
             }
             RaftBody::Append { prev, entries, .. } => self.on_append(*prev, entries),
-            RaftBody::AppendReply(outcome) => self.on_appended(*outcome),
+            RaftBody::AppendReply(outcome) => self.on_append_reply(*outcome),
             RaftBody::Heartbeat { .. } | RaftBody::Sleep { .. } | RaftBody::Commit { .. }
                 if new.leader == Some(self.sender) =>
             {
@@ -249,9 +249,9 @@ impl<'a> Trial<'a> {
     }
 
     /// The verdict on a request for a vote or a pre-vote, from a candidate whose log ends with `last`.
-    fn on_candidate(&self, last: EntryId, is_granted: bool) -> Verdict {
+    fn on_vote_request(&self, last: EntryId, is_granted: bool) -> Verdict {
         let Self { new, from, to, message, .. } = self;
-        let why_free = match message.body {
+        let why_it_may_vote = match message.body {
             RaftBody::PreVote { .. } => format!("{to} no longer counts on a leader"),
             _ => format!("{to} has voted for nobody else in term {}", message.term.0),
         };
@@ -259,7 +259,9 @@ impl<'a> Trial<'a> {
         match (is_granted, self.reason_to_refuse(last)) {
             (true, None) => accepted(
                 "Granted",
-                format!("{why_free}, and the log of {from} is at least as up to date as its own."),
+                format!(
+                    "{why_it_may_vote}, and the log of {from} is at least as up to date as its own."
+                ),
             ),
             // Only with a safeguard switched off does a node vote although Raft forbids it. `Tone::Old`, the colour of
             // a stale value, marks the harm.
@@ -295,7 +297,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The verdict on the answer to a request for a vote or a pre-vote.
-    fn on_ballot(&self, is_granted: bool) -> Verdict {
+    fn on_vote_reply(&self, is_granted: bool) -> Verdict {
         let Self { old, new, to, message, .. } = self;
         let (asking_role, noun) = match message.body {
             RaftBody::PreVoteReply { .. } => (RaftRole::PreCandidate, "pre-vote"),
@@ -307,21 +309,25 @@ impl<'a> Trial<'a> {
 
         let voters = old.membership.voters.len();
         let term = new.term.0;
-        let tally =
+        let votes_so_far =
             |votes: usize| format!("{to} then has {} of {voters}", count(votes as u64, noun));
         // A change of role clears the votes, so the count that has won is taken from the old state.
-        let with_this = tally(old.votes.len() + 1);
+        let with_this_vote = votes_so_far(old.votes.len() + 1);
 
         match new.role {
-            RaftRole::Leader => accepted("Counted", format!("{with_this}, and leads term {term}.")),
+            RaftRole::Leader => {
+                accepted("Counted", format!("{with_this_vote}, and leads term {term}."))
+            }
             // A pre-candidate has won its pre-vote.
-            RaftRole::Candidate if asking_role == RaftRole::PreCandidate => {
-                accepted("Counted", format!("{with_this}, and starts an election in term {term}."))
-            }
+            RaftRole::Candidate if asking_role == RaftRole::PreCandidate => accepted(
+                "Counted",
+                format!("{with_this_vote}, and starts an election in term {term}."),
+            ),
             RaftRole::Follower => plain("Noted", format!("{to} gives up this attempt.")),
-            _ if new.votes.len() > old.votes.len() => {
-                accepted("Counted", format!("{}, and waits for more.", tally(new.votes.len())))
-            }
+            _ if new.votes.len() > old.votes.len() => accepted(
+                "Counted",
+                format!("{}, and waits for more.", votes_so_far(new.votes.len())),
+            ),
             _ if is_granted => plain("Ignored", format!("It adds no {noun} to this attempt.")),
             _ => plain(
                 "Noted",
@@ -377,7 +383,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The verdict on a follower's answer to an append.
-    fn on_appended(&self, outcome: Appended) -> Verdict {
+    fn on_append_reply(&self, outcome: Appended) -> Verdict {
         let Self { old, new, from, to, .. } = self;
         let peer = match new.peers.iter().find(|peer| peer.replica == self.sender) {
             Some(peer) if new.role == RaftRole::Leader => peer,
@@ -391,7 +397,7 @@ impl<'a> Trial<'a> {
         // A leader commits only entries of its own term by counting their copies.
         let is_of_earlier_term =
             self.after.log().term(peer.matched).is_some_and(|term| term < new.term);
-        let sequel = if new.commit > old.commit {
+        let consequence = if new.commit > old.commit {
             self.commit_sentence()
         } else if peer.matched <= new.commit {
             " That entry is already committed.".into()
@@ -400,7 +406,7 @@ impl<'a> Trial<'a> {
         } else {
             " Too few have that entry on disk to commit it.".into()
         };
-        accepted("Accepted", matched + &sequel)
+        accepted("Accepted", matched + &consequence)
     }
 
     /// A space and a sentence on the commit index, if that rises; otherwise nothing.

@@ -5,7 +5,7 @@
 //! on their way while it is closed. It opens only for the move `wait`.
 //!
 //! A second kind of challenge has no moves: the reader chooses settings, and a script attacks them. For that kind, the
-//! [`Contest`] only stores the result.
+//! [`ChallengeState`] only stores the result.
 
 use kv_core::model::time::{Micros, Mono};
 use kv_sim::ActionRefused;
@@ -21,11 +21,11 @@ use crate::script::placeholders::Placeholders;
 use crate::words::prose;
 
 /// For how many network hops a move lasts at least: enough for a node to start, and to greet the others.
-const HOPS: u64 = 6;
+const MOVE_HOPS_MIN: u64 = 6;
 
 /// The state of a challenge within a `Player`: the allowed moves, the goal, and how far the game has come.
 #[derive(Clone)]
-pub(super) struct Contest {
+pub(super) struct ChallengeState {
     allowed: Allowed,
     /// What the moves must bring about; `None` in the second kind of challenge, which has no moves.
     goal: Option<Line>,
@@ -37,18 +37,18 @@ pub(super) struct Contest {
 #[derive(Clone, Copy)]
 struct MoveInProgress {
     /// When the move ends at the earliest.
-    until: Mono,
+    earliest_end: Mono,
     /// The frame at which the move ends at the latest.
     deadline: u32,
 }
 
 impl MoveInProgress {
-    fn new(stage: &Stage, span: Micros) -> Self {
-        Self { until: stage.world().now() + span, deadline: stage.frame() + WAIT_FRAMES }
+    fn new(stage: &Stage, duration: Micros) -> Self {
+        Self { earliest_end: stage.world().now() + duration, deadline: stage.frame() + WAIT_FRAMES }
     }
 }
 
-impl Contest {
+impl ChallengeState {
     pub(super) fn new(allowed: Allowed, goal: Option<Line>, stage: &Stage) -> Self {
         // A game of moves begins with an empty move, in which the cluster comes to rest.
         let current_move =
@@ -74,24 +74,24 @@ impl Contest {
         stage: &mut Stage,
         command: &str,
     ) -> Result<(), ActionRefused> {
-        let mut span = Micros(HOPS * stage.world().network().latency_max.0);
+        let mut duration = Micros(MOVE_HOPS_MIN * stage.world().network().latency_max.0);
         match moves::find(&self.allowed, &stage.run_state(), command)?.effect {
             Effect::Command(command) => stage.act(&Command::parse(&command)?)?,
             Effect::Message(message, handling) => {
                 stage.handle(message, handling)?;
                 // A held message reaches no node, so there is no reaction to wait for.
                 if handling == Handling::Hold {
-                    span = Micros(0);
+                    duration = Micros(0);
                 }
             }
             Effect::Wait => {
                 stage.set_gate_closed(false);
-                span = WAIT;
+                duration = WAIT;
             }
         }
 
         stage.operate_gate()?;
-        self.current_move = Some(MoveInProgress::new(stage, span));
+        self.current_move = Some(MoveInProgress::new(stage, duration));
         Ok(())
     }
 
@@ -104,10 +104,10 @@ impl Contest {
         // Between moves, no time passes.
         let Some(current) = self.current_move else { return Ok(()) };
         let stops_messages = self.allowed.stops_messages();
-        stage.advance(None);
+        stage.advance();
 
         // Once the move has had its time, messages stop again, so that the reader can handle them.
-        let has_had_its_time = stage.world().now() >= current.until;
+        let has_had_its_time = stage.world().now() >= current.earliest_end;
         if has_had_its_time && stops_messages {
             stage.set_gate_closed(true);
         }
