@@ -1,11 +1,13 @@
-//! Prints the results of a comparison in rounds (`rounds.rs`), and checks them against kv's performance goals.
+//! Prints the results of a benchmark that compares kv with other systems, and checks them against kv's performance
+//! goals.
 //!
-//! A `Row` is an operation with a number of clients, such as puts with 64 clients. Every round measures every row on
-//! each system. For each row, `text` shows the medians over the rounds, and the ratios of kv to the other systems. A
-//! round is left out of a row if the disk's speed was not *steady* during it, unless that is true of most rounds.
+//! A `Row` is an operation with a number of clients, such as puts with 64 clients. `rounds.rs` measures each row
+//! several times. Each time, it measures the row on all systems, one right after the other, which is one `Comparison`.
+//! For each row, `text` shows the medians over its comparisons, and the ratios of kv to the other systems, its *peers*.
+//! A comparison is left out if the disk's speed was not *steady* during it, unless that is true of most.
 //!
-//! Most goals are ratios too, such as "at least three times the puts of etcd". Besides etcd and Redis, the other system
-//! can be the *baseline*, which is another build of kv, or kv with nine nodes instead of three.
+//! Most goals are ratios too, such as "at least three times the puts of etcd". Besides etcd and Redis, the peer can be
+//! the *baseline*, which is another build of kv, or kv with nine nodes instead of three.
 
 use std::fmt::Write as _;
 
@@ -41,7 +43,6 @@ const VALUES: [(&str, Pick); 9] = [
 /// A goal for the ratio between a keyspace of kv and another system.
 struct Goal {
     name: &'static str,
-    /// The other system.
     peer: System,
     row: Row,
     pick: Pick,
@@ -171,10 +172,11 @@ pub(crate) fn text(plan: &Plan, results: &Results) -> String {
     }
 
     let comparisons = || results.rows.values().flatten();
-    let mut syncs: Vec<f64> = comparisons().flat_map(|round| round.syncs.iter().copied()).collect();
+    let mut syncs: Vec<f64> =
+        comparisons().flat_map(|comparison| comparison.syncs.iter().copied()).collect();
     syncs.sort_by(f64::total_cmp);
     if let [least, .., most] = syncs[..] {
-        let unsteady = comparisons().filter(|round| !round.is_steady()).count();
+        let unsteady = comparisons().filter(|comparison| !comparison.is_steady()).count();
         let _ = writeln!(
             text,
             "disk: {:.0} syncs/s in the median, from {least:.0} to {most:.0}; the rate changed more than twofold in {unsteady} of {} comparisons",
@@ -218,7 +220,7 @@ pub(crate) fn goals_with_slow_reads(results: &Results) -> String {
     let mut text = String::new();
     for AbsoluteGoal { name, row, pick, limit } in WITH_SLOW_READS {
         let value = match limit {
-            // A limit of zero must hold in every round. The median would hide a single election.
+            // A limit of zero must hold in every comparison. The median would hide a single election.
             AtMost(0.0) => maximum(results, row, System::Kv, pick),
             _ => median(results, row, System::Kv, pick),
         };
@@ -231,7 +233,7 @@ pub(crate) fn goals_with_slow_reads(results: &Results) -> String {
 
 /// Adds a heading, and a line for each value that was measured.
 fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
-    let what = match row.operation {
+    let operation_name = match row.operation {
         OperationMix::Put => "puts (overwrite)",
         OperationMix::PutNew => "puts (new key)",
         OperationMix::Update => "updates (read, then txn)",
@@ -241,15 +243,20 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
         OperationMix::MixC => "YCSB C",
         OperationMix::MixE => "YCSB E",
     };
-    let others = || systems.iter().copied().filter(|system| *system != System::Kv);
+    let peers = || systems.iter().copied().filter(|system| *system != System::Kv);
 
-    let title = format!("{what}, {} clients ({} rounds)", row.clients, results.counted(row).len());
+    // Each round of the benchmark has one comparison of the row.
+    let title = format!(
+        "{operation_name}, {} clients ({} rounds)",
+        row.clients,
+        results.counted(row).len()
+    );
     let _ = write!(text, "{title:<40}");
     for system in systems {
         let _ = write!(text, "{:>12}", system.name());
     }
-    for other in others() {
-        let _ = write!(text, "{:>12}", format!("kv/{}", other.name()));
+    for peer in peers() {
+        let _ = write!(text, "{:>12}", format!("kv/{}", peer.name()));
     }
     text.push('\n');
 
@@ -261,8 +268,8 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
         for &system in systems {
             let _ = write!(text, "{:>12}", number(median(results, row, system, pick)));
         }
-        for other in others() {
-            let cell = match ratio(results, row, other, pick) {
+        for peer in peers() {
+            let cell = match ratio(results, row, peer, pick) {
                 Some(ratio) => format!("{ratio:.2}"),
                 None => "-".to_owned(),
             };
@@ -274,16 +281,19 @@ fn add_row(text: &mut String, systems: &[System], results: &Results, row: Row) {
 }
 
 /// The ratio between the medians of kv and another system.
-fn ratio(results: &Results, row: Row, other: System, pick: Pick) -> Option<f64> {
-    let ratio = median(results, row, System::Kv, pick)? / median(results, row, other, pick)?;
+fn ratio(results: &Results, row: Row, peer: System, pick: Pick) -> Option<f64> {
+    let ratio = median(results, row, System::Kv, pick)? / median(results, row, peer, pick)?;
     ratio.is_finite().then_some(ratio)
 }
 
-/// The median of a value over the rounds that count.
+/// The median of a value over the comparisons that count.
 fn median(results: &Results, row: Row, system: System, pick: Pick) -> Option<f64> {
-    let rounds = results.counted(row);
-    let mut values: Vec<f64> =
-        rounds.iter().filter_map(|round| round.systems.get(&system)).filter_map(pick).collect();
+    let comparisons = results.counted(row);
+    let mut values: Vec<f64> = comparisons
+        .iter()
+        .filter_map(|comparison| comparison.systems.get(&system))
+        .filter_map(pick)
+        .collect();
     values.sort_by(f64::total_cmp);
 
     // The median is the mean of the two middle values. With an odd number of values, both are the same one.
@@ -292,10 +302,14 @@ fn median(results: &Results, row: Row, system: System, pick: Pick) -> Option<f64
     Some(f64::midpoint(upper, lower))
 }
 
-/// The maximum of a value over all rounds, steady or not.
+/// The maximum of a value over all comparisons, steady or not.
 fn maximum(results: &Results, row: Row, system: System, pick: Pick) -> Option<f64> {
-    let rounds = results.rows.get(&row)?;
-    rounds.iter().filter_map(|round| round.systems.get(&system)).filter_map(pick).reduce(f64::max)
+    let comparisons = results.rows.get(&row)?;
+    comparisons
+        .iter()
+        .filter_map(|comparison| comparison.systems.get(&system))
+        .filter_map(pick)
+        .reduce(f64::max)
 }
 
 /// A number as the tables show it.
@@ -315,8 +329,8 @@ mod tests {
 
     const ROW: Row = row(Put, 64);
 
-    /// Results of one row, with the operations per second of kv, etcd and Redis in each round.
-    fn results(rounds: &[[f64; 3]]) -> Results {
+    /// Results of one row, with the operations per second of kv, etcd and Redis in each comparison.
+    fn results(comparisons: &[[f64; 3]]) -> Results {
         let comparison = |[kv, etcd, redis]: &[f64; 3]| {
             let numbers = |per_second| Numbers { per_second, p99: 5.0, ..Numbers::default() };
             let systems = [
@@ -327,7 +341,7 @@ mod tests {
             Comparison { systems: systems.into(), syncs: vec![100.0, 100.0] }
         };
         Results {
-            rows: [(ROW, rounds.iter().map(comparison).collect())].into(),
+            rows: [(ROW, comparisons.iter().map(comparison).collect())].into(),
             ..Results::default()
         }
     }
@@ -338,10 +352,11 @@ mod tests {
             Keyspace::Strong,
             &results(&[[10.0, 10.0, 1.0], [30.0, 10.0, 1.0], [900.0, 1.0, 1.0]]),
         );
-        let of = |what: &str| text.lines().find(|line| line.starts_with(what)).unwrap().to_owned();
-        assert!(of("puts, 64 clients   ").contains("3.00, goal at least 3"), "{text}");
-        assert!(of("puts, 64 clients   ").ends_with("met"), "{text}");
-        assert!(of("p99 of puts").ends_with("MISSED"), "{text}");
+        let line_of =
+            |goal: &str| text.lines().find(|line| line.starts_with(goal)).unwrap().to_owned();
+        assert!(line_of("puts, 64 clients   ").contains("3.00, goal at least 3"), "{text}");
+        assert!(line_of("puts, 64 clients   ").ends_with("met"), "{text}");
+        assert!(line_of("p99 of puts").ends_with("MISSED"), "{text}");
         assert!(
             !text.contains("puts, 1 client  "),
             "there is no goal for what was not measured: {text}"
@@ -358,10 +373,13 @@ mod tests {
             time: Duration::from_secs(1),
         };
         let text = text(&plan, &results(&[[30.0, 10.0, 60.0]]));
-        let words = |number| -> Vec<&str> {
+        let words_in_line = |number| -> Vec<&str> {
             text.lines().nth(number).unwrap().split_whitespace().collect()
         };
-        assert!(words(0).ends_with(&["kv", "etcd", "Redis", "kv/etcd", "kv/Redis"]), "{text}");
-        assert_eq!(words(1), ["per", "second", "30.00", "10.00", "60.00", "3.00", "0.50"]);
+        assert!(
+            words_in_line(0).ends_with(&["kv", "etcd", "Redis", "kv/etcd", "kv/Redis"]),
+            "{text}"
+        );
+        assert_eq!(words_in_line(1), ["per", "second", "30.00", "10.00", "60.00", "3.00", "0.50"]);
     }
 }
