@@ -58,7 +58,7 @@ pub(crate) fn handler(app: App, page: &http::page_files::PageFiles) -> Handler {
 }
 
 /// Refuses the requests to a node that is still being restored.
-pub(crate) fn restoring() -> Handler {
+pub(crate) fn handler_while_restoring() -> Handler {
     let reason = "this node is restoring a backup, or waits for that backup or for the other listed nodes; its log says which. Nothing was changed";
     Arc::new(move |peer, request| {
         let refusal =
@@ -71,7 +71,7 @@ pub(crate) fn restoring() -> Handler {
 /// such as a node. The checks are not a layer of the router, which would clone and box them several times per request.
 pub(crate) fn guarded(router: Router, program: Arc<impl Guarded>) -> Handler {
     Arc::new(move |peer, mut request| {
-        if compat::etcd::has_many_requests(&request) {
+        if compat::etcd::opens_request_stream(&request) {
             // On etcd's streams for watches and lease renewals, the client sends without waiting for responses. The
             // backlog gives its many small messages room to wait until the handler reads them.
             request = request.map(|body| peer.connection.with_backlog(body));
@@ -102,7 +102,8 @@ async fn check_all(
     let authorize = |request| program.authorize(peer, request, route);
     let serve =
         |request| headers::serve(request, authorize).map(|response| dialect.translate(response));
-    let busy = |message: &str| dialect.translate(Failure::new(Code::Busy, message).into());
+    let refuse_as_busy =
+        |message: &str| dialect.translate(Failure::new(Code::Busy, message).into());
 
     // `Some` if the request comes from a web page of another origin that may read the response (CORS).
     let allowed_origin = program.allowed_origin(&request);
@@ -118,14 +119,14 @@ async fn check_all(
     } else {
         // The claim says whose limits the request counts against.
         let claim = program.identify(peer, &mut request);
-        connections::admit(peer, claim, request, busy, serve).await
+        connections::admit(peer, claim, request, refuse_as_busy, serve).await
     };
 
     origin_guard::protect(response.headers_mut());
     // This header lets a client tell a node from another service at the same address.
     response.headers_mut().insert(names::API, HeaderValue::from_static("1"));
     if let Some(origin) = allowed_origin {
-        cross_origin::share(response.headers_mut(), origin);
+        cross_origin::let_origin_read(response.headers_mut(), origin);
     }
 
     // The router removes the body from its own answers to HEAD, but refusals never reach it.

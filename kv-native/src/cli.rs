@@ -1,7 +1,7 @@
 //! The command line: parses the arguments and runs the command.
 //!
 //! `Command` lists every command, and `run` passes each to its module. The doc comments of commands and options are
-//! the texts of `--help`. In the names of arguments, `at` stands for the options that say which nodes to ask.
+//! the texts of `--help`.
 //!
 //! A command that fails returns an `Exit`, with a message and an exit code. [`exit`] defines the exit codes, and
 //! [`mod@output`] what is printed where. `docs/cli.md` is the manual.
@@ -28,8 +28,8 @@ mod table;
 
 pub(crate) use crate::exit::{Exit, Kind};
 pub(crate) use output::{
-    ask, confirm, exit_when_output_closes, is_json, json_line, output, report, say, styled, tell,
-    warn,
+    ask_to_continue, exit_when_output_closes, is_json, json_line, output, report, report_done, say,
+    tell, warn, with_template,
 };
 
 use std::ffi::OsString;
@@ -42,7 +42,7 @@ use clap_complete::Shell;
 use serde_json::json;
 
 use crate::cli::client::args::{
-    AtArgs, DeleteArgs, ImportArgs, KeyArgs, PrefixArgs, PutArgs, ScanArgs, WatchArgs,
+    DeleteArgs, ImportArgs, KeyArgs, PrefixArgs, PutArgs, ScanArgs, TargetArgs, WatchArgs,
 };
 use crate::cli::client::operator_args::{AuthCommand, MembersCommand};
 use crate::server::config::{NodeArgs, backup_path};
@@ -128,7 +128,7 @@ enum Command {
     /// output says which one was carried out.
     Txn {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// File with the transaction in JSON; `-` for standard input
         #[arg(default_value = "-")]
         file: PathBuf,
@@ -136,14 +136,14 @@ enum Command {
     /// Grant, renew and revoke leases: lifetimes that keys of the strong keyspace share
     Lease {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         #[command(subcommand)]
         command: LeaseCommand,
     },
     /// Print the revision of the strong keyspace, raise it, or discard earlier revisions
     History {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// Shard, counted from 0; needed if there are several
         #[arg(long, value_name = "NUMBER", global = true)]
         shard: Option<u32>,
@@ -157,7 +157,7 @@ enum Command {
     /// kv node --restore founds a new cluster from it; kv restore imports its keys into a running one.
     Backup {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// Save what can be reached, without a quorum; recent writes or whole keys may be missing
         #[arg(long)]
         stale: bool,
@@ -181,7 +181,7 @@ enum Command {
     /// strong skips that cluster's revisions, and its history is discarded. You can safely repeat the command.
     Restore {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// Folder or file with the backup, or - for standard input
         #[arg(value_parser = backup_path())]
         dir: PathBuf,
@@ -189,7 +189,7 @@ enum Command {
     /// List the live settings, show one, or change some
     Settings {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// A setting to show, or settings and their new values for the whole cluster, such as replicas 5 history_ms 1h
         #[arg(value_name = "NAME [VALUE]", allow_negative_numbers = true)]
         words: Vec<String>,
@@ -202,7 +202,7 @@ enum Command {
     /// Check that all nodes in --addr are ready; this needs no token
     Ready {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// Wait up to this long, such as 30s
         #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = units::duration)]
         wait: Duration,
@@ -213,26 +213,26 @@ enum Command {
         file: Option<PathBuf>,
     },
     /// Show the state of the node, what is wrong in the cluster, and which members are safe to stop
-    Status(AtArgs),
+    Status(TargetArgs),
     /// Save what the members have recorded in the last hour, without keys, values or secrets
     ///
     /// The console opens the file, also without a cluster.
     Report {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// File to write; an existing one is not replaced
         file: PathBuf,
     },
     /// Free the disk space of deleted and replaced data on one node
     ///
     /// Nodes also do this by themselves, once enough data is dead or the disk is full.
-    Compact(AtArgs),
+    Compact(TargetArgs),
     /// Choose the data of one node for a shard whose replicas disagree
     ///
     /// The other replicas lose what differs. Only a shard that has stopped accepts this.
     Trust {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         /// The shard of the strong keyspace, as kv status names it
         #[arg(long, required_unless_present = "metadata")]
         shard: Option<u32>,
@@ -248,21 +248,21 @@ enum Command {
     #[command(alias = "member")]
     Members {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         #[command(subcommand)]
         command: Option<MembersCommand>,
     },
     /// Show the releases of the members, or finalize a rolling upgrade
     Upgrade {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         #[command(subcommand)]
         command: Option<UpgradeCommand>,
     },
     /// List users and roles, change them, or get tokens
     Auth {
         #[command(flatten)]
-        at: AtArgs,
+        target: TargetArgs,
         #[command(subcommand)]
         command: Option<AuthCommand>,
     },
@@ -337,7 +337,7 @@ pub(crate) enum StorageCommand {
 #[must_use]
 pub fn main(page: &'static include_dir::Dir<'static>) -> ExitCode {
     // Spellings that people know from other tools, such as `etcdctl`, are first rewritten into those of kv.
-    let arguments = spellings::usual(std::env::args_os());
+    let arguments = spellings::rewrite(std::env::args_os());
     let result = parse(&arguments).and_then(|command| run(command, page));
 
     // Log lines may still be queued for standard error. If they cannot be written, standard error is blocked, and
@@ -408,40 +408,41 @@ fn run(command: Command, page: &'static include_dir::Dir<'static>) -> Result<(),
         Command::Node(args) => run_node::run(&args, page),
         Command::Proxy(args) => proxy::run(&args),
         Command::Get { key, stale, revision } => client::get(&key, stale, revision),
-        // `name_conflict` adds the key's name to the message if a condition of the write was not met.
         Command::Put { key, value, options } => {
-            client::put(&key, &value, &options).map_err(|exit| key.name_conflict(exit))
+            client::put(&key, &value, &options).map_err(|exit| key.name_key_in_conflict(exit))
         }
         Command::Delete { key, options: DeleteArgs { prefix: true, all, .. } } => {
             client::delete_prefix(&key, all)
         }
         Command::Delete { key, options } => {
-            client::delete(&key, options.if_match).map_err(|exit| key.name_conflict(exit))
+            client::delete(&key, options.if_match).map_err(|exit| key.name_key_in_conflict(exit))
         }
         Command::Export(args) => client::export(&args),
         Command::Import(args) => client::import(&args),
         Command::Scan(args) => client::scan(&args),
         Command::Watch(args) => client::watch(&args),
-        Command::Txn { at, file } => client::txn(&at, &file),
-        Command::Lease { at, command } => client::lease(&at, &command),
-        Command::History { at, shard, command } => client::history(&at, shard, command.as_ref()),
+        Command::Txn { target, file } => client::txn(&target, &file),
+        Command::Lease { target, command } => client::lease(&target, &command),
+        Command::History { target, shard, command } => {
+            client::history(&target, shard, command.as_ref())
+        }
         Command::Backup { verify: true, dir, .. } => backup::verify(&dir),
         Command::Backup { from: Some(data), dir, .. } => backup::create_from(&data, &dir),
-        Command::Backup { at, stale, dir, .. } => backup::create(&at, &dir, stale),
-        Command::Compact(at) => client::compact(&at),
+        Command::Backup { target, stale, dir, .. } => backup::create(&target, &dir, stale),
+        Command::Compact(target) => client::compact(&target),
         // With `--metadata`, `shard` is `None`, which stands for the metadata group.
-        Command::Trust { at, shard, .. } => client::trust(&at, shard),
-        Command::Restore { at, dir } => backup::import(&at, &dir),
-        Command::Settings { at, words } => client::settings(&at, &words),
+        Command::Trust { target, shard, .. } => client::trust(&target, shard),
+        Command::Restore { target, dir } => backup::import(&target, &dir),
+        Command::Settings { target, words } => client::settings(&target, &words),
         Command::Secret { file } => secret(file.as_deref()),
         Command::Init(args) => init::run(&args),
-        Command::Ready { at, wait } => client::ready(&at, wait),
-        Command::Status(at) => client::status(&at),
-        Command::Report { at, file } => client::save_report(&at, &file),
+        Command::Ready { target, wait } => client::ready(&target, wait),
+        Command::Status(target) => client::status(&target),
+        Command::Report { target, file } => client::save_report(&target, &file),
         Command::Mgmt(args) => mgmt::run(&args),
-        Command::Members { at, command } => client::members(&at, command.as_ref()),
-        Command::Upgrade { at, command } => client::upgrade(&at, command.as_ref()),
-        Command::Auth { at, command } => client::auth(&at, command.as_ref()),
+        Command::Members { target, command } => client::members(&target, command.as_ref()),
+        Command::Upgrade { target, command } => client::upgrade(&target, command.as_ref()),
+        Command::Auth { target, command } => client::auth(&target, command.as_ref()),
         Command::Recover(args) => recover::run(&args),
         Command::Sim(args) => simulate::run(&args),
         Command::Replay { link, trace } => replay::run(&link, trace),
@@ -476,7 +477,7 @@ fn secret(file: Option<&Path>) -> Result<(), Exit> {
     } else {
         format!("{file} already contains a secret; nothing was changed")
     };
-    confirm(&json!({ "file": file, "created": created }), &message)
+    report_done(&json!({ "file": file, "created": created }), &message)
 }
 
 #[cfg(test)]
@@ -495,7 +496,7 @@ mod tests {
             panic!("not parsed as kv put");
         };
         assert_eq!((key.key, value), ("-1".into(), "-5.5".into()));
-        assert_eq!(key.at.addr[0].to_string(), "h:1");
+        assert_eq!(key.target.addr[0].to_string(), "h:1");
         assert!(matches!(command("kv scan -1"), Command::Scan(args) if args.keys.prefix == "-1"));
         // Any other argument with a hyphen is an option, so a misspelt option is not taken for a value.
         assert!(Cli::try_parse_from(["kv", "put", "k", "--if-absend"]).is_err());
@@ -506,7 +507,7 @@ mod tests {
         for typed in ["kv members --addr h:1 remove b", "kv members remove b --addr h:1"] {
             let parsed = Cli::try_parse_from(typed.split(' ')).unwrap();
             assert!(
-                matches!(parsed.command, Command::Members { at, .. } if at.addr[0].to_string() == "h:1")
+                matches!(parsed.command, Command::Members { target, .. } if target.addr[0].to_string() == "h:1")
             );
         }
     }

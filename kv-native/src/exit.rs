@@ -61,8 +61,8 @@ pub(crate) const KINDS: [(Kind, &str); 13] = [
     (Kind::Full, "the disk of a node is full; nothing was changed"),
 ];
 
-/// The number of SIGPIPE.
-const BROKEN_PIPE: i32 = 13;
+/// The signal for writing to a pipe that nobody reads.
+const SIGPIPE: i32 = 13;
 
 /// The list of exit codes for `--help`.
 pub(crate) fn help() -> String {
@@ -107,7 +107,7 @@ impl Exit {
     /// The failure to write the result. It has no message if the reader has closed the pipe.
     pub(crate) fn output_failed(error: &io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Self::interrupted(BROKEN_PIPE, String::new()),
+            io::ErrorKind::BrokenPipe => Self::interrupted(SIGPIPE, String::new()),
             _ => Self::misuse(format!("the result cannot be written: {error}")),
         }
     }

@@ -20,14 +20,14 @@ pub use self::settled::{has_all_voters, settled};
 /// The longest pause between two attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
-/// The name of the node at this position: n1, n2, …
-pub fn name_at(position: usize) -> String {
-    format!("n{}", position + 1)
+/// The name of the node with this index, counted from 0: n1, n2, …
+pub fn name_at(index: usize) -> String {
+    format!("n{}", index + 1)
 }
 
 /// The value of `--cluster` for nodes that reach each other at these addresses.
 pub fn cluster_list(addresses: &[String]) -> String {
-    let entry = |(position, address)| format!("{}@{address}", name_at(position));
+    let entry = |(index, address)| format!("{}@{address}", name_at(index));
     addresses.iter().enumerate().map(entry).collect::<Vec<_>>().join(",")
 }
 

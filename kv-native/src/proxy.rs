@@ -45,19 +45,18 @@ const START_WAIT: Duration = Duration::from_secs(2);
 
 /// Starts the task that regularly asks the `servers` where keys are, and returns the handler of the proxy's requests.
 ///
-/// `is_open` says that the proxy serves other machines. `authorization` is the token for the proxy's own requests.
-/// `hosts` are the names by which browsers reach the proxy.
+/// `authorization` is the token for the proxy's own requests. `hosts` are the names by which browsers reach the proxy.
 pub(crate) fn start(
     servers: Vec<String>,
-    is_open: bool,
+    serves_other_machines: bool,
     authorization: Option<HeaderValue>,
     hosts: Vec<String>,
     connections: Arc<Connections>,
     security: Arc<Security>,
     audit_log: Arc<AuditLog>,
 ) -> Handler {
-    let is_unprotected = is_open && authorization.is_none();
-    let mut headers = proxy_header(is_open);
+    let is_unprotected = serves_other_machines && authorization.is_none();
+    let mut headers = proxy_header(serves_other_machines);
     headers.extend(authorization.map(|value| (AUTHORIZATION, value)));
 
     let servers = servers.into_iter().map(|address| Arc::new(Server::new(address))).collect();
@@ -69,7 +68,7 @@ pub(crate) fn start(
 
     tokio::spawn(Arc::clone(&proxy).follow_servers());
     if is_unprotected {
-        tokio::spawn(warn_if_served(proxy.placement.subscribe()));
+        tokio::spawn(warn_if_no_token_needed(proxy.placement.subscribe()));
     }
     routes::handler(proxy)
 }
@@ -85,7 +84,7 @@ fn proxy_header(is_remote: bool) -> HeaderMap {
 
 /// Warns that anybody can use the proxy, once a server has told it where keys are. The proxy has no token, so that
 /// answer shows that the server needs none. The server then needs none from the proxy's clients either.
-async fn warn_if_served(mut placement: watch::Receiver<Arc<Placement>>) {
+async fn warn_if_no_token_needed(mut placement: watch::Receiver<Arc<Placement>>) {
     if placement.wait_for(|placement| placement.is_known()).await.is_ok() {
         tracing::warn!(
             "other machines can read and change every pair through this proxy without a token; create users and run kv auth enable, or restrict access with a firewall"

@@ -42,8 +42,10 @@ use std::time::Instant;
 
 use kv_core::model::error::RequestError;
 use kv_core::model::request::Reply;
+use kv_core::model::request::strong::SessionSeq;
 use kv_core::model::ring::sharding::ShardingChange;
 use kv_core::model::settings::Setting;
+use kv_core::model::time::Micros;
 use kv_core::node::NodeView;
 use tokio::sync::watch::{Receiver, Sender};
 
@@ -53,6 +55,12 @@ use crate::server::limits::Reservation;
 use crate::server::secure::Security;
 use crate::server::transport::Transport;
 pub(crate) use error::Error;
+
+/// The `timeout` of a call whose client has chosen none, so that the node's own time limit applies.
+pub(crate) const DEFAULT_TIMEOUT: Option<Micros> = None;
+
+/// The `session` of a write that its client has not numbered. Repeating such a write carries it out again.
+pub(crate) const NO_SESSION: Option<SessionSeq> = None;
 
 /// A node, on behalf of one caller. Cheap to clone.
 #[derive(Clone)]

@@ -48,9 +48,9 @@ fn duration_in(unit: &str, text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A size in bytes. A bare number is multiplied by `unit_bytes`.
-pub(crate) fn size_in(unit_bytes: u64, text: &str) -> Result<u64, String> {
-    let sizes = parse_size::Config::new().with_binary().with_default_factor(unit_bytes);
+/// A size in bytes. A bare number is multiplied by `bare_number_unit_bytes`.
+pub(crate) fn size_in(bare_number_unit_bytes: u64, text: &str) -> Result<u64, String> {
+    let sizes = parse_size::Config::new().with_binary().with_default_factor(bare_number_unit_bytes);
     let text = text.trim().replace("bytes", "B");
     sizes.parse_size(text).map_err(|_| "write a number with a unit, such as 8MiB or 2GiB".into())
 }

@@ -26,7 +26,8 @@ pub(super) enum Dialect {
 
 impl Dialect {
     pub(super) fn of(request: &Request) -> Self {
-        match request.uri().path().split('/').nth(1).unwrap_or_default() {
+        let first_segment = request.uri().path().split('/').nth(1).unwrap_or_default();
+        match first_segment {
             // A value may have any content type, so the path decides first.
             "v1" | "set" | "fetch" | "query" | "locate" => Self::Native,
             "items" | "peers" | "config" | "healthcheck" => Self::Items,
@@ -34,7 +35,7 @@ impl Dialect {
                 Self::Causal(request.method().clone())
             }
             "v0" => Self::DkvRest,
-            first if etcd::has_path(first) => Self::Etcd(etcd::Caller::of(request)),
+            segment if etcd::owns_first_segment(segment) => Self::Etcd(etcd::Caller::of(request)),
             _ if is_grpc(request.headers()) => Self::Grpc,
             _ => Self::Native,
         }
@@ -44,7 +45,7 @@ impl Dialect {
     pub(super) fn translate(&self, response: Response) -> Response {
         let mut response = self.rewrite_failure(response);
         if matches!(self, Self::Grpc) {
-            dkv::error::add_pushback(response.headers_mut());
+            dkv::error::add_retry_delay(response.headers_mut());
         }
         response
     }
@@ -57,7 +58,7 @@ impl Dialect {
             Self::Items => ItemsError::from(failure).into_response(),
             Self::Causal(method) => causal::error::response(&failure, method),
             Self::Etcd(caller) => caller.refusal(&failure),
-            Self::DkvRest => dkv::error::refused_request(&failure),
+            Self::DkvRest => dkv::error::rest_refusal(&failure),
             Self::Grpc => dkv::error::refusal(&failure).into_http(),
         };
 

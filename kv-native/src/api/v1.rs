@@ -34,15 +34,15 @@ use crate::api::http::App;
 use crate::api::http::call::HandlerState;
 use crate::api::http::error::{ErrorBody, Failure};
 use crate::api::http::names::{PASSWORD_RESET, RECEIPT};
-use crate::api::http::openapi::{Endpoint, Parameters, Routes, complete, endpoints};
+use crate::api::http::openapi::{Endpoint, Parameters, Routes, documented_routes, endpoints};
 use crate::server::truncate;
 use crate::service::Progress;
 
 /// All operations of the native API.
 pub(crate) fn routes(app: &Arc<App>) -> Routes {
     let all = [
-        eventual::all(),
-        strong::all(),
+        eventual::operations(),
+        strong::operations(),
         endpoints![causal::get, causal::put, causal::delete, causal::scan],
         endpoints![import::eventual, import::causal, import::strong],
         endpoints![socket::open],
@@ -64,7 +64,7 @@ pub(crate) fn routes(app: &Arc<App>) -> Routes {
     };
 
     // The paths added with `route` are not in the OpenAPI description. The last three only explain mistaken requests.
-    complete::<ErrorBody>(all.into_iter().flatten().map(with_parameters).collect())
+    documented_routes::<ErrorBody>(all.into_iter().flatten().map(with_parameters).collect())
         .merge(Routes::with_openapi(EventsAndReceipts::openapi()))
         .route(PASSWORD_RESET, post(auth::reset_password))
         .route("/v1/{keyspace}/keys", any(unknown_keyspace))
@@ -84,6 +84,7 @@ pub(crate) fn routes(app: &Arc<App>) -> Routes {
 struct EventsAndReceipts;
 
 async fn unknown_keyspace(uri: Uri) -> Failure {
+    // `/v1/KEYSPACE/…` splits into an empty segment, `v1`, and the keyspace.
     let keyspace = uri.path().split('/').nth(2).unwrap_or_default();
     let message = format!(
         "this path does not exist for keyspace {keyspace:?}; the keyspaces are causal, eventual and strong"

@@ -27,11 +27,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use self::manifest::Counts;
-use self::pages::Backup;
-use super::{Exit, Kind, report, styled};
+use self::pages::{Backup, Progress};
+use super::{Exit, Kind, report, with_template};
 
 /// The name of standard input and output.
-const STANDARD: &str = "-";
+const STDIO: &str = "-";
 
 /// Runs `kv backup --verify`.
 pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
@@ -47,7 +47,7 @@ pub(super) fn verify(folder: &Path) -> Result<(), Exit> {
 
     let manifest = backup.manifest();
     let mut found = Counts::default();
-    let read = backup.read_items(Some("checked"), |items| {
+    let read = backup.read_items(Progress::Checking, |items| {
         found.add(&items);
         Ok(())
     });

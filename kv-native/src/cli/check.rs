@@ -29,7 +29,7 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     let history = input::read(file)?;
 
     // `All` means the first two models only. The causal checker runs only if it is asked for by name.
-    let checks_order = matches!(model, CheckModel::Linearizable | CheckModel::All);
+    let checks_linearizability = matches!(model, CheckModel::Linearizable | CheckModel::All);
     let checks_sessions = matches!(model, CheckModel::Session | CheckModel::All);
     if checks_sessions && let Some((first, second)) = overlapping(&history) {
         return Err(Exit::misuse(format!(
@@ -39,7 +39,7 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     }
 
     let mut checks = Vec::new();
-    if checks_order {
+    if checks_linearizability {
         let verdict = linearizability::check(&history, Bounds::default());
         checks.push(Check { model: "linearizable", verdict });
     }
@@ -53,11 +53,11 @@ pub(crate) fn run(file: &Path, model: CheckModel) -> Result<(), Exit> {
     let results: Value = checks.iter().map(check_json).collect();
     report(&json!({ "operations": history.len(), "checks": results }), &text(&history, &checks))?;
     // All verdicts together decide the exit code.
-    end(checks.into_iter().map(|check| check.verdict).fold(Verdict::Holds, Verdict::and))
+    exit_for(checks.into_iter().map(|check| check.verdict).fold(Verdict::Holds, Verdict::and))
 }
 
 /// Turns the verdict into an exit code and a message.
-fn end(verdict: Verdict) -> Result<(), Exit> {
+fn exit_for(verdict: Verdict) -> Result<(), Exit> {
     match verdict {
         Verdict::Holds => Ok(()),
         Verdict::Wrong(violation) => Err(Exit::violation(violation.to_string())),
@@ -93,17 +93,17 @@ fn text(history: &[Operation], checks: &[Check]) -> String {
         let model = if *model == "session" { "session guarantees" } else { model };
         text.push_str(&format!("{model}: {result}\n"));
         if let Some(violation) = verdict.violation() {
-            text.push_str(&witness(history, violation));
+            text.push_str(&contradicting_operations(history, violation));
         }
     }
     text
 }
 
 /// The operations that contradict each other, with their lines in the history.
-fn witness(history: &[Operation], violation: &Violation) -> String {
+fn contradicting_operations(history: &[Operation], violation: &Violation) -> String {
     let mut table = Table::new(&["LINE", "CALL", "RETURN", "WHAT"]);
-    let named = |operation: &&Operation| violation.operations.contains(&operation.number);
-    for operation in history.iter().filter(named) {
+    let is_involved = |operation: &&Operation| violation.operations.contains(&operation.number);
+    for operation in history.iter().filter(is_involved) {
         table.row([
             operation.number.to_string(),
             operation.called.0.to_string(),

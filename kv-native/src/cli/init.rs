@@ -22,20 +22,20 @@ use rustls::pki_types::ServerName;
 use serde_json::json;
 
 use self::authority::Authority;
-use super::{Exit, confirm};
+use super::{Exit, report_done};
 use crate::server::config::check_name;
 use crate::server::secure::{create_secret, read_private};
 
 const PORT: u16 = 7101;
-const SECRET: &str = "cluster.secret";
-const PASSWORD: &str = "admin.password";
+const SECRET_FILE: &str = "cluster.secret";
+const PASSWORD_FILE: &str = "admin.password";
 /// The file with the variables for clients. It is written last, so a folder without it belongs to a new cluster.
-const CLIENT: &str = "client.env";
+const CLIENT_ENV_FILE: &str = "client.env";
 /// The file that keeps the names of `--also` for later runs.
-const ALSO: &str = "also.txt";
+const EXTRA_NAMES_FILE: &str = "also.txt";
 
 /// The files that are the same on every host.
-const COMMON: [(&str, &str); 5] = [
+const COMMON_FILES: [(&str, &str); 5] = [
     ("install.sh", include_str!("init/install.sh")),
     ("backup.sh", include_str!("init/backup.sh")),
     ("kv.service", include_str!("init/kv.service")),
@@ -49,10 +49,10 @@ pub(super) struct InitArgs {
     /// Folder for the files; keep it as safe as the password of an administrator
     dir: PathBuf,
     /// Host names or IPv4 addresses at which nodes and clients reach the hosts; the first one makes the backups
-    #[arg(required = true, value_name = "HOST", value_parser = host)]
+    #[arg(required = true, value_name = "HOST", value_parser = parse_host)]
     hosts: Vec<String>,
     /// Further names or addresses for all certificates, such as that of a load balancer; later runs keep them
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = certificate_name)]
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = parse_certificate_name)]
     also: Vec<String>,
 }
 
@@ -77,7 +77,7 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
             dir.display()
         ))
     };
-    let is_new = !dir.join(CLIENT).exists();
+    let is_new = !dir.join(CLIENT_ENV_FILE).exists();
     check_hosts(args, is_new)?;
 
     let cluster = Cluster::open(args, is_new).map_err(failed)?;
@@ -97,14 +97,14 @@ pub(super) fn run(args: &InitArgs) -> Result<(), Exit> {
     let message = format!(
         "wrote the folder {folder} for {names}, with {secrets}{warning}. Copy {folder}/HOST to each host, and run its install.sh there as root. Then `. {folder}/client.env` lets kv on this machine use the cluster"
     );
-    confirm(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
+    report_done(&json!({ "folder": dir.to_string_lossy(), "hosts": hosts }), &message)
 }
 
 /// Refuses a list that would give the hosts a wrong picture of their cluster.
 fn check_hosts(InitArgs { dir, hosts, .. }: &InitArgs, is_new: bool) -> Result<(), Exit> {
     let folder = dir.to_string_lossy();
     // A folder with a name like `a.example.com` is probably the first host, and the user has forgotten the folder.
-    if is_new && folder.contains('.') && host(&folder).is_ok() {
+    if is_new && folder.contains('.') && parse_host(&folder).is_ok() {
         return Err(Exit::misuse(format!(
             "the first argument must be a folder; nothing was changed. Write kv init cluster {folder} {}. For a folder of that name, write ./{folder}",
             hosts.join(" ")
@@ -144,10 +144,10 @@ impl<'a> Cluster<'a> {
     /// Reads the secrets in the folder, after creating those that a new cluster lacks.
     fn open(args: &'a InitArgs, is_new: bool) -> io::Result<Self> {
         create_folder(&args.dir)?;
-        let secret = open_secret(&args.dir, SECRET, "secret", is_new);
-        let password = open_secret(&args.dir, PASSWORD, "password", is_new);
+        let secret = open_secret(&args.dir, SECRET_FILE, "secret", is_new);
+        let password = open_secret(&args.dir, PASSWORD_FILE, "password", is_new);
 
-        let also_file = args.dir.join(ALSO);
+        let also_file = args.dir.join(EXTRA_NAMES_FILE);
         let earlier =
             if also_file.exists() { fs::read_to_string(&also_file)? } else { String::new() };
         let mut names: BTreeSet<String> = earlier.split_whitespace().map(String::from).collect();
@@ -176,31 +176,31 @@ impl<'a> Cluster<'a> {
 
         let mut options = self.node_options(host, &etc);
         let mut files = vec![
-            (SECRET, self.secret.clone()),
+            (SECRET_FILE, self.secret.clone()),
             ("ca.pem", fs::read_to_string(self.args.dir.join("ca.pem"))?),
             ("node.pem", certificate),
             ("node.key", key),
         ];
         if host == self.args.hosts[0] {
-            let password = format!("KV_ADMIN_PASSWORD_FILE=/etc/kv/{PASSWORD}\n");
+            let password = format!("KV_ADMIN_PASSWORD_FILE=/etc/kv/{PASSWORD_FILE}\n");
             options += &password;
-            files.extend([(PASSWORD, self.password.clone()), ("backup.env", password)]);
+            files.extend([(PASSWORD_FILE, self.password.clone()), ("backup.env", password)]);
         }
         files.push(("kv.env", options));
 
         create_folder(&etc)?;
         // Only the first host keeps these two files. This host may have been the first in an earlier run.
-        remove(&etc.join(PASSWORD))?;
-        remove(&etc.join("backup.env"))?;
+        remove_if_present(&etc.join(PASSWORD_FILE))?;
+        remove_if_present(&etc.join("backup.env"))?;
         for (name, text) in files {
             write_private(&etc.join(name), &text)?;
         }
-        for (name, text) in COMMON {
+        for (name, text) in COMMON_FILES {
             write_private(&folder.join(name), text)?;
         }
 
         // The program is linked, not copied. Copying the folder to the host follows the link.
-        remove(&folder.join("kv"))?;
+        remove_if_present(&folder.join("kv"))?;
         symlink(std::env::current_exe()?, folder.join("kv"))
     }
 
@@ -208,7 +208,7 @@ impl<'a> Cluster<'a> {
     fn node_options(&self, host: &str, etc: &Path) -> String {
         let members = self.list_hosts(|host| format!("{host}@{host}:{PORT}"));
         let mut options = format!(
-            "KV_NAME={host}\nKV_LISTEN=0.0.0.0:{PORT}\nKV_CLUSTER={members}\nKV_SECRET_FILE=/etc/kv/{SECRET}\n\
+            "KV_NAME={host}\nKV_LISTEN=0.0.0.0:{PORT}\nKV_CLUSTER={members}\nKV_SECRET_FILE=/etc/kv/{SECRET_FILE}\n\
              KV_TLS_CERT=/etc/kv/node.pem\nKV_TLS_KEY=/etc/kv/node.key\nKV_TLS_CLIENT_CA=/etc/kv/ca.pem\n"
         );
 
@@ -236,7 +236,7 @@ impl<'a> Cluster<'a> {
         let text = format!(
             "export KV_ADDR={addresses}\nexport KV_CA_FILE={authority}\nexport KV_TOKEN_FILE={token}\n"
         );
-        write_private(&folder.join(CLIENT), &text)
+        write_private(&folder.join(CLIENT_ENV_FILE), &text)
     }
 
     /// An entry for each host, separated by commas.
@@ -262,11 +262,20 @@ fn open_secret(folder: &Path, name: &str, what: &str, is_new: bool) -> io::Resul
 
 /// Parses a host. The text also becomes the name of its node and of its folder, so it must be a valid node name, and
 /// differ from the files beside that folder.
-fn host(text: &str) -> Result<String, &'static str> {
+fn parse_host(text: &str) -> Result<String, &'static str> {
     let text = without_final_dot(text);
-    let is_file =
-        [SECRET, PASSWORD, ALSO, "ca.pem", "ca.key", CLIENT, "admin.token"].contains(&text);
-    let is_name = text.contains(char::is_alphabetic) && !is_file && certificate_name(text).is_ok();
+    let is_file = [
+        SECRET_FILE,
+        PASSWORD_FILE,
+        EXTRA_NAMES_FILE,
+        "ca.pem",
+        "ca.key",
+        CLIENT_ENV_FILE,
+        "admin.token",
+    ]
+    .contains(&text);
+    let is_name =
+        text.contains(char::is_alphabetic) && !is_file && parse_certificate_name(text).is_ok();
     let is_address = text.parse().is_ok_and(|address: Ipv4Addr| !address.is_unspecified());
 
     if check_name(text).is_ok() && (is_name || is_address) {
@@ -277,7 +286,7 @@ fn host(text: &str) -> Result<String, &'static str> {
 }
 
 /// Parses a name for a certificate: a host name, which may begin with the wildcard `*.`, or an IP address.
-fn certificate_name(text: &str) -> Result<String, &'static str> {
+fn parse_certificate_name(text: &str) -> Result<String, &'static str> {
     let text = without_final_dot(text);
     match ServerName::try_from(text.strip_prefix("*.").unwrap_or(text)) {
         Ok(_) => Ok(text.to_owned()),
@@ -296,14 +305,14 @@ fn create_folder(path: &Path) -> io::Result<()> {
 
 /// Replaces a file by one that only its owner can read.
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    remove(path)?;
+    remove_if_present(path)?;
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()
 }
 
 /// Removes a file, if it exists.
-fn remove(path: &Path) -> io::Result<()> {
+fn remove_if_present(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
         result => result,

@@ -141,12 +141,12 @@ fn warn_about_unused(command: &str, args: &MgmtArgs) {
 
     // Client commands ignore the home folder. But clap also fills `args.home` from KV_HOME, which is usually set once
     // for all commands. So only a folder that differs from KV_HOME deserves a warning.
-    let has_home = args.home != std::env::var_os("KV_HOME").map(PathBuf::from);
+    let has_own_home_option = args.home != std::env::var_os("KV_HOME").map(PathBuf::from);
     for (option, is_given) in [
         ("-h", args.host.is_some()),
         ("-k", args.key.is_some()),
         ("-v", args.value.is_some()),
-        ("--home", has_home && *role == "client"),
+        ("--home", has_own_home_option && *role == "client"),
     ] {
         if is_given && !options.contains(option) {
             warn(&format!("{option} has no effect on the command {command}"));

@@ -76,8 +76,7 @@ impl Opening {
         if OutdatedFiles::is_announced(&self.data) || self.restore.is_some() {
             check_release(&self.boot, &disk).map_err(|error| self.unusable(&error))?;
         }
-        // If the previous process has announced a renewal, carry it out now.
-        outdated_restart::finish(&self.data, &mut disk)?;
+        outdated_restart::renew_if_announced(&self.data, &mut disk)?;
 
         let restorer = self.restorer();
         // A note in the folder says which backup was restored, so that `--restore` may stay for later starts. A start
@@ -139,7 +138,7 @@ impl Opening {
             OpenError::Outdated(reason) => {
                 // `Node::open` has refused the folder, so the node has not run on it.
                 let has_diverged = false;
-                outdated_restart::renew(&self.data, &reason, has_diverged)
+                outdated_restart::restart_to_renew(&self.data, &reason, has_diverged)
             }
             _ => self.unusable(&error),
         })

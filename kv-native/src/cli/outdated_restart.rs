@@ -18,8 +18,8 @@ use crate::server::log;
 
 /// Replaces this process by one that starts as a new incarnation. That also ends all threads which use the old files.
 /// Returns only if it fails.
-pub(super) fn renew(data: &Path, reason: &str, has_diverged: bool) -> Exit {
-    if let Err(exit) = announce(data, reason, has_diverged) {
+pub(super) fn restart_to_renew(data: &Path, reason: &str, has_diverged: bool) -> Exit {
+    if let Err(exit) = announce_renewal(data, reason, has_diverged) {
         return exit;
     }
     log::flush();
@@ -37,7 +37,7 @@ pub(super) fn renew(data: &Path, reason: &str, has_diverged: bool) -> Exit {
 
 /// Makes the next start renew the folder. `has_diverged` says that the node has already run on the outdated folder, so
 /// that its Raft logs may contradict what it has lost.
-pub(super) fn announce(data: &Path, reason: &str, has_diverged: bool) -> Result<(), Exit> {
+pub(super) fn announce_renewal(data: &Path, reason: &str, has_diverged: bool) -> Result<(), Exit> {
     OutdatedFiles::announce(data, reason, has_diverged).map_err(|error| {
         Exit::failed(format!(
             "the node must not use its files, because {reason}, but cannot note that: {error}. Make room in {}, and start the node while the other members run",
@@ -47,7 +47,7 @@ pub(super) fn announce(data: &Path, reason: &str, has_diverged: bool) -> Result<
 }
 
 /// Renews the folder if an earlier start has found it outdated.
-pub(super) fn finish(data: &Path, disk: &mut FileDisk) -> Result<(), Exit> {
+pub(super) fn renew_if_announced(data: &Path, disk: &mut FileDisk) -> Result<(), Exit> {
     OutdatedFiles::finish(data, disk).map_err(|error| {
         let folder = data.display();
         Exit::failed(format!(

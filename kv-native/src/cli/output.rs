@@ -37,8 +37,8 @@ pub(crate) fn report(data: &impl Serialize, text: &str) -> Result<(), Exit> {
     if is_json() { output(json_line(data).as_bytes()) } else { output(text.as_bytes()) }
 }
 
-/// Confirms a change: with `data` as the result for `--json`, otherwise with a message on standard error.
-pub(crate) fn confirm(data: &impl Serialize, message: &str) -> Result<(), Exit> {
+/// Reports a completed change: with `data` as the result for `--json`, otherwise with a message on standard error.
+pub(crate) fn report_done(data: &impl Serialize, message: &str) -> Result<(), Exit> {
     if !is_json() {
         tell(message);
     }
@@ -89,9 +89,9 @@ pub(crate) fn exit_when_output_closes() {
     });
 }
 
-/// Asks a question on the terminal, unless `yes` has answered it. Fails unless the answer is yes.
-pub(crate) fn ask(question: &str, yes: bool) -> Result<(), Exit> {
-    if yes {
+/// Asks a question on the terminal, unless it `is_preapproved`, as by `--yes`. Fails unless the answer is yes.
+pub(crate) fn ask_to_continue(question: &str, is_preapproved: bool) -> Result<(), Exit> {
+    if is_preapproved {
         return Ok(());
     }
     if !io::stdin().is_terminal() {
@@ -108,17 +108,17 @@ pub(crate) fn ask(question: &str, yes: bool) -> Result<(), Exit> {
 
 /// Prints a message that is not part of the result to standard error.
 pub(crate) fn say(message: &str) {
-    note(&json!({ "message": message }), message);
+    write_to_stderr(&json!({ "message": message }), message);
 }
 
 /// Like [`say`], but the text begins with `kv: `.
 pub(crate) fn tell(message: &str) {
-    note(&json!({ "message": message }), &format!("kv: {message}"));
+    write_to_stderr(&json!({ "message": message }), &format!("kv: {message}"));
 }
 
 /// Reports a problem that does not stop the command.
 pub(crate) fn warn(message: &str) {
-    note(&json!({ "warning": message }), &format!("kv: warning: {message}"));
+    write_to_stderr(&json!({ "warning": message }), &format!("kv: warning: {message}"));
 }
 
 /// Prints why a command has failed, and returns its exit code.
@@ -127,20 +127,20 @@ pub(super) fn failure(exit: Exit) -> ExitCode {
     let (code, data) = exit.into_parts();
     // A failure without a message, such as a closed pipe, only sets the exit code.
     if !message.is_empty() {
-        note(&data, &format!("kv: {message}"));
+        write_to_stderr(&data, &format!("kv: {message}"));
     }
     code
 }
 
 /// Prints a line to standard error: `data` with `--json`, otherwise `text`.
-pub(super) fn note(data: &Value, text: &str) {
+pub(super) fn write_to_stderr(data: &Value, text: &str) {
     let line = if is_json() { json_line(data) } else { text::lines(text) + "\n" };
     // There is nowhere left to report this failure, and the exit code must stay that of the command.
     let _ = io::stderr().write_all(line.as_bytes());
 }
 
 /// Gives a progress bar its style. It is visible only if standard error is a terminal.
-pub(crate) fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
+pub(crate) fn with_template(bar: ProgressBar, template: &str) -> ProgressBar {
     let style = ProgressStyle::with_template(template);
     bar.with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
         .with_finish(indicatif::ProgressFinish::AndClear)

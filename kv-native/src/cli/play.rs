@@ -40,7 +40,7 @@ use crate::api::http::page_files::PageFiles;
 use crate::server::secure::Sources;
 
 /// The number of nodes with which the cluster begins, unless `kv sandbox` chooses another.
-const NODES: u16 = 3;
+const FOUNDERS: u16 = 3;
 /// The most nodes, including those that the console adds.
 const NODES_MAX: usize = 9;
 /// How long nodes may take to join before the user is told.
@@ -84,21 +84,21 @@ pub(crate) struct PlayArgs {
 
 impl PlayArgs {
     /// The number of nodes with which the cluster begins.
-    fn count(&self) -> usize {
-        self.sandbox.unwrap_or(NODES).into()
+    fn founders(&self) -> usize {
+        self.sandbox.unwrap_or(FOUNDERS).into()
     }
 
     fn folder(&self) -> Folder<'_> {
         Folder(&self.data)
     }
 
-    /// The port of the node at a place. Places count the nodes from zero: n1 has place 0.
-    fn port_of(&self, place: usize) -> u16 {
-        self.nodes + place as u16
+    /// The port of the node at an index. Indexes count the nodes from zero: n1 has index 0.
+    fn port_of(&self, index: usize) -> u16 {
+        self.nodes + index as u16
     }
 
-    fn address(&self, place: usize) -> String {
-        format!("127.0.0.1:{}", self.port_of(place))
+    fn address(&self, index: usize) -> String {
+        format!("127.0.0.1:{}", self.port_of(index))
     }
 
     /// Where the page and the nodes listen.
@@ -128,8 +128,8 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
     if has_page {
         check_port(args.host(), args.port)?;
     }
-    for place in 0..args.count() {
-        check_port(args.host(), args.port_of(place))?;
+    for index in 0..args.founders() {
+        check_port(args.host(), args.port_of(index))?;
     }
 
     let _lock = args.folder().lock()?;
@@ -186,7 +186,7 @@ async fn play(args: &PlayArgs, embedded: &'static Dir<'static>) -> Result<(), Ex
 /// ends the command only if there is no page, or in a sandbox.
 async fn announce(playground: &Playground, console: Option<u16>) -> Result<(), Exit> {
     let args = &playground.args;
-    let trouble = |what: &str| {
+    let with_advice = |what: &str| {
         format!(
             "{what}\nThe logs are in {}. If nothing else helps, this command deletes all keys and starts afresh:\n\n  {}\n",
             args.data.display(),
@@ -194,10 +194,10 @@ async fn announce(playground: &Playground, console: Option<u16>) -> Result<(), E
         )
     };
     // Reports a problem without ending the command.
-    let go_on = |what: &str| {
+    let warn_and_go_on = |what: &str| {
         say(&format!(
             "\n{}\n{}\n  Ctrl-C stops kv play.\n",
-            trouble(what),
+            with_advice(what),
             page_lines(args, console)
         ));
     };
@@ -206,7 +206,7 @@ async fn announce(playground: &Playground, console: Option<u16>) -> Result<(), E
     let formed = match timeout(START_WAIT, &mut forming).await {
         Ok(formed) => formed,
         Err(_) => {
-            go_on(
+            warn_and_go_on(
                 "Still waiting for the nodes to form a cluster. If you have added a member by hand, start it.",
             );
             forming.await
@@ -215,8 +215,8 @@ async fn announce(playground: &Playground, console: Option<u16>) -> Result<(), E
 
     match formed {
         Ok(()) => say(&welcome(args, console, &playground.running().await)),
-        Err(why) if console.is_some() && args.sandbox.is_none() => go_on(&why),
-        Err(why) => return Err(Exit::failed(trouble(&why))),
+        Err(why) if console.is_some() && args.sandbox.is_none() => warn_and_go_on(&why),
+        Err(why) => return Err(Exit::failed(with_advice(&why))),
     }
     Ok(())
 }
@@ -298,8 +298,8 @@ fn page_lines(args: &PlayArgs, console: Option<u16>) -> String {
 
 fn welcome(args: &PlayArgs, console: Option<u16>, nodes: &[RunningNode]) -> String {
     let mut text = format!("\n  kv is running.\n\n{}", page_lines(args, console));
-    for (index, RunningNode { name, address }) in nodes.iter().enumerate() {
-        let label = if index == 0 { "The nodes" } else { "" };
+    for (line, RunningNode { name, address }) in nodes.iter().enumerate() {
+        let label = if line == 0 { "The nodes" } else { "" };
         text.push_str(&format!("  {label:<10}  http://{address}  ({name})\n"));
     }
 

@@ -21,6 +21,8 @@ use crate::server::log;
 use crate::server::log::{AuditLog, LogFormat};
 use crate::server::secure::{Reach, Security, SecurityFiles};
 
+const DEFAULT_PORT: u16 = 8080;
+
 /// Options of `kv proxy`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ProxyArgs {
@@ -55,7 +57,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
 
     let listen = match &args.listen {
         Some(address) => Address::parse(address).map_err(Exit::misuse)?,
-        None => Address { host: "127.0.0.1".into(), port: args.port.unwrap_or(8080) },
+        None => Address { host: "127.0.0.1".into(), port: args.port.unwrap_or(DEFAULT_PORT) },
     };
     if args.port.is_some_and(|port| port != listen.port) {
         warn!("--port has no effect, because --listen takes precedence");
@@ -64,7 +66,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
         warn!("{warning}");
     }
 
-    let servers = servers(&args.servers, &listen)?;
+    let servers = parse_servers(&args.servers, &listen)?;
     let runtime = run_node::runtime(args.limits)?;
     let result = runtime.block_on(run_until_stopped(args, &listen, servers));
     // Unlike dropping the runtime, this does not wait for blocking tasks that still run.
@@ -73,7 +75,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<(), Exit> {
 }
 
 /// The listed servers, sorted by address and without duplicates. Refuses `own`, the address of the proxy itself.
-fn servers(listed: &[String], own: &Address) -> Result<Vec<String>, Exit> {
+fn parse_servers(listed: &[String], own: &Address) -> Result<Vec<String>, Exit> {
     let own = normalized(&own.to_string());
     let mut servers = BTreeMap::new();
     for text in listed {
@@ -108,11 +110,12 @@ async fn run_until_stopped(
     // By default, only clients on this machine may use HTTP without TLS.
     let plain_from = args.clients.plain_http_from.clone().unwrap_or_else(|| Reach::Loopback.into());
     let audit_log = Arc::new(AuditLog::default());
-    // The second `Reach` says where links between nodes may come from. A proxy has no such links.
-    let security = Security::open(&files, plain_from, Reach::Loopback, Arc::clone(&audit_log));
+    // A proxy has no links to nodes, so the narrowest choice will do.
+    let links_from = Reach::Loopback;
+    let security = Security::open(&files, plain_from, links_from, Arc::clone(&audit_log));
     let security = Arc::new(security.map_err(Exit::misuse)?);
     // This token is for the proxy's own requests, such as asking the servers where keys are.
-    let authorization = args.token_file.as_deref().map(authorization).transpose()?;
+    let authorization = args.token_file.as_deref().map(read_authorization).transpose()?;
 
     let connections = Connections::new(limits);
     // Sending `true` tells the listeners to close.
@@ -141,7 +144,7 @@ async fn run_until_stopped(
 }
 
 /// The `Authorization` header for the token in a file.
-fn authorization(file: &Path) -> Result<HeaderValue, Exit> {
+fn read_authorization(file: &Path) -> Result<HeaderValue, Exit> {
     let invalid = |error: String| {
         Exit::misuse(format!("cannot read a token from {}: {error}", file.display()))
     };

@@ -25,7 +25,7 @@ use rustix::process::geteuid;
 use serde_json::json;
 
 use super::run_node::{allow_many_files, keep_files_private, random};
-use super::{Exit, Kind, ask, confirm, outdated_restart, tell};
+use super::{Exit, Kind, ask_to_continue, outdated_restart, report_done, tell};
 use crate::client::probe::{self, Running};
 use crate::server::disk::{FileDisk, FolderError, save_copy};
 
@@ -61,7 +61,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     check_owner(&args.dir, &FileDisk::open_to_read(&args.dir).map_err(unusable)?)?;
     let mut disk = FileDisk::open(&args.dir).map_err(unusable)?;
     // An earlier start may have found the folder outdated, and left the rest of that work to the next start. Do it now.
-    outdated_restart::finish(&args.dir, &mut disk)?;
+    outdated_restart::renew_if_announced(&args.dir, &mut disk)?;
     let survivor =
         Survivor::read(StoreOptions::SERVER, &Release::default(), &disk).map_err(failed)?;
 
@@ -70,14 +70,14 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     keep.insert(survivor.me.node);
     let waiting = waiting_to_rejoin(&survivor.layout);
     keep.extend(&waiting);
-    let lost: Vec<String> = names(&survivor.layout, |node| !keep.contains(&node));
+    let lost: Vec<String> = member_names(&survivor.layout, |node| !keep.contains(&node));
 
     let is_sole_voter = survivor.membership.is_sole_voter(survivor.me);
     if !survivor.is_outdated() && lost.is_empty() && is_sole_voter {
         let message = format!(
             "{name} needs no recovery, or was recovered before; nothing was changed. Start it"
         );
-        return confirm(&json!({ "node": name, "removed": lost, "copy": null }), &message);
+        return report_done(&json!({ "node": name, "removed": lost, "copy": null }), &message);
     }
 
     // `check_others` refuses if a kept member does not answer. The waiting nodes cannot answer as members, so they are
@@ -92,13 +92,13 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
     if !waiting.is_empty() {
         tell(&format!(
             "these members wait to be admitted again, and will bring what their folders still hold: {}",
-            names(&survivor.layout, |node| waiting.contains(&node)).join(", ")
+            member_names(&survivor.layout, |node| waiting.contains(&node)).join(", ")
         ));
     }
-    for line in losses(&survivor, &keep, &lost) {
+    for line in describe_losses(&survivor, &keep, &lost) {
         tell(&line);
     }
-    ask("Accept the loss?", args.yes)?;
+    ask_to_continue("Accept the loss?", args.yes)?;
 
     let no_copy = |error| {
         Exit::failed(format!(
@@ -111,7 +111,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Exit> {
         "recovered {name}; start it, and the members that you have kept. Its earlier state is in {}, which you can delete once the cluster works",
         copy.display()
     );
-    confirm(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
+    report_done(&json!({ "node": name, "removed": lost, "copy": copy.to_string_lossy() }), &message)
 }
 
 /// The members that run on an empty or formerly outdated folder, and wait to be admitted to the cluster again.
@@ -151,7 +151,7 @@ fn members_named(layout: &Layout, wanted: &[String]) -> Result<BTreeSet<NodeId>,
     for name in wanted {
         let node = NodeId::of_name(name);
         if !layout.members.contains_key(&node) {
-            let all = names(layout, |_| true).join(", ");
+            let all = member_names(layout, |_| true).join(", ");
             let message =
                 format!("{name} is not a member; nothing was changed. The members are {all}");
             return Err(Exit::new(Kind::NotFound, message));
@@ -162,7 +162,7 @@ fn members_named(layout: &Layout, wanted: &[String]) -> Result<BTreeSet<NodeId>,
 }
 
 /// The sorted names of some members.
-fn names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
+fn member_names(layout: &Layout, is_wanted: impl Fn(NodeId) -> bool) -> Vec<String> {
     let members = layout.members.iter().filter(|(node, _)| is_wanted(**node));
     let mut names: Vec<String> = members.map(|(_, member)| member.name.clone()).collect();
     names.sort();
@@ -191,11 +191,11 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
     }
 
     // The members that could vote without a recovery. This node could, once it is started, unless it is outdated.
-    let mut usable = running.clone();
+    let mut could_vote = running.clone();
     if !survivor.is_outdated() {
-        usable.insert(me);
+        could_vote.insert(me);
     }
-    if survivor.is_majority(&usable) && !running.is_empty() {
+    if survivor.is_majority(&could_vote) && !running.is_empty() {
         let next = if survivor.is_outdated() {
             "Start this node; it then joins as a new incarnation"
         } else {
@@ -203,7 +203,7 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
         };
         return refuse(format!(
             "the metadata group has its majority, because these members answer: {}; nothing was changed. {next}",
-            names(layout, |node| running.contains(&node)).join(",")
+            member_names(layout, |node| running.contains(&node)).join(",")
         ));
     }
 
@@ -226,7 +226,8 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
         ));
     }
 
-    let not_kept = names(layout, |node| running.contains(&node) && !keep.contains(&node)).join(",");
+    let not_kept =
+        member_names(layout, |node| running.contains(&node) && !keep.contains(&node)).join(",");
     if !not_kept.is_empty() {
         return refuse(format!(
             "these members answer, but would be removed: {not_kept}; nothing was changed. Add --keep {not_kept}, or switch them off"
@@ -234,7 +235,7 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
     }
 
     let silent =
-        names(layout, |node| node != me && keep.contains(&node) && !running.contains(&node));
+        member_names(layout, |node| node != me && keep.contains(&node) && !running.contains(&node));
     if !silent.is_empty() {
         return refuse(format!(
             "these members do not answer, so it is unknown what they still have: {}; nothing was changed. Start them with their data folders, or leave them out of --keep",
@@ -245,7 +246,7 @@ fn check_others(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Result<(), Exit
 }
 
 /// What the recovery does and may lose, for people.
-fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<String> {
+fn describe_losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<String> {
     let layout = &survivor.layout;
     let name = layout.name_of(survivor.me.node);
     let mut lines = vec![format!(
@@ -275,7 +276,7 @@ fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<
             lost.join(", ")
         ));
     }
-    lines.extend(lost_keys(survivor, keep));
+    lines.extend(describe_lost_keys(survivor, keep));
     if !lost.is_empty() {
         lines.push("if the other machines can be started again, do that instead. Otherwise, keep them switched off".into());
     }
@@ -283,7 +284,7 @@ fn losses(survivor: &Survivor, keep: &BTreeSet<NodeId>, lost: &[String]) -> Vec<
 }
 
 /// A line for each keyspace that has partitions or shards of which no kept member has a replica.
-fn lost_keys(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Vec<String> {
+fn describe_lost_keys(survivor: &Survivor, keep: &BTreeSet<NodeId>) -> Vec<String> {
     let layout = &survivor.layout;
     let is_kept = |node: &NodeId| keep.contains(node);
 

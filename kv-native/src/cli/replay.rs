@@ -21,15 +21,16 @@ use super::{Exit, is_json, json_line, report};
 /// The largest file with a link. Comments may describe its run.
 const FILE_BYTES_MAX: u64 = 64 << 20;
 
-/// Runs `kv replay`. `what` is a link, or the name of a file with one.
-pub(crate) fn run(what: &str, prints_events: bool) -> Result<(), Exit> {
-    let file = read_file(what)?;
-    let text = file.as_ref().map_or_else(|| what.into(), |bytes| String::from_utf8_lossy(bytes));
+/// Runs `kv replay`.
+pub(crate) fn run(link_or_file: &str, prints_events: bool) -> Result<(), Exit> {
+    let file = read_file(link_or_file)?;
+    let text =
+        file.as_ref().map_or_else(|| link_or_file.into(), |bytes| String::from_utf8_lossy(bytes));
     let decoded = share_link::decode(link_in(&text)).map_err(|error| match error {
         LinkError::Damaged if file.is_none() => {
             Exit::misuse(format!("no file has this name, and it is not a valid link: {error}"))
         }
-        _ if file.is_some() => Exit::misuse(format!("{what}: {error}")),
+        _ if file.is_some() => Exit::misuse(format!("{link_or_file}: {error}")),
         _ => Exit::misuse(error.to_string()),
     })?;
 
@@ -37,7 +38,7 @@ pub(crate) fn run(what: &str, prints_events: bool) -> Result<(), Exit> {
     let is_same_build = decoded.build == BUILD;
     let replayed = if prints_events { trace(run) } else { replay_with_progress(run) };
     let world = replayed.map_err(|exit| {
-        if is_same_build { exit } else { exit.also(&other_build(&decoded.build)) }
+        if is_same_build { exit } else { exit.also(&other_build_advice(&decoded.build)) }
     })?;
 
     let summary = format!(
@@ -68,13 +69,13 @@ pub(crate) fn run(what: &str, prints_events: bool) -> Result<(), Exit> {
             "this build also created the link, so either the link was altered or this is a bug in kv; please report it with the link",
         )
     } else {
-        other_build(&decoded.build)
+        other_build_advice(&decoded.build)
     };
     Err(Exit::violation(format!("{summary}, but the link has {:016x}: {reason}", run.hash)))
 }
 
 /// Says what to do with a share link from another build.
-fn other_build(build: &str) -> String {
+fn other_build_advice(build: &str) -> String {
     format!(
         "the link was created by build {build}, but this is {BUILD}; replay it with the release that created it"
     )
@@ -83,8 +84,8 @@ fn other_build(build: &str) -> String {
 /// Replays a run, and prints each event and each action on its own line.
 pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
     let mut out = BufWriter::new(io::stdout().lock());
-    let mut events_done = 0;
-    let mut actions_done = 0;
+    let mut events_printed = 0;
+    let mut actions_printed = 0;
     let world = replay(run, |world| {
         let mut text = String::new();
         let name = |node: NodeId| {
@@ -92,8 +93,8 @@ pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
             index.map_or_else(|| node.to_string(), name_of)
         };
 
-        let mut actions = world.actions().iter().skip(actions_done).peekable();
-        for entry in world.trace_since(events_done) {
+        let mut actions = world.actions().iter().skip(actions_printed).peekable();
+        for entry in world.trace_since(events_printed) {
             // Print the actions that precede this event. The order follows the time of the run, because the clocks of
             // nodes may be wrong. If the times are equal, the action comes first, since the event may be its effect.
             let at = entry.at;
@@ -107,8 +108,8 @@ pub(crate) fn trace(run: &Run) -> Result<World, Exit> {
             text += &trace_line(timed.at, None, &timed.action.to_string());
         }
 
-        events_done = world.trace_len();
-        actions_done = world.actions().len();
+        events_printed = world.trace_len();
+        actions_printed = world.actions().len();
         out.write_all(text.as_bytes())
     })?;
     out.flush().map_err(|error| Exit::output_failed(&error))?;
@@ -152,12 +153,12 @@ fn replay_with_progress(run: &Run) -> Result<World, Exit> {
 /// Replays a run, and calls `observe` often enough that it misses no event.
 fn replay(run: &Run, mut observe: impl FnMut(&World) -> io::Result<()>) -> Result<World, Exit> {
     /// The number of steps between two calls. The world keeps the events of more steps than this.
-    const STEPS: u64 = 100;
+    const STEPS_PER_OBSERVATION: u64 = 100;
     let mut world = World::new(run.config.clone()).map_err(refused)?;
     loop {
-        let reached = world.go_on_replaying(run, STEPS).map_err(refused)?;
+        let has_reached_end = world.go_on_replaying(run, STEPS_PER_OBSERVATION).map_err(refused)?;
         observe(&world).map_err(|error| Exit::output_failed(&error))?;
-        if reached {
+        if has_reached_end {
             return Ok(world);
         }
     }

@@ -167,7 +167,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     // Without `--restore`, `refusing` is dropped and never runs.
     let refusing = refuse_during_restore(&listeners, &connections, &security, &mut stop);
     let stop_of_restore = args.restore.is_some().then_some(refusing);
-    let (node, disk) = unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
+    let (node, disk) = open_unless_stopped(move || opening.open(&clock), stop_of_restore).await?;
     // Unless the user has chosen a name, the node keeps the one in its data folder.
     setup.name.clone_from(&node.hello().name);
 
@@ -179,7 +179,7 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     tokio::spawn(turn_grpc_away_while_removed(handle.clone(), Arc::clone(&connections)));
 
     let transport = Transport::new(handle.clone(), process, Arc::clone(&security), args.relay);
-    keep_in_touch(&transport, config.seeds);
+    start_dialling(&transport, config.seeds);
     setup.log_listening(&config.access);
 
     // Setting `closing` to true later tells the HTTP servers and the open watches to end.
@@ -230,16 +230,16 @@ async fn serve(config: NodeConfig, args: &NodeArgs, page: &PageFiles) -> Result<
     let ending = match ending {
         Some(Ok(Ending::Outdated { reason, has_diverged })) => {
             // This restarts the process, and returns only if that fails.
-            return Err(outdated_restart::renew(&setup.data, &reason, has_diverged));
+            return Err(outdated_restart::restart_to_renew(&setup.data, &reason, has_diverged));
         }
         Some(ending) => ending,
         None => ended.await,
     };
-    finish(ending, &setup.data)
+    result_of(ending, &setup.data)
 }
 
 /// Dials the seeds (the nodes that the options name), and checks the addresses of the members, while the node runs.
-fn keep_in_touch(transport: &Transport, seeds: Vec<String>) {
+fn start_dialling(transport: &Transport, seeds: Vec<String>) {
     tokio::spawn(keep_dialling(transport.clone(), seeds));
     tokio::spawn(keep_checking_addresses(transport.clone()));
 }
@@ -272,7 +272,7 @@ async fn hand_over(handle: &Handle, name: &str, with_parent: bool) {
     info!(node = name, "stopping");
     tokio::select! {
         () = handle.hand_over() => {}
-        () = asked_again(with_parent) => warn!("asked again; stopping without a hand-over"),
+        () = second_stop_signal(with_parent) => warn!("asked again; stopping without a hand-over"),
     }
 }
 
@@ -292,7 +292,7 @@ async fn refuse_during_restore(
             listener.ok()?,
             Arc::clone(connections),
             Arc::clone(security),
-            api::restoring(),
+            api::handler_while_restoring(),
             close.clone(),
         ))
     });
@@ -303,7 +303,7 @@ async fn refuse_during_restore(
 }
 
 /// Runs `open` on another thread, and fails if `stop` completes first. An interrupted restore can be repeated.
-async fn unless_stopped(
+async fn open_unless_stopped(
     open: impl FnOnce() -> Result<(Node, FileDisk), Exit> + Send + 'static,
     stop: Option<impl Future<Output = ()>>,
 ) -> Result<(Node, FileDisk), Exit> {
@@ -365,14 +365,14 @@ fn warn_about_overruled_options(config: NodeConfig, handle: &Handle, args: &Node
 }
 
 /// Turns the way in which the node has ended into the result of the command.
-fn finish(
+fn result_of(
     ending: Result<Ending, tokio::sync::oneshot::error::RecvError>,
     data: &Path,
 ) -> Result<(), Exit> {
     match ending {
         Ok(Ending::Outdated { reason, has_diverged }) => {
             // The node was asked to stop, so it does not restart now. Leave a note for the next start.
-            outdated_restart::announce(data, &reason, has_diverged)
+            outdated_restart::announce_renewal(data, &reason, has_diverged)
         }
         Ok(Ending::Stopped) => {
             info!("stopped; every acknowledged write is on disk");
@@ -418,11 +418,12 @@ impl NodeSetup {
         let port = bound.first().map_or(0, SocketAddr::port);
         let name = config.name.clone().unwrap_or_else(|| config::default_name(port));
 
-        let listens = |(address, bound): (&Address, &SocketAddr)| Address {
+        let with_bound_port = |(address, bound): (&Address, &SocketAddr)| Address {
             host: address.host.clone(),
             port: bound.port(),
         };
-        let listening: Vec<Address> = config.listen.iter().zip(&bound).map(listens).collect();
+        let listening: Vec<Address> =
+            config.listen.iter().zip(&bound).map(with_bound_port).collect();
         let advertise = match (&config.advertise, listening.first()) {
             (Some(address), _) => address.clone(),
             (None, Some(first)) => first.reachable(),
@@ -564,7 +565,7 @@ async fn turn_grpc_away_while_removed(handle: Handle, connections: Arc<Connectio
 
 /// Completes at another SIGINT or SIGTERM. With a parent process it never does, because the parent may pass on the
 /// signal that this process has already got.
-async fn asked_again(with_parent: bool) {
+async fn second_stop_signal(with_parent: bool) {
     match signals_to_stop() {
         Ok(signals) if !with_parent => signals.await,
         _ => std::future::pending().await,

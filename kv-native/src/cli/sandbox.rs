@@ -25,8 +25,10 @@ use crate::units;
 const FOLDER: &str = "kv-data/sandbox";
 /// Where a node's number is expected, this one stands for the console. n1 has the number 1.
 const CONSOLE: u16 = 0;
+const FIRST_NODE: u16 = 1;
+const NODES_MAX: u16 = 5;
 /// How long a change may take to show at all nodes.
-const WAIT: Duration = Duration::from_secs(30);
+const CHANGE_WAIT: Duration = Duration::from_secs(30);
 
 const CUT: LinkFault = LinkFault { cut: true, delay_ms: 0 };
 /// The delay counts for a round trip, so each message takes ten seconds.
@@ -123,7 +125,9 @@ impl Sandbox {
         for next in moves {
             self.call(CONSOLE, "POST", "/play", &json!(next).to_string())?;
         }
-        wait("the nodes to notice the change", || Ok(self.knows_links().unwrap_or(false)))?;
+        wait_for("the nodes to notice the change", || {
+            Ok(self.have_nodes_noticed_faults().unwrap_or(false))
+        })?;
 
         if let Action::Restart(Nodes { nodes }) = &self.action {
             let play = self.describe()?;
@@ -139,7 +143,8 @@ impl Sandbox {
     fn start(&self, nodes: u16, settings: &[(String, Value)]) -> Result<(), Exit> {
         // Print the variables first. Even if the start fails, the shell's next commands then go to the sandbox's
         // addresses, and not to a real cluster that `KV_ADDR` named before.
-        let addresses: Vec<String> = (1..=5).map(|node| self.address(node)).collect();
+        let addresses: Vec<String> =
+            (FIRST_NODE..=NODES_MAX).map(|node| self.address(node)).collect();
         let names: String = (1..)
             .zip(&addresses)
             .map(|(number, address)| format!("n{number}={address}\n"))
@@ -164,23 +169,26 @@ impl Sandbox {
 
         let mut is_ready = || match play.try_wait().map_err(failed)? {
             Some(_) => Err(Exit::failed(format!("the sandbox did not start; see {log}"))),
-            None => Ok(self.knows_links().unwrap_or(false) && self.is_settled(nodes)),
+            None => Ok(self.have_nodes_noticed_faults().unwrap_or(false) && self.is_settled(nodes)),
         };
-        wait("the nodes to form a cluster", &mut is_ready)?;
+        wait_for("the nodes to form a cluster", &mut is_ready)?;
 
         // Send the settings to n1, from where they spread to the other nodes.
         for (name, value) in settings {
-            self.call(1, "PATCH", "/v1/settings", &json!({ name: value }).to_string())?;
+            self.call(FIRST_NODE, "PATCH", "/v1/settings", &json!({ name: value }).to_string())?;
         }
-        wait("the settings to reach all nodes", is_ready)
+        wait_for("the settings to reach all nodes", is_ready)
     }
 
     fn stop(&self) -> Result<(), Exit> {
-        wait(&format!("port {} to be free; KV_SANDBOX_PORT chooses another", self.port), || {
-            // The process may end before it answers.
-            let _ = self.call(CONSOLE, "POST", "/play", &json!(Move::Stop).to_string());
-            Ok(TcpStream::connect(self.address(CONSOLE)).is_err())
-        })?;
+        wait_for(
+            &format!("port {} to be free; KV_SANDBOX_PORT chooses another", self.port),
+            || {
+                // The process may end before it answers.
+                let _ = self.call(CONSOLE, "POST", "/play", &json!(Move::Stop).to_string());
+                Ok(TcpStream::connect(self.address(CONSOLE)).is_err())
+            },
+        )?;
 
         match fs::remove_dir_all(FOLDER) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -196,34 +204,35 @@ impl Sandbox {
             let status = local::settled(&self.address(node), nodes.into()).ok()?;
             Some((status.settings, status.cluster?.epoch))
         };
-        let first = view(1);
+        let first = view(FIRST_NODE);
         first.is_some() && (2..=nodes).all(|node| view(node) == first)
     }
 
     /// Whether each running node has noticed the faults: it has no link to a peer that is stopped or cut off, and a
     /// working link to each running peer without a fault. Delayed links and paused peers are not checked.
-    fn knows_links(&self) -> Result<bool, Exit> {
+    fn have_nodes_noticed_faults(&self) -> Result<bool, Exit> {
         let play = self.describe()?;
-        let mut knows = true;
+        let mut have_noticed = true;
         for (node, (name, state)) in (1..).zip(&play.nodes) {
             if *state != State::Running {
                 continue;
             }
 
             let status = probe::status(&self.address(node)).map_err(Exit::failed)?;
-            knows &= status.cluster.is_some();
+            have_noticed &= status.cluster.is_some();
             for peer in &status.peers {
                 let is_end = |end| end == name || end == &peer.name;
                 let link = play.links.iter().find(|link| link.between.iter().all(is_end));
                 // Match on the peer's state and the link's fault: none, cut (`true`), or only delayed (`false`).
-                knows &= match (play.nodes.get(&peer.name), link.map(|link| link.fault.cut)) {
+                have_noticed &= match (play.nodes.get(&peer.name), link.map(|link| link.fault.cut))
+                {
                     (Some(State::Stopped), _) | (_, Some(true)) => !peer.linked,
                     (Some(State::Running), None) => peer.linked && peer.alive,
                     _ => true,
                 };
             }
         }
-        Ok(knows)
+        Ok(have_noticed)
     }
 
     fn describe(&self) -> Result<Description, Exit> {
@@ -245,7 +254,7 @@ impl Sandbox {
         let exchange = || {
             let url = format!("http://{}{path}", self.address(node));
             let request = Request::builder().method(method).uri(url).body(body)?;
-            direct(WAIT).run(request)?.body_mut().read_to_vec()
+            direct(CHANGE_WAIT).run(request)?.body_mut().read_to_vec()
         };
         let answer = exchange().map_err(|error| {
             Exit::failed(format!("no sandbox answers: {error}; kv sandbox start starts one"))
@@ -267,10 +276,11 @@ fn setting(text: &str) -> Result<(String, Value), String> {
     }
 }
 
-/// Repeats a check while it returns `Ok(false)`, for at most [`WAIT`]. An error of the check ends the wait at once.
-fn wait(what: &str, mut is_done: impl FnMut() -> Result<bool, Exit>) -> Result<(), Exit> {
+/// Repeats a check while it returns `Ok(false)`, for at most [`CHANGE_WAIT`]. An error of the check ends the wait at
+/// once.
+fn wait_for(what: &str, mut is_done: impl FnMut() -> Result<bool, Exit>) -> Result<(), Exit> {
     // The outer `Err` asks for another attempt, and the inner result is final.
-    let outcome = local::retry(WAIT, || match is_done() {
+    let outcome = local::retry(CHANGE_WAIT, || match is_done() {
         Ok(false) => Err(()),
         Ok(true) => Ok(Ok(())),
         Err(exit) => Ok(Err(exit)),

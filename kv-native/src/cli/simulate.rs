@@ -69,7 +69,7 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
     /// Print every event of the run, one per line; needs a single seed
-    #[arg(long, conflicts_with_all = FOR_SEARCHES)]
+    #[arg(long, conflicts_with_all = SEARCH_ONLY_OPTIONS)]
     trace: bool,
     /// Number of threads [default: one per core]
     #[arg(long, value_parser = value_parser!(u16).range(1..=1_024))]
@@ -77,7 +77,7 @@ pub(crate) struct SimArgs {
 }
 
 /// Options that do not apply to a single run.
-const FOR_SEARCHES: [&str; 5] = ["first", "shrink", "save", "report", "threads"];
+const SEARCH_ONLY_OPTIONS: [&str; 5] = ["first", "shrink", "save", "report", "threads"];
 
 /// A range of seeds, including both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -261,7 +261,8 @@ fn run_one(args: &SimArgs, plan: &Plan) -> Result<(), Exit> {
 
     let mut totals = Totals::default();
     totals.add(seed, &trial);
-    let summary = totals.json(start.elapsed(), false);
+    let is_interrupted = false;
+    let summary = totals.json(start.elapsed(), is_interrupted);
     let holds = trial.violation.is_none() && trial.undecided.is_none();
     report(&summary, if holds { "no violation\n" } else { "" })?;
 

@@ -6,13 +6,14 @@ use std::ffi::OsString;
 use std::path::Path;
 
 /// The options with a value that may stand before the command.
-const LEADING: [&str; 5] = ["--addr", "--endpoints", "--keyspace", "--token-file", "--ca-file"];
+const LEADING_OPTIONS: [&str; 5] =
+    ["--addr", "--endpoints", "--keyspace", "--token-file", "--ca-file"];
 
 /// The options with which `etcdctl get` and `consul kv get` list keys.
-const LISTING: [&str; 4] = ["--prefix", "--recurse", "-recurse", "-keys"];
+const LISTING_OPTIONS: [&str; 4] = ["--prefix", "--recurse", "-recurse", "-keys"];
 
 /// Rewrites the arguments of the process, which begin with the name of the program, into those to parse.
-pub(super) fn usual(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+pub(super) fn rewrite(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
     let mut arguments: Vec<OsString> = given.into_iter().collect();
 
     // If the program is started under the name `dkv`, for example through a link, it acts as `kv node`.
@@ -26,7 +27,7 @@ pub(super) fn usual(given: impl IntoIterator<Item = OsString>) -> Vec<OsString> 
     arguments
 }
 
-/// Replaces or drops the options in [`LISTING`]. A `get` with one of them becomes a `scan`.
+/// Replaces or drops the options in [`LISTING_OPTIONS`]. A `get` with one of them becomes a `scan`.
 fn translate_listing_options(arguments: &mut Vec<OsString>) {
     // The arguments after `--` are plain values, even if they look like options.
     let end = arguments.iter().position(|argument| argument == "--").unwrap_or(arguments.len());
@@ -35,7 +36,8 @@ fn translate_listing_options(arguments: &mut Vec<OsString>) {
 
     // Going backwards, a removal does not move the arguments that are still to come.
     for index in (2..end).rev() {
-        let Some(option) = LISTING.into_iter().find(|option| arguments[index] == *option) else {
+        let Some(option) = LISTING_OPTIONS.into_iter().find(|option| arguments[index] == *option)
+        else {
             continue;
         };
         match (command.as_str(), option) {
@@ -53,18 +55,18 @@ fn translate_listing_options(arguments: &mut Vec<OsString>) {
     }
 }
 
-/// Moves the command in front of the [`LEADING`] options and `--json`, if only those precede it.
+/// Moves the command in front of the [`LEADING_OPTIONS`] options and `--json`, if only those precede it.
 fn put_command_first(arguments: &mut [OsString]) {
     // The index of the next argument. An option takes two places if its value is a separate argument.
-    let mut at = 1;
-    while let Some(argument) = arguments.get(at).and_then(|argument| argument.to_str()) {
+    let mut index = 1;
+    while let Some(argument) = arguments.get(index).and_then(|argument| argument.to_str()) {
         match argument.split_once('=') {
-            Some((name, _)) if LEADING.contains(&name) => at += 1,
-            None if LEADING.contains(&argument) => at += 2,
-            None if argument == "--json" => at += 1,
+            Some((name, _)) if LEADING_OPTIONS.contains(&name) => index += 1,
+            None if LEADING_OPTIONS.contains(&argument) => index += 2,
+            None if argument == "--json" => index += 1,
             _ if argument.starts_with('-') => return,
             // This is the command.
-            _ => return arguments[1..=at].rotate_right(1),
+            _ => return arguments[1..=index].rotate_right(1),
         }
     }
 }
@@ -90,8 +92,8 @@ mod tests {
             ("kv --help get", "kv --help get"),
         ] {
             let words = |text: &str| Vec::from_iter(text.split(' ').map(OsString::from));
-            assert_eq!(usual(words(typed)), words(meant));
+            assert_eq!(rewrite(words(typed)), words(meant));
         }
-        assert!(usual([]).is_empty());
+        assert!(rewrite([]).is_empty());
     }
 }

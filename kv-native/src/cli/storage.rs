@@ -28,11 +28,11 @@ use crate::server::disk::FileDisk;
 /// Runs `kv storage inspect`.
 pub(crate) fn inspect(folder: &Path) -> Result<(), Exit> {
     let inspection = inspect_disk(&open(folder)?)?;
-    let mut text = summary(&inspection);
+    let mut text = summary_text(&inspection);
     if let Ok(log) = &inspection.log {
-        text.push_str(&segments(log));
+        text.push_str(&segments_text(log));
     }
-    text.push_str(&tables(&inspection));
+    text.push_str(&tables_text(&inspection));
     report(&json::inspection(&inspection), &text)
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn verify(folder: &Path) -> Result<(), Exit> {
     let mut table = Table::new(&["FILE", "SIZE", "RESULT"]);
     for report in &reports {
         let name = report.file.name();
-        table.row([name, format_bytes(report.bytes), describe(report)]);
+        table.row([name, format_bytes(report.bytes), describe_file_check(report)]);
     }
     let files: Value = reports.iter().map(json::file).collect();
     report(&json!({ "valid": first_flaw.is_none(), "files": files }), &table.to_string())?;
@@ -111,7 +111,7 @@ fn inspect_disk(disk: &dyn Disk) -> Result<Inspection, Exit> {
 /// - `reserve`: disk space that is kept for deletes on a full disk.
 /// - `suspect`: a range of keys that may have lost changes to a damaged table.
 /// - `orphan`: a file that no longer belongs to the store.
-fn summary(inspection: &Inspection) -> String {
+fn summary_text(inspection: &Inspection) -> String {
     let slot = |slot| match slot {
         SlotView::Missing => "not written yet".into(),
         SlotView::Broken => "damaged or incomplete".into(),
@@ -168,7 +168,7 @@ fn summary(inspection: &Inspection) -> String {
     text
 }
 
-fn segments(log: &LogView) -> String {
+fn segments_text(log: &LogView) -> String {
     let mut table = Table::new(&["SEGMENT", "USED", "OF", "BATCHES"]);
     for segment in &log.segments {
         let last = segment.first_seq + segment.batches.saturating_sub(1);
@@ -185,7 +185,7 @@ fn segments(log: &LogView) -> String {
     format!("\n{table}")
 }
 
-fn tables(inspection: &Inspection) -> String {
+fn tables_text(inspection: &Inspection) -> String {
     if inspection.levels.iter().all(Vec::is_empty) {
         return "\nno tables\n".into();
     }
@@ -203,7 +203,7 @@ fn tables(inspection: &Inspection) -> String {
     ]);
     for (level, views) in inspection.levels.iter().enumerate() {
         for view in views {
-            table.row(row(level, view));
+            table.row(table_row(level, view));
         }
     }
     format!("\n{table}")
@@ -214,7 +214,7 @@ fn tables(inspection: &Inspection) -> String {
 /// - RAW is the size of the keys and values before compression.
 /// - REMOVED counts the versions that remove a key, and RANGES the removals of whole ranges.
 /// - FILTER has the size of the Bloom filter, or says that the table is damaged.
-fn row(level: usize, table: &TableView) -> [String; 10] {
+fn table_row(level: usize, table: &TableView) -> [String; 10] {
     let bits_per_key = (table.filter_bytes * 8).checked_div(table.versions).unwrap_or(0);
     let filter = match &table.fault {
         None => format!("{bits_per_key} bits/key"),
@@ -234,7 +234,7 @@ fn row(level: usize, table: &TableView) -> [String; 10] {
     ]
 }
 
-fn describe(report: &FileReport) -> String {
+fn describe_file_check(report: &FileReport) -> String {
     match &report.found {
         Checked::Valid(_) if report.file.kind() == Some(FileKind::Manifest) => "valid".into(),
         Checked::Valid(parts) if report.file.kind() == Some(FileKind::Log) => {

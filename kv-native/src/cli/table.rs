@@ -41,19 +41,23 @@ impl fmt::Display for Table {
 /// A number of bytes with at most three digits before the unit.
 pub(crate) fn format_bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["KiB", "MiB", "GiB", "TiB", "PiB"];
-    let mut units = bytes;
+    let mut whole_units = bytes;
     let mut tenths = 0;
     let mut unit = "bytes";
-    for next in UNITS {
-        if units < 1_000 {
+    for larger_unit in UNITS {
+        if whole_units < 1_000 {
             break;
         }
-        tenths = units % 1_024 * 10 / 1_024;
-        units /= 1_024;
-        unit = next;
+        tenths = whole_units % 1_024 * 10 / 1_024;
+        whole_units /= 1_024;
+        unit = larger_unit;
     }
 
-    if unit == "bytes" { format!("{units} {unit}") } else { format!("{units}.{tenths} {unit}") }
+    if unit == "bytes" {
+        format!("{whole_units} {unit}")
+    } else {
+        format!("{whole_units}.{tenths} {unit}")
+    }
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ use axum::http::Version;
 use axum::routing::get;
 
 pub(crate) use self::error::Caller;
-use self::transport::{Handlers, frequent, streams, unary, unsupported};
+use self::transport::{Handlers, streams, unary, unary_without_copy, unsupported};
 use crate::api::http::App;
 
 /// The messages, generated from their definition.
@@ -58,7 +58,7 @@ const WATCH: &str = "etcdserverpb.Watch/Watch";
 const KEEP_ALIVE: &str = "etcdserverpb.Lease/LeaseKeepAlive";
 
 /// Whether a request opens a stream on which the client sends requests without waiting for the responses.
-pub(crate) fn has_many_requests(request: &Request) -> bool {
+pub(crate) fn opens_request_stream(request: &Request) -> bool {
     request.version() == Version::HTTP_2
         && matches!(request.uri().path().strip_prefix('/'), Some(WATCH | KEEP_ALIVE))
 }
@@ -93,7 +93,7 @@ struct EtcdMethod {
 /// All calls. The wrapper around each function says how the call is served:
 ///
 /// - `unary`: one request, and one response.
-/// - `frequent`: like `unary`, but faster to run and slower to compile.
+/// - `unary_without_copy`: like `unary`, but faster to run and slower to compile.
 /// - `listing::handlers`: like `unary`, but a large response is made and sent in pieces.
 /// - `streams`: a stream in each direction. With `pieces::whole`, each response is sent in one piece.
 /// - `unsupported`: always an error, with this message.
@@ -101,9 +101,9 @@ fn methods() -> Vec<EtcdMethod> {
     let method = |grpc_name, json_path, handlers| EtcdMethod { grpc_name, json_path, handlers };
     vec![
         method("etcdserverpb.KV/Range", "kv/range", listing::handlers(range::read)),
-        method("etcdserverpb.KV/Put", "kv/put", frequent(keys::put)),
+        method("etcdserverpb.KV/Put", "kv/put", unary_without_copy(keys::put)),
         method("etcdserverpb.KV/DeleteRange", "kv/deleterange", listing::handlers(range::delete)),
-        method("etcdserverpb.KV/Txn", "kv/txn", frequent(keys::txn)),
+        method("etcdserverpb.KV/Txn", "kv/txn", unary_without_copy(keys::txn)),
         method("etcdserverpb.KV/Compact", "kv/compaction", unary(keys::compact)),
         method(WATCH, "watch", streams(watch::serve)),
         method("etcdserverpb.Lease/LeaseGrant", "lease/grant", unary(leases::grant)),
@@ -167,7 +167,7 @@ fn methods() -> Vec<EtcdMethod> {
 }
 
 /// Whether paths with this first segment belong to this API.
-pub(crate) fn has_path(first: &str) -> bool {
+pub(crate) fn owns_first_segment(segment: &str) -> bool {
     let packages = ["etcdserverpb.", "v3lockpb.", "v3electionpb."];
-    JSON_PREFIXES.contains(&first) || packages.iter().any(|package| first.starts_with(package))
+    JSON_PREFIXES.contains(&segment) || packages.iter().any(|package| segment.starts_with(package))
 }

@@ -1,4 +1,4 @@
-//! The items API: `/items` has JSON values by key in the `eventual` keyspace.
+//! The items API: serves JSON values by key from the `eventual` keyspace, to existing clients that use `/items`.
 //!
 //! A value is stored as the JSON text that the client wrote, without white space between its parts, so
 //! numbers keep every digit and objects their order. A value written through `/v1` that is not JSON is
@@ -21,7 +21,7 @@ use serde::Serialize;
 use self::error::ItemsError;
 use crate::api::http::json::{Fields, StoredValue};
 use crate::api::http::names::SIBLINGS;
-use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, complete, endpoints};
+use crate::api::http::openapi::{ReadErrors, Routes, WriteErrors, documented_routes, endpoints};
 use crate::api::http::{App, body, query};
 use bodies::{Item, NewItem, StoredItem};
 
@@ -29,7 +29,7 @@ use bodies::{Item, NewItem, StoredItem};
 pub(crate) fn routes() -> Routes {
     let items = endpoints![get, put, config::values, config::put];
     let peers = endpoints![peers::alive, peers::list, peers::add, peers::health];
-    complete::<ItemsError>([items, peers].concat())
+    documented_routes::<ItemsError>([items, peers].concat())
 }
 
 /// Reads the value of a key; the newest one if concurrent writes left several.
@@ -49,7 +49,7 @@ async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
         return Err(ItemsError::not_found());
     };
     let siblings = u32::try_from(read.values.len()).unwrap_or(u32::MAX);
-    Ok(answer(siblings, Item::new(&newest.value)))
+    Ok(json_with_siblings(siblings, Item::new(&newest.value)))
 }
 
 /// Stores any JSON value under a key.
@@ -66,8 +66,8 @@ async fn get(app: App, uri: Uri) -> Result<Response, ItemsError> {
 )]
 async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, ItemsError> {
     let key = Bytes::from(query::rest_of_path(&uri, "/items/"));
-    // The body may exceed the limit for a value by `WRAPPING` bytes, which leaves room for the JSON around the value.
-    let value = value_of(&body::around_value(&app, body::WRAPPING, &headers, body).await?)?;
+    // The body may exceed the limit for a value by `WRAPPING_BYTES`, which leaves room for the JSON around the value.
+    let value = value_of(&body::around_value(&app, body::WRAPPING_BYTES, &headers, body).await?)?;
     let value = Bytes::from(value);
     let options = QuorumOptions::default();
 
@@ -75,7 +75,7 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
         app.service.eventual().put(key.clone(), value.clone(), Basis::ReadFirst, options).await?;
     let stored =
         StoredItem { key: &String::from_utf8_lossy(&key), value: StoredValue::new(&value) };
-    Ok(answer(written.siblings, stored))
+    Ok(json_with_siblings(written.siblings, stored))
 }
 
 /// The JSON text of the value in the body of a put.
@@ -87,11 +87,11 @@ fn value_of(body: &[u8]) -> Result<String, ItemsError> {
     let NewItem { value } = fields.to().map_err(|_| {
         ItemsError::malformed("missing", "value", "Field required: send {\"value\": any JSON}")
     })?;
-    Ok(compact(value.get()))
+    Ok(remove_white_space(value.get()))
 }
 
 /// Removes the white space between the parts of a JSON text.
-fn compact(json: &str) -> String {
+fn remove_white_space(json: &str) -> String {
     let mut in_string = false;
     // Whether the previous character was a backslash that escapes this one. An escaped quote does not end a string.
     let mut escaped = false;
@@ -113,7 +113,7 @@ fn compact(json: &str) -> String {
 }
 
 /// A JSON response. If the key has several concurrent values, the header `KV-Siblings` says how many.
-fn answer(siblings: u32, body: impl Serialize) -> Response {
+fn json_with_siblings(siblings: u32, body: impl Serialize) -> Response {
     let mut response = Json(body).into_response();
     if siblings > 1 {
         response.headers_mut().insert(SIBLINGS, HeaderValue::from(siblings));

@@ -73,16 +73,18 @@ pub(crate) async fn set(store: &impl PairStore, body: Body) -> Result<Response, 
     loop {
         match incoming.next().await {
             Ok(Some(pairs)) => {
-                let before = outcome.keys_failed.len();
+                let failed_before = outcome.keys_failed.len();
                 outcome.put(store, pairs).await;
 
                 // The failed keys stay in memory, because the answer names them.
-                let failed_bytes =
-                    outcome.keys_failed[before..].iter().map(|key| json(key).len() as u64).sum();
+                let failed_bytes = outcome.keys_failed[failed_before..]
+                    .iter()
+                    .map(|key| json(key).len() as u64)
+                    .sum();
                 incoming.release(with_copies(failed_bytes));
             }
             Ok(None) => return outcome.answer(),
-            Err(refusal) => return Err(outcome.interrupted(&refusal)),
+            Err(refusal) => return Err(outcome.failure_after_partial_list(&refusal)),
         }
     }
 }
@@ -108,8 +110,8 @@ impl Outcome {
         let mut keys = Vec::new();
         let mut latest = BTreeMap::new();
         for Pair { key, value } in pairs {
-            match key.fault().or_else(|| value.fault()) {
-                Some(fault) => self.fail(key, invalid(fault)),
+            match key.why_invalid().or_else(|| value.why_invalid()) {
+                Some(reason) => self.fail(key, invalid(reason)),
                 None => {
                     keys.push(key.clone());
                     latest.insert(key, value);
@@ -143,11 +145,11 @@ impl Outcome {
 
     /// The failure to report if the rest of the list cannot be read. Earlier batches may have been stored already, so
     /// the message says what became of them.
-    fn interrupted(&self, refusal: &Refusal) -> Failure {
+    fn failure_after_partial_list(&self, refusal: &Refusal) -> Failure {
         let Refusal { code, message } = refusal;
-        // `unreadable` says that nothing was changed, which is true if no key can have been stored.
+        // `read_failure` says that nothing was changed, which is true if no key can have been stored.
         if self.keys_added == 0 && self.keys_unknown.is_empty() && *code == Code::Busy {
-            return unreadable(refusal);
+            return read_failure(refusal);
         }
         if self.keys_added == 0 && self.keys_failed.is_empty() {
             return Failure::new(
@@ -190,27 +192,27 @@ pub(crate) async fn read(
 ) -> Result<Response, Failure> {
     let reservation = store.reservation();
     let mut incoming = Incoming::<Element>::new(body, reservation);
-    let mut rows = Rows { wanted, text: vec![b'['], failure: None, has_read: false };
+    let mut rows = Rows { wanted, text: vec![b'['], failure: None, has_read_any_key: false };
     // At first, a whole batch is one group. The limit falls only once a group has not fitted into memory.
     let mut group_keys_max = usize::MAX;
 
-    while let Some(keys) = incoming.next().await.map_err(|refusal| unreadable(&refusal))? {
+    while let Some(keys) = incoming.next().await.map_err(|refusal| read_failure(&refusal))? {
         let text_before = rows.text.len();
         let reserved_before = reservation.bytes();
         // How much the answer has grown in this batch.
         let batch_text_bytes = |rows: &Rows| (rows.text.len() - text_before) as u64;
 
-        let mut rest = &keys[..];
-        while !rest.is_empty() {
-            let group = &rest[..rest.len().min(group_keys_max)];
+        let mut unread_keys = &keys[..];
+        while !unread_keys.is_empty() {
+            let group = &unread_keys[..unread_keys.len().min(group_keys_max)];
             let valid: BTreeSet<&Element> =
-                group.iter().filter(|key| key.fault().is_none()).collect();
+                group.iter().filter(|key| key.why_invalid().is_none()).collect();
             let found = store.get(valid.into_iter().cloned().collect()).await;
 
             // Reading the values has reserved three times their size (`with_copies`), so the rows need not reserve
             // memory of their own at first. They may use half of what this batch has reserved and not yet spent on
             // rows.
-            let value_memory = incoming.in_use().saturating_sub(batch_text_bytes(&rows));
+            let value_memory = incoming.batch_memory().saturating_sub(batch_text_bytes(&rows));
             let text_reserved = rows.text.len() as u64 + value_memory / 2;
             let added = rows.add(group, &found, text_reserved, reservation).await?;
 
@@ -224,8 +226,8 @@ pub(crate) async fn read(
 
             // Free the values, so that the next group has room. After the last group, `release` returns the memory.
             drop(found);
-            rest = &rest[added..];
-            if !rest.is_empty() {
+            unread_keys = &unread_keys[added..];
+            if !unread_keys.is_empty() {
                 reservation.resize(still_needed);
             }
         }
@@ -233,7 +235,7 @@ pub(crate) async fn read(
     }
 
     rows.text.push(b']');
-    respond(rows.text, rows.failure, rows.has_read)
+    respond(rows.text, rows.failure, rows.has_read_any_key)
 }
 
 /// How many keys to read at once after the values of a group did not fit: as many as did fit, but at most half.
@@ -251,7 +253,7 @@ struct Rows {
     /// Why the first key failed.
     failure: Option<Failure>,
     /// Whether any key could be read.
-    has_read: bool,
+    has_read_any_key: bool,
 }
 
 impl Rows {
@@ -267,14 +269,14 @@ impl Rows {
         reservation: &Reservation,
     ) -> Result<usize, Failure> {
         for (added, key) in keys.iter().enumerate() {
-            let value = match (key.fault().map(invalid), found.get(key)) {
-                (Some(fault), _) => Err(fault),
+            let value = match (key.why_invalid().map(invalid), found.get(key)) {
+                (Some(reason), _) => Err(reason),
                 (None, Some(Err(error))) => Err(error.clone()),
                 (None, Some(Ok(value))) => Ok(Some(value)),
                 (None, None) => Ok(None),
             };
             if value.is_ok() {
-                self.has_read = true;
+                self.has_read_any_key = true;
             }
 
             let is_too_large =
@@ -309,7 +311,7 @@ impl Rows {
 
             if text_reserved < self.text.len() as u64 {
                 let more = self.text.len() as u64 - text_reserved;
-                reservation.grow(more).await.map_err(|shortage| unreadable(&shortage.into()))?;
+                reservation.grow(more).await.map_err(|shortage| read_failure(&shortage.into()))?;
                 text_reserved += more;
             }
         }
@@ -364,18 +366,18 @@ pub(crate) fn key_to_locate(uri: &Uri) -> Result<Element, Failure> {
     let key =
         query.text("key").ok_or_else(|| invalid("specify a key, as in /locate?key=foo".into()))?;
     let key = Element::new(encoding.into(), key);
-    match key.fault() {
-        Some(fault) => Err(invalid(fault)),
+    match key.why_invalid() {
+        Some(reason) => Err(invalid(reason)),
         None => Ok(key),
     }
 }
 
-fn invalid(fault: String) -> Failure {
-    Failure::new(Code::InvalidRequest, fault)
+fn invalid(reason: String) -> Failure {
+    Failure::new(Code::InvalidRequest, reason)
 }
 
 /// The failure for a list that could not be read to its end, with advice for the client.
-fn unreadable(refusal: &Refusal) -> Failure {
+fn read_failure(refusal: &Refusal) -> Failure {
     let Refusal { code, message } = refusal;
     let message = match code {
         Code::Busy => format!("{message}; nothing was changed. Try again shortly"),

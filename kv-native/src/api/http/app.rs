@@ -13,16 +13,16 @@ use crate::service::Service;
 /// The state that handlers work with.
 #[derive(Clone)]
 pub(crate) struct App {
-    /// The node. Its requests have no user until the user of an HTTP request is known.
+    /// Carries out requests on the node. In the copy that a handler gets, it has the rights of the request's sender.
     pub(crate) service: Service,
 
-    /// The node's links.
+    /// The node's connections to the other nodes.
     pub(crate) transport: Transport,
 
     /// The connections that others have opened to the node.
     pub(crate) connections: Arc<Connections>,
 
-    /// What protects the node's connections.
+    /// The node's TLS certificate and cluster secret, and the rules for who may connect without them.
     pub(crate) security: Arc<Security>,
 
     /// Log entries about refused clients.
@@ -34,6 +34,6 @@ pub(crate) struct App {
     /// The web applications that may use keys.
     pub(crate) origins: Origins,
 
-    /// How the causal API writes lists.
+    /// Whether `/key-value-store-shard` and `/key-value-store-view` write lists as JSON arrays or joined by commas.
     pub(crate) shard_format: ShardFormat,
 }

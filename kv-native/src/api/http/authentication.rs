@@ -40,7 +40,7 @@ use crate::service::Service;
 ///
 /// The last three are protected in other ways. A WebSocket opens without a token, but each request on it needs one.
 /// Links between nodes and password resets need the cluster secret.
-const OPEN: [&str; 19] = [
+const TOKENLESS_PATHS: [&str; 19] = [
     "/console",
     "/console/",
     "/version",
@@ -63,11 +63,11 @@ const OPEN: [&str; 19] = [
 ];
 
 /// The paths that tell load balancers whether to use this node.
-const PROBES: [&str; 6] =
+const PROBE_PATHS: [&str; 6] =
     ["/health", "/healthcheck", "/livez", "/ready", "/readyz", "/grpc.health.v1.Health/Check"];
 
 /// The paths by which operators watch and change the cluster. They must work however busy clients keep it.
-const CONTROL: [&str; 13] = [
+const CONTROL_PATHS: [&str; 13] = [
     "/console",
     "/console/",
     "/v1/cluster",
@@ -84,7 +84,7 @@ const CONTROL: [&str; 13] = [
 ];
 
 /// The calls that may stay open for any time.
-const LASTING: [&str; 20] = [
+const LASTING_PATHS: [&str; 20] = [
     "/v1/eventual/watch",
     "/v1/strong/watch",
     "/etcdserverpb.Watch/Watch",
@@ -149,7 +149,7 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
 
     let is_early =
         !app.service.users().are_current() || needs_member_to_check(app, peer, request.headers());
-    let caller = caller(app, peer, request.headers());
+    let caller = find_caller(app, peer, request.headers());
     match &caller {
         Ok(Caller::User(user)) => {
             app.service.users().note_use(user);
@@ -160,7 +160,8 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
         Err(_) if is_early && token(request.headers()).is_some() => {}
         Err(_) => {
             // Probes need no token, and must keep working while outsiders use up their own limits.
-            claim.class = if is_in(&PROBES, path) { Class::Control } else { Class::Outsider };
+            claim.class =
+                if matches_any(&PROBE_PATHS, path) { Class::Control } else { Class::Outsider };
             claim.is_known = false;
         }
     }
@@ -175,9 +176,9 @@ pub(crate) fn identify(app: &App, peer: &Peer, request: &mut Request) -> Claim {
 
 /// The class of limits for a path, unless the sender is refused.
 fn class_of(path: &str) -> Class {
-    if is_in(&PROBES, path) || is_in(&CONTROL, path) {
+    if matches_any(&PROBE_PATHS, path) || matches_any(&CONTROL_PATHS, path) {
         Class::Control
-    } else if is_in(&LASTING, path) {
+    } else if matches_any(&LASTING_PATHS, path) {
         Class::Lasting
     } else {
         Class::Data
@@ -185,14 +186,14 @@ fn class_of(path: &str) -> Class {
 }
 
 /// Who has sent a request, by the users that this node has now. The error says why the sender is refused.
-fn caller(app: &App, peer: &Peer, headers: &HeaderMap) -> Result<Caller, &'static str> {
+fn find_caller(app: &App, peer: &Peer, headers: &HeaderMap) -> Result<Caller, &'static str> {
     let status = app.service.status();
     let auth =
         status.layout.as_ref().map(|layout| &*layout.auth).filter(|auth| !auth.users.is_empty());
     let is_auth_enabled = auth.is_some_and(|auth| auth.enabled);
 
     // `None` if the cluster has no users, and `Some(Err(_))` if the sender has not proved to be one of them.
-    let user = auth.map(|auth| user(auth, peer, headers));
+    let user = auth.map(|auth| proven_user(auth, peer, headers));
     match user {
         // The cluster requires a user.
         Some(user) if is_auth_enabled => user.map(Caller::User),
@@ -227,11 +228,11 @@ fn needs_member_to_check(app: &App, peer: &Peer, headers: &HeaderMap) -> bool {
 }
 
 fn is_remote(peer: &Peer, headers: &HeaderMap) -> bool {
-    peer.reach > Reach::Loopback || is_from_open_proxy(headers)
+    peer.reach > Reach::Loopback || is_proxied_from_remote(headers)
 }
 
 /// Whether a proxy says that it asks for a client on another machine.
-fn is_from_open_proxy(headers: &HeaderMap) -> bool {
+fn is_proxied_from_remote(headers: &HeaderMap) -> bool {
     headers.get(PROXY).is_some_and(|value| value == REMOTE)
 }
 
@@ -253,7 +254,7 @@ fn note_caller(caller: Result<Caller, &'static str>, request: &mut Request) {
         Ok(caller) => {
             request.extensions_mut().insert(caller);
         }
-        Err(_) if is_open(request.uri().path()) => {}
+        Err(_) if is_tokenless(request.uri().path()) => {}
         Err(message) => {
             request.extensions_mut().insert(NoToken(message));
         }
@@ -272,7 +273,7 @@ async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result
     // A client that removes this very node repeats its request until the answer is that no such member exists. The node
     // is then no longer a member, but must still give that answer.
     let is_removal = request.method() == Method::DELETE && path.starts_with("/v1/members/");
-    if needs_member_to_check(app, peer, request.headers()) && !is_open(path) && !is_removal {
+    if needs_member_to_check(app, peer, request.headers()) && !is_tokenless(path) && !is_removal {
         return Err(not_member(app).await);
     }
 
@@ -280,21 +281,21 @@ async fn identify_later(app: &App, peer: &Peer, request: &mut Request) -> Result
     // only if its token must be checked.
     let needs_users = app.service.status().layout.is_some()
         || (needs_token(app, peer, request.headers()) && token(request.headers()).is_some());
-    if needs_users && (needs_cluster || !is_open(path)) {
+    if needs_users && (needs_cluster || !is_tokenless(path)) {
         app.service.users().catch_up().await?;
     }
 
-    note_caller(caller(app, peer, request.headers()), request);
+    note_caller(find_caller(app, peer, request.headers()), request);
     Ok(())
 }
 
 /// Refuses a request that lacks a required token or certificate, and passes any other on to `next`. Logs these
 /// refusals, and also those of users who lack a right.
-pub(crate) async fn authorize<F: Future<Output = Response>>(
+pub(crate) async fn authorize<Pending: Future<Output = Response>>(
     app: &App,
     peer: &Peer,
     mut request: Request,
-    next: impl FnOnce(Request) -> F,
+    next: impl FnOnce(Request) -> Pending,
 ) -> Response {
     if request.extensions().get::<TooEarly>().is_some()
         && let Err(failure) = Box::pin(identify_later(app, peer, &mut request)).await
@@ -311,7 +312,7 @@ pub(crate) async fn authorize<F: Future<Output = Response>>(
 
     // The node reports whether other machines can reach it, even through a proxy. A proxy asks for the ring all the
     // time, so the node notices such a proxy before its first client arrives.
-    if request.uri().path() == "/v1/ring" && is_from_open_proxy(request.headers()) {
+    if request.uri().path() == "/v1/ring" && is_proxied_from_remote(request.headers()) {
         app.service.note_open_proxy();
     }
 
@@ -325,15 +326,17 @@ pub(crate) async fn authorize<F: Future<Output = Response>>(
     let uri = request.uri().clone();
     let response = next(request).await;
 
-    let is_denied = response.status() == StatusCode::FORBIDDEN
-        || response
-            .headers()
-            .get("grpc-status")
-            .is_some_and(|status| status == GRPC_PERMISSION_DENIED);
-    if is_denied {
+    if is_denial(&response) {
         app.audit_log.refused(from, &format!("{name} is not allowed to {method} {}", uri.path()));
     }
     response
+}
+
+/// Whether a response says, in HTTP or in gRPC, that the user lacks a right.
+fn is_denial(response: &Response) -> bool {
+    let grpc_status = response.headers().get("grpc-status");
+    response.status() == StatusCode::FORBIDDEN
+        || grpc_status.is_some_and(|status| status == GRPC_PERMISSION_DENIED)
 }
 
 /// Whether a request reads keys or changes something. All others concern only this node.
@@ -356,12 +359,12 @@ fn needs_cluster(method: &Method, path: &str) -> bool {
 }
 
 /// Whether a path needs no token.
-pub(super) fn is_open(path: &str) -> bool {
-    path == "/" || is_in(&OPEN, path)
+pub(super) fn is_tokenless(path: &str) -> bool {
+    path == "/" || matches_any(&TOKENLESS_PATHS, path)
 }
 
 /// Whether a path is in a list. An entry that ends in a slash or a dot matches every path that begins with it.
-fn is_in(list: &[&str], path: &str) -> bool {
+fn matches_any(list: &[&str], path: &str) -> bool {
     list.iter().any(|listed| match listed.as_bytes() {
         [.., b'/' | b'.'] => path.starts_with(listed),
         _ => path == *listed,
@@ -384,7 +387,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// The user whose token the request carries, or whom the certificate of its connection names.
-fn user(auth: &Auth, peer: &Peer, headers: &HeaderMap) -> Result<Identity, &'static str> {
+fn proven_user(auth: &Auth, peer: &Peer, headers: &HeaderMap) -> Result<Identity, &'static str> {
     let token = token(headers);
     if token.is_none()
         && let Some(certificate) = peer.certificate()

@@ -11,13 +11,13 @@ use crate::server::connections;
 use crate::service::Error;
 
 /// How many bytes JSON may add around a value.
-pub(crate) const WRAPPING: u64 = 4_096;
+pub(crate) const WRAPPING_BYTES: u64 = 4_096;
 
 /// How many bytes the JSON of a batch may add around its values: keys and names of fields.
-const BATCH_WRAPPING: u64 = 4 << 20;
+const BATCH_WRAPPING_BYTES: u64 = 4 << 20;
 
 /// The limit for bodies that hold no value, in bytes.
-const SMALL: u64 = 64 << 10;
+const SMALL_BODY_BYTES_MAX: u64 = 64 << 10;
 
 /// Reads a body that is a value.
 pub(crate) async fn value(call: &HttpCall, body: Body) -> Result<Bytes, Failure> {
@@ -25,15 +25,15 @@ pub(crate) async fn value(call: &HttpCall, body: Body) -> Result<Bytes, Failure>
     up_to(limit, &call.headers, body).await.map_err(|error| refusal(limit, error))
 }
 
-/// Reads a body that may be larger than a value by `wrapping` bytes.
+/// Reads a body that may be larger than a value by `wrapping_bytes` bytes.
 pub(crate) async fn around_value(
     app: &App,
-    wrapping: u64,
+    wrapping_bytes: u64,
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Bytes, Failure> {
     let limit = app.service.value_bytes_max();
-    up_to(limit.saturating_add(wrapping), headers, body)
+    up_to(limit.saturating_add(wrapping_bytes), headers, body)
         .await
         .map_err(|error| refusal(limit, error))
 }
@@ -42,19 +42,20 @@ pub(crate) async fn around_value(
 pub(crate) async fn batch(call: &HttpCall, body: Body) -> Result<Bytes, Failure> {
     let limit = call.service.value_bytes_max();
     // Base64 turns every three bytes into four.
-    let encoded = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING);
-    up_to(encoded, &call.headers, body).await.map_err(|error| refusal(limit, error))
+    let body_bytes_max = limit.div_ceil(3).saturating_mul(4).saturating_add(BATCH_WRAPPING_BYTES);
+    up_to(body_bytes_max, &call.headers, body).await.map_err(|error| refusal(limit, error))
 }
 
 /// Reads a body that holds no value.
 pub(crate) async fn small(headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    let message = format!("the body is larger than {SMALL} bytes; nothing was changed");
+    let message =
+        format!("the body is larger than {SMALL_BODY_BYTES_MAX} bytes; nothing was changed");
     // `refusal` would speak of a value that is too large, but this body has none.
-    match up_to(SMALL, headers, body).await {
+    match up_to(SMALL_BODY_BYTES_MAX, headers, body).await {
         Err(ReadError::TooLarge) => {
-            Err(Failure::new(Code::BodyTooLarge, message).with_limit(SMALL))
+            Err(Failure::new(Code::BodyTooLarge, message).with_limit(SMALL_BODY_BYTES_MAX))
         }
-        read => read.map_err(|error| refusal(SMALL, error)),
+        read => read.map_err(|error| refusal(SMALL_BODY_BYTES_MAX, error)),
     }
 }
 
@@ -91,8 +92,8 @@ pub(crate) enum ReadError {
 /// Reads a body of at most `limit` bytes.
 pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result<Bytes, ReadError> {
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let announced = content_length(headers).unwrap_or_default();
-    if announced > limit {
+    let announced_bytes = content_length(headers).unwrap_or_default();
+    if announced_bytes > limit {
         return Err(ReadError::TooLarge);
     }
 
@@ -104,7 +105,7 @@ pub(crate) async fn up_to(limit: u64, headers: &HeaderMap, body: Body) -> Result
             return Err(ReadError::TooLarge);
         }
         // Allocate the announced length only once a part has arrived, so that a header alone takes no memory.
-        bytes.reserve(announced.saturating_sub(bytes.len()));
+        bytes.reserve(announced_bytes.saturating_sub(bytes.len()));
         bytes.extend_from_slice(&part);
     }
     Ok(bytes.freeze())

@@ -48,7 +48,7 @@ impl FromRequestParts<Arc<HandlerState>> for HttpCall {
     ) -> Result<Self, Failure> {
         let query = Query::parse(&parts.uri, &handler.parameters.options)?;
         query.refuse_repeated()?;
-        check_own_headers(&parts.headers, &handler.parameters)?;
+        check_kv_headers(&parts.headers, &handler.parameters)?;
 
         Ok(Self {
             service: service_for(&handler.app, parts),
@@ -74,7 +74,7 @@ impl FromRequestParts<Arc<HandlerState>> for App {
 
 /// Refuses a `KV-` header that is not `listed`, or occurs twice. `KV-Proxy` is always allowed, because a proxy marks
 /// its requests with it, whatever the operation.
-fn check_own_headers(headers: &HeaderMap, listed: &Parameters) -> Result<(), Failure> {
+fn check_kv_headers(headers: &HeaderMap, listed: &Parameters) -> Result<(), Failure> {
     for name in headers.keys().filter(|name| name.as_str().starts_with("kv-") && **name != PROXY) {
         if !listed.has_header(name.as_str()) {
             let advice = if name == CONTEXT && listed.has_header("if-match") {

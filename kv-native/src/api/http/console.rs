@@ -19,19 +19,19 @@ use super::page_files::PageFiles;
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
-const MISSING: &str = "This build of kv has no console. `cargo xtask install` adds it, and needs Node.js.\n\
+const NO_CONSOLE_MESSAGE: &str = "This build of kv has no console. `cargo xtask install` adds it, and needs Node.js.\n\
     `kv status` shows the same findings.\n";
 
 /// The routes of the console, and the redirects that lead to it.
 pub(crate) fn routes<S: Clone + Send + Sync + 'static>(page: &PageFiles) -> Router<S> {
     let files = page
         .serve("console")
-        .unwrap_or_else(|| Router::new().fallback((StatusCode::NOT_FOUND, MISSING)));
-    let protect = async |response: Response| ([(CONTENT_SECURITY_POLICY, POLICY)], response);
+        .unwrap_or_else(|| Router::new().fallback((StatusCode::NOT_FOUND, NO_CONSOLE_MESSAGE)));
+    let add_policy = async |response: Response| ([(CONTENT_SECURITY_POLICY, POLICY)], response);
     Router::new()
         .route("/", get(root))
         .route("/console", get(Redirect::temporary("console/")))
-        .nest_service("/console/", files.layer(map_response(protect)))
+        .nest_service("/console/", files.layer(map_response(add_policy)))
 }
 
 /// Redirects only browsers to the console. For a program, a web page would look like a success.

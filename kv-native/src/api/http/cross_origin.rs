@@ -19,11 +19,12 @@ use super::names::SOCKET;
 use super::openapi::HEADERS;
 
 /// The beginnings of the paths that these applications may use.
-const PATHS: [&str; 6] =
+const ALLOWED_PREFIXES: [&str; 6] =
     ["/v1/eventual/", "/v1/causal/", "/v1/strong/", "/v1/auth/login", "/health", SOCKET];
 
-/// The exception to [`PATHS`]: these paths manage the cluster, as they compact its history or skip revisions.
-const MANAGING: &str = "/v1/strong/history/";
+/// The exception to [`ALLOWED_PREFIXES`]: these paths manage the cluster, as they compact its history or skip
+/// revisions.
+const FORBIDDEN_PREFIX: &str = "/v1/strong/history/";
 
 /// For how many seconds a browser may remember the answer to a preflight request.
 const PREFLIGHT_SECONDS: u32 = 600;
@@ -42,8 +43,8 @@ impl Origins {
         let origin = request.headers().get(ORIGIN)?;
         let path = request.uri().path();
         let is_allowed = self.0.iter().any(|allowed| allowed.as_bytes() == origin)
-            && PATHS.iter().any(|start| path.starts_with(start))
-            && !path.starts_with(MANAGING);
+            && ALLOWED_PREFIXES.iter().any(|start| path.starts_with(start))
+            && !path.starts_with(FORBIDDEN_PREFIX);
         if is_allowed { Some(origin.clone()) } else { None }
     }
 }
@@ -67,7 +68,7 @@ pub(crate) fn preflight(request: &Request) -> Option<Response> {
 }
 
 /// Lets the pages of an origin read a response, with all headers of the API.
-pub(crate) fn share(headers: &mut HeaderMap, origin: HeaderValue) {
+pub(crate) fn let_origin_read(headers: &mut HeaderMap, origin: HeaderValue) {
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.append(VARY, ORIGIN.into());
 

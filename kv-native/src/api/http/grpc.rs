@@ -22,8 +22,9 @@ use super::Failure;
 
 /// Whether a request is a gRPC call.
 pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
-    let kind = headers.get(header::CONTENT_TYPE);
-    kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+    let content_type = headers.get(header::CONTENT_TYPE);
+    content_type
+        .is_some_and(|content_type| content_type.as_bytes().starts_with(b"application/grpc"))
 }
 
 /// Refuses a request to a gRPC method unless it has the content type of gRPC. Without that type, no memory would be
@@ -33,17 +34,24 @@ pub(crate) fn check_content_type(headers: &HeaderMap) -> Result<(), Failure> {
     if is_grpc(headers) { Ok(()) } else { Err(Failure::new(KvCode::UnsupportedEncoding, message)) }
 }
 
-/// Serves a call with one request of at most `limit` bytes, and one response.
-pub(crate) async fn unary<C: Codec, F: Future<Output = Result<C::Encode, Status>>>(
-    codec: C,
+/// Serves a call with one request of at most `bytes_max` bytes, and one response.
+pub(crate) async fn unary<
+    MessageCodec: Codec,
+    Pending: Future<Output = Result<MessageCodec::Encode, Status>>,
+>(
+    codec: MessageCodec,
     request: Request,
-    limit: usize,
-    call: impl Fn(C::Decode) -> F,
+    bytes_max: usize,
+    call: impl Fn(MessageCodec::Decode) -> Pending,
 ) -> Response {
-    let call = service_fn(move |request: tonic::Request<C::Decode>| {
+    let service = service_fn(move |request: tonic::Request<MessageCodec::Decode>| {
         call(request.into_inner()).map_ok(tonic::Response::new)
     });
-    Grpc::new(codec).max_decoding_message_size(limit).unary(call, request).await.map(Body::new)
+    Grpc::new(codec)
+        .max_decoding_message_size(bytes_max)
+        .unary(service, request)
+        .await
+        .map(Body::new)
 }
 
 /// The body of a response whose messages are already framed. Its trailers report the first error, or else success.

@@ -25,9 +25,9 @@ use kv_core::model::error::Code;
 use super::Failure;
 
 /// Serves a request according to its standard headers. `next` is the handler, which answers as if there were none.
-pub(crate) async fn serve<F: Future<Output = Response>>(
+pub(crate) async fn serve<Pending: Future<Output = Response>>(
     request: Request,
-    next: impl FnOnce(Request) -> F,
+    next: impl FnOnce(Request) -> Pending,
 ) -> Response {
     let method = request.method();
     let path = request.uri().path();
@@ -52,7 +52,7 @@ pub(crate) async fn serve<F: Future<Output = Response>>(
     response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-cache"));
     match conditions {
         // Conditions apply only if the answer would be a value.
-        Some(conditions) if response.status() == StatusCode::OK => conditions.applied(response),
+        Some(conditions) if response.status() == StatusCode::OK => conditions.apply_to(response),
         _ => response,
     }
 }
@@ -105,29 +105,29 @@ fn unsupported_header(method: &Method, path: &str, headers: &HeaderMap) -> Optio
 /// The conditions of a read.
 struct Conditions {
     /// The lines of `If-Match`. Each line is a list of tags, or `*`.
-    matches: Vec<HeaderValue>,
+    if_match: Vec<HeaderValue>,
     /// The lines of `If-None-Match`.
-    none_matches: Vec<HeaderValue>,
+    if_none_match: Vec<HeaderValue>,
 }
 
 impl Conditions {
     fn of(headers: &HeaderMap) -> Option<Self> {
         let all = |name: HeaderName| headers.get_all(name).iter().cloned().collect::<Vec<_>>();
-        let conditions = Self { matches: all(IF_MATCH), none_matches: all(IF_NONE_MATCH) };
-        let is_empty = conditions.matches.is_empty() && conditions.none_matches.is_empty();
+        let conditions = Self { if_match: all(IF_MATCH), if_none_match: all(IF_NONE_MATCH) };
+        let is_empty = conditions.if_match.is_empty() && conditions.if_none_match.is_empty();
         if is_empty { None } else { Some(conditions) }
     }
 
     /// The answer with conditions, given the answer without them.
-    fn applied(&self, mut response: Response) -> Response {
+    fn apply_to(&self, mut response: Response) -> Response {
         let tag = response.headers().get(ETAG).map(HeaderValue::as_bytes);
-        // The last argument of `any_matches` says whether weak tags count: not in `If-Match`, but in `If-None-Match`.
-        if !self.matches.is_empty() && !any_matches(&self.matches, tag, false) {
+        if !self.if_match.is_empty() && !any_matches(&self.if_match, tag, Comparison::Strong) {
             let message = "the value has none of the entity tags in If-Match; send the request without that header to read it";
             return Failure::new(Code::ConditionFailed, message).into();
         }
 
-        if self.none_matches.is_empty() || !any_matches(&self.none_matches, tag, true) {
+        if self.if_none_match.is_empty() || !any_matches(&self.if_none_match, tag, Comparison::Weak)
+        {
             return response;
         }
 
@@ -141,8 +141,17 @@ impl Conditions {
     }
 }
 
-/// Whether a list of entity tags contains this one or is `*`. A weak tag matches only in a weak comparison.
-fn any_matches(lists: &[HeaderValue], tag: Option<&[u8]>, weakly: bool) -> bool {
+/// How entity tags are compared.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Comparison {
+    /// A tag that is marked as weak never matches.
+    Strong,
+    /// The mark is ignored.
+    Weak,
+}
+
+/// Whether a list of entity tags contains this one or is `*`.
+fn any_matches(lists: &[HeaderValue], tag: Option<&[u8]>, comparison: Comparison) -> bool {
     lists.iter().any(|list| {
         let mut rest = list.as_bytes().trim_ascii();
         if rest == b"*" {
@@ -157,7 +166,7 @@ fn any_matches(lists: &[HeaderValue], tag: Option<&[u8]>, weakly: bool) -> bool 
             // `length` excludes the two quotes, but they are part of the tag.
             let end = start + length + 2;
             let is_weak = rest[..start].ends_with(b"W/");
-            if tag == Some(&rest[start..end]) && (weakly || !is_weak) {
+            if tag == Some(&rest[start..end]) && (comparison == Comparison::Weak || !is_weak) {
                 return true;
             }
             rest = &rest[end..];
@@ -173,17 +182,17 @@ mod tests {
     #[test]
     fn entity_tags_are_compared_as_in_rfc_9110() {
         let tag = Some(&b"\"17\""[..]);
-        let matches = |list: &'static str, weakly| {
-            any_matches(&[HeaderValue::from_static(list)], tag, weakly)
+        let matches = |list: &'static str, comparison| {
+            any_matches(&[HeaderValue::from_static(list)], tag, comparison)
         };
         for list in ["\"17\"", " * ", "\"1\", \"17\"", "\"a,b\",\"17\"", "\"1\",W/\"2\", \"17\""] {
-            assert!(matches(list, true) && matches(list, false), "{list}");
+            assert!(matches(list, Comparison::Weak) && matches(list, Comparison::Strong), "{list}");
         }
-        assert!(matches("W/\"17\"", true) && !matches("W/\"17\"", false));
+        assert!(matches("W/\"17\"", Comparison::Weak) && !matches("W/\"17\"", Comparison::Strong));
         for list in ["", "17", "\"17", "\"1\"", "\"1\", \"170\"", "\"\", \"", "\"*\""] {
-            assert!(!matches(list, true), "{list}");
+            assert!(!matches(list, Comparison::Weak), "{list}");
         }
-        assert!(any_matches(&[HeaderValue::from_static("*")], None, true));
-        assert!(!any_matches(&[HeaderValue::from_static("\"17\"")], None, true));
+        assert!(any_matches(&[HeaderValue::from_static("*")], None, Comparison::Weak));
+        assert!(!any_matches(&[HeaderValue::from_static("\"17\"")], None, Comparison::Weak));
     }
 }

@@ -1,4 +1,7 @@
-//! JSON for dialects that store values exactly as written, and tell a malformed body from a missing field.
+//! JSON helpers for the APIs whose values are themselves JSON, such as `/items` and `/key-value-store`.
+//!
+//! `Fields` parses a body in two stages, so that a handler can tell a malformed body from a missing field.
+//! `StoredValue` puts a value into a response exactly as it was written.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -36,7 +39,7 @@ pub(crate) fn object<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Option<T> {
 pub(crate) enum StoredValue<'a> {
     /// A value that is JSON. It keeps its exact text, such as all digits of a number.
     Json(&'a RawValue),
-    /// Any other bytes, which other dialects may have stored.
+    /// Any other bytes, which other APIs may have stored.
     Text(Cow<'a, str>),
 }
 

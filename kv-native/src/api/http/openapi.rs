@@ -2,8 +2,8 @@
 //!
 //! A handler describes itself with `#[utoipa::path]`, and [`Routes`] takes both its route and its part of
 //! `/openapi.json` from there. The annotation states only what is specific to the operation. Each API passes its
-//! handlers through [`complete`], which adds authentication, the bodies of errors and the meanings of response headers.
-//! [`Parameters`] reads back which options and headers an annotation lists.
+//! handlers through [`documented_routes`], which adds authentication, the bodies of errors and the meanings of response
+//! headers. [`Parameters`] reads back which options and headers an annotation lists.
 //!
 //! In utoipa's types, `RefOr::T` holds an item that is written out in place, and `RefOr::Ref` a reference to one.
 
@@ -20,7 +20,7 @@ use utoipa::{IntoResponses, PartialSchema, ToSchema};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
 use super::App;
-use super::authentication::is_open;
+use super::authentication::is_tokenless;
 
 /// Handlers together with their descriptions.
 pub(crate) type Routes = OpenApiRouter<Arc<App>>;
@@ -43,12 +43,12 @@ const ON_EVERY_RESPONSE: &str = "KV-Api";
 /// The description of a response header.
 pub(super) struct ResponseHeader {
     pub(super) name: &'static str,
-    kind: Type,
+    value_type: Type,
     meaning: &'static str,
 }
 
-const fn header(name: &'static str, kind: Type, meaning: &'static str) -> ResponseHeader {
-    ResponseHeader { name, kind, meaning }
+const fn header(name: &'static str, value_type: Type, meaning: &'static str) -> ResponseHeader {
+    ResponseHeader { name, value_type, meaning }
 }
 
 /// The headers that responses refer to by name.
@@ -120,19 +120,20 @@ impl Parameters {
     }
 }
 
-/// Collects endpoints into routes, and completes their descriptions. `E` is the body of their errors.
-pub(crate) fn complete<E: ToSchema>(endpoints: Vec<Endpoint>) -> Routes {
+/// Collects endpoints into routes, and completes their descriptions. `ErrorSchema` is the body of errors.
+pub(crate) fn documented_routes<ErrorSchema: ToSchema>(endpoints: Vec<Endpoint>) -> Routes {
     let mut routes = endpoints.into_iter().fold(Routes::default(), Routes::routes);
     let document = routes.get_openapi_mut();
 
     // The document must define the body of errors, and every schema that this body refers to.
-    let mut schemas = vec![(E::name().into_owned(), E::schema())];
-    E::schemas(&mut schemas);
+    let mut schemas = vec![(ErrorSchema::name().into_owned(), ErrorSchema::schema())];
+    ErrorSchema::schemas(&mut schemas);
     document.components.get_or_insert_default().schemas.extend(schemas);
 
     for (path, item) in &mut document.paths.paths {
         for operation in operations(item) {
-            complete_operation(operation, is_open(path), &E::name());
+            let needs_no_token = is_tokenless(path);
+            complete_operation(operation, needs_no_token, &ErrorSchema::name());
         }
     }
     routes
@@ -192,12 +193,12 @@ fn operations(item: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
 }
 
 /// Adds what all operations share to the description of one.
-fn complete_operation(operation: &mut Operation, is_public: bool, error_schema: &str) {
+fn complete_operation(operation: &mut Operation, needs_no_token: bool, error_schema: &str) {
     let mut all = responses(&[("default", "Any other error")]);
 
     // An empty list of requirements says that the operation needs no token.
     let security = operation.security.insert(Vec::new());
-    if !is_public {
+    if !needs_no_token {
         let no_scopes: [&str; 0] = [];
         security.push(SecurityRequirement::new(BEARER, no_scopes));
         all.extend(responses(&[
@@ -232,9 +233,9 @@ fn complete_response(response: &mut Response, status: &str, error_schema: &str) 
     // An annotation only names its headers. The header of every response is added in the same bare form, and the loop
     // then gives each header its type and meaning.
     response.headers.insert(ON_EVERY_RESPONSE.into(), RefOr::T(HeaderBuilder::new().build()));
-    for ResponseHeader { name, kind, meaning } in HEADERS {
+    for ResponseHeader { name, value_type, meaning } in HEADERS {
         if let Some(header) = response.headers.get_mut(name) {
-            let typed = HeaderBuilder::new().schema(Some(Object::with_type(kind)));
+            let typed = HeaderBuilder::new().schema(Some(Object::with_type(value_type)));
             *header = RefOr::T(typed.description(Some(meaning)).build());
         }
     }

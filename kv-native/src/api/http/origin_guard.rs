@@ -62,35 +62,35 @@ pub(crate) trait Guarded: Send + Sync + 'static {
     fn identify(&self, peer: &Peer, request: &mut Request) -> Claim;
 
     /// The last check of a request: passes it on if its sender may be served.
-    fn authorize<F: Future<Output = Response> + Send>(
+    fn authorize<Pending: Future<Output = Response> + Send>(
         &self,
         peer: &Peer,
         request: Request,
-        next: impl FnOnce(Request) -> F + Send,
+        next: impl FnOnce(Request) -> Pending + Send,
     ) -> impl Future<Output = Response> + Send;
 }
 
 /// Refuses a request whose sender may not use this program.
-pub(crate) fn check(guarded: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
-    let result = check_sender(guarded, peer, request);
+pub(crate) fn check(program: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
+    let result = check_sender(program, peer, request);
     if let Err(failure) = &result {
-        guarded.audit_log().refused(peer.address.ip(), failure.message());
+        program.audit_log().refused(peer.address.ip(), failure.message());
     }
     result
 }
 
-fn check_sender(guarded: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
+fn check_sender(program: &impl Guarded, peer: &Peer, request: &Request) -> Result<(), Failure> {
     let path = request.uri().path();
-    check_channel(guarded, peer, path)?;
+    check_channel(program, peer, path)?;
 
-    let is_allowed_origin = guarded.allowed_origin(request).is_some();
+    let is_allowed_origin = program.allowed_origin(request).is_some();
     if !is_allowed_origin {
         check_origin(request.method(), path, request.headers())?;
     }
 
     // With TLS, the client has checked the name against the certificate.
     let has_tls = matches!(peer.connection.channel(), Channel::Client(_));
-    check_host(request, is_allowed_origin, |host| has_tls || guarded.is_known_host(host))
+    check_host(request, is_allowed_origin, |host| has_tls || program.is_known_host(host))
 }
 
 /// Whether a page of another origin has sent a request, be it allowed or not.
@@ -131,11 +131,11 @@ impl Guarded for App {
         authentication::identify(self, peer, request)
     }
 
-    fn authorize<F: Future<Output = Response> + Send>(
+    fn authorize<Pending: Future<Output = Response> + Send>(
         &self,
         peer: &Peer,
         request: Request,
-        next: impl FnOnce(Request) -> F + Send,
+        next: impl FnOnce(Request) -> Pending + Send,
     ) -> impl Future<Output = Response> {
         authentication::authorize(self, peer, request, next)
     }
@@ -159,10 +159,10 @@ impl Guarded for App {
 /// A `Channel::Link` is protected by the cluster secret, a `Channel::Client` by TLS with this node's certificate, and a
 /// `Channel::Plain` not at all. A peer's `reach` says how far away it is: on this machine, in a private network, or
 /// anywhere. The path `LINK` is where other nodes connect.
-fn check_channel(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Failure> {
+fn check_channel(program: &impl Guarded, peer: &Peer, path: &str) -> Result<(), Failure> {
     let refused = |message: &str| Err(Failure::new(Code::InsecureConnection, message));
     let channel = peer.connection.channel();
-    let plain_from = &guarded.security().plain_from;
+    let plain_from = &program.security().plain_from;
 
     match channel {
         Channel::Link(_) if path == LINK || path == PASSWORD_RESET => Ok(()),
@@ -171,13 +171,13 @@ fn check_channel(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), 
         ),
         // A link must prove that it comes from a node, and only the secret can do that. With TLS, this node's
         // certificate proves who the server is, but nothing about the client.
-        _ if path == LINK && (guarded.needs_secret() || matches!(channel, Channel::Client(_))) => {
+        _ if path == LINK && (program.needs_secret() || matches!(channel, Channel::Client(_))) => {
             refused(
                 "this node accepts links only from nodes that know its cluster secret; start the other node with the same --secret-file",
             )
         }
         // A smaller `Reach` is nearer, so `links_from` is the farthest that is allowed.
-        Channel::Plain if path == LINK && peer.reach <= guarded.security().links_from => Ok(()),
+        Channel::Plain if path == LINK && peer.reach <= program.security().links_from => Ok(()),
         Channel::Plain if path == LINK => refused(
             "without a cluster secret, this node accepts no links from that machine; start all nodes with the same --secret-file (or with --insecure, if you trust everyone on the network)",
         ),
@@ -185,7 +185,7 @@ fn check_channel(guarded: &impl Guarded, peer: &Peer, path: &str) -> Result<(), 
         // These probes take no credentials, and `kv recover` must see who is running.
         Channel::Plain if matches!(path, "/health" | "/livez" | "/ready" | "/readyz") => Ok(()),
         Channel::Plain if plain_from.contains(peer.address.ip(), peer.reach) => Ok(()),
-        Channel::Plain if guarded.security().has_certificate() => refused(
+        Channel::Plain if program.security().has_certificate() => refused(
             "this node serves your machine only with TLS; nothing was changed. Write https:// before its address",
         ),
         Channel::Plain if plain_from.reach() == Reach::Loopback => refused(
@@ -229,12 +229,12 @@ fn is_origin_of(origin: &HeaderValue, host: &HeaderValue) -> bool {
     let Ok(origin) = origin.to_str() else { return false };
     let Ok(host) = host.to_str() else { return false };
 
-    let matches_with = |scheme: &str, default_port: &str| {
+    let matches_scheme = |scheme: &str, default_port: &str| {
         let normalized =
             |text: &str| text.strip_suffix(default_port).unwrap_or(text).to_ascii_lowercase();
         origin.strip_prefix(scheme).is_some_and(|origin| normalized(origin) == normalized(host))
     };
-    matches_with("http://", ":80") || matches_with("https://", ":443")
+    matches_scheme("http://", ":80") || matches_scheme("https://", ":443")
 }
 
 /// Refuses a request for a host that is not this node. This stops DNS rebinding.
@@ -248,19 +248,7 @@ fn check_host(
     is_allowed_origin: bool,
     is_known_host: impl Fn(&str) -> bool,
 ) -> Result<(), Failure> {
-    let mut hosts = request.headers().get_all(HOST).iter();
-    let first = hosts.next();
-    if hosts.next().is_some() {
-        let message = "the request has more than one Host header; nothing was changed";
-        return Err(Failure::new(Code::InvalidHeader, message));
-    }
-
-    let header = first.and_then(|host| Authority::try_from(host.as_bytes()).ok());
-    if header.is_none() && first.is_some() {
-        let message =
-            "the Host header of the request is not of the form HOST:PORT; nothing was changed";
-        return Err(Failure::new(Code::InvalidHeader, message));
-    }
+    let header = host_header(request.headers())?;
 
     // Clients of gRPC often reach a node by the name of a service, so they may use any host. A page cannot pose as such
     // a client, because browsers add `Origin` to every POST.
@@ -292,6 +280,22 @@ fn check_host(
         }
     }
     Ok(())
+}
+
+/// The `Host` header, if there is one. Fails if it is repeated or malformed.
+fn host_header(headers: &HeaderMap) -> Result<Option<Authority>, Failure> {
+    let mut hosts = headers.get_all(HOST).iter();
+    let Some(host) = hosts.next() else { return Ok(None) };
+    if hosts.next().is_some() {
+        let message = "the request has more than one Host header; nothing was changed";
+        return Err(Failure::new(Code::InvalidHeader, message));
+    }
+
+    Authority::try_from(host.as_bytes()).map(Some).map_err(|_| {
+        let message =
+            "the Host header of the request is not of the form HOST:PORT; nothing was changed";
+        Failure::new(Code::InvalidHeader, message)
+    })
 }
 
 /// Whether a browser has sent a request. Without TLS, a browser sends no `Origin` with a GET to the page's own host, so

@@ -41,14 +41,14 @@ impl PageFiles {
     }
 
     /// Serves a folder of the page, and nothing outside it. `None` if that folder has no `index.html`.
-    pub(crate) fn serve(&self, part: &str) -> Option<Router> {
-        let index = Path::new(part).join("index.html");
+    pub(crate) fn serve(&self, subfolder: &str) -> Option<Router> {
+        let index = Path::new(subfolder).join("index.html");
         match self {
             Self::Embedded(files) => {
-                files.contains(index).then(|| routes(Path::new(part), Embedded(files)))
+                files.contains(index).then(|| routes(Path::new(subfolder), Embedded(files)))
             }
             Self::Folder(folder) => {
-                folder.join(index).is_file().then(|| routes(&folder.join(part), TokioBackend))
+                folder.join(index).is_file().then(|| routes(&folder.join(subfolder), TokioBackend))
             }
         }
     }
@@ -59,21 +59,22 @@ fn routes(folder: &Path, backend: impl Backend) -> Router {
     let files = ServeDir::with_backend(folder, backend).precompressed_br().precompressed_gzip();
 
     // An unknown address gets `404.html`, which offers the search.
-    let unknown =
-        Router::new().fallback_service(files.clone()).layer(middleware::map_request(to_404));
+    let unknown = Router::new()
+        .fallback_service(files.clone())
+        .layer(middleware::map_request(rewrite_to_404_page));
     Router::new()
         .fallback_service(files.not_found_service(unknown))
-        .layer(middleware::from_fn(caching))
+        .layer(middleware::from_fn(add_cache_control))
 }
 
-async fn to_404(mut request: Request) -> Request {
+async fn rewrite_to_404_page(mut request: Request) -> Request {
     *request.uri_mut() = Uri::from_static("/404.html");
     request
 }
 
 /// Built assets have a hash of their content in their names, so browsers may keep them forever. Everything
 /// else is revalidated, so that a new build shows at once.
-async fn caching(request: Request, next: Next) -> Response {
+async fn add_cache_control(request: Request, next: Next) -> Response {
     let is_asset = request.uri().path().contains("/assets/");
     let mut response = next.run(request).await;
 

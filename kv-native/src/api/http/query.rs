@@ -24,7 +24,7 @@ use crate::service::decimal;
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The number of records in a page, unless the client sets a limit.
-const PAGE_DEFAULT: u32 = 1_000;
+const PAGE_RECORDS_DEFAULT: u32 = 1_000;
 
 /// The options of a request. If an option is repeated, all its values must be valid, and the last one counts. `/v1` is
 /// stricter, and [refuses](Self::refuse_repeated) values that differ.
@@ -65,7 +65,7 @@ impl Query {
             let first = self.options.iter().find(|other| other.name == option.name);
             if first.is_some_and(|first| first.value != option.value) {
                 let name = String::from_utf8_lossy(&option.name);
-                return Err(refused(format!(
+                return Err(invalid_option(format!(
                     "the option {name} has two values; nothing was changed. Send only one"
                 )));
             }
@@ -120,9 +120,9 @@ impl Query {
     pub(crate) fn scan_position(&self) -> Result<Option<Bytes>, Failure> {
         let cursor = self.parsed("cursor", "the previous page's `next` field", decoded)?;
         match (cursor, self.bytes("after")) {
-            (Some(_), Some(_)) => {
-                Err(refused("cursor and after cannot be combined; send only one of them".into()))
-            }
+            (Some(_), Some(_)) => Err(invalid_option(
+                "cursor and after cannot be combined; send only one of them".into(),
+            )),
             (cursor, after) => Ok(cursor.map(Bytes::from).or(after)),
         }
     }
@@ -132,11 +132,11 @@ impl Query {
     pub(crate) fn check_scan_key(&self, key: &[u8]) -> Result<(), Failure> {
         // A page may end just before the first key of the prefix. So the check applies to the smallest key after `key`,
         // which is `key` with a zero byte appended.
-        let following = [key, &[0]].concat();
-        if key.is_empty() || following.starts_with(&self.prefix()) {
+        let next_key = [key, &[0]].concat();
+        if key.is_empty() || next_key.starts_with(&self.prefix()) {
             return Ok(());
         }
-        Err(refused(
+        Err(invalid_option(
             "cursor or after is not from a scan of this prefix; send the previous page's `next` field with the same prefix".into(),
         ))
     }
@@ -160,7 +160,7 @@ impl Query {
         };
         let limit =
             self.parsed("limit", format_args!("a positive integer up to {PAGE_MAX}"), parse);
-        Ok(limit?.unwrap_or(PAGE_DEFAULT))
+        Ok(limit?.unwrap_or(PAGE_RECORDS_DEFAULT))
     }
 
     /// An option that `parse` must accept. `expected` completes the sentence "it must be …".
@@ -175,7 +175,7 @@ impl Query {
             last = str::from_utf8(&option.value).ok().and_then(&parse);
             if last.is_none() {
                 let text = String::from_utf8_lossy(&option.value);
-                return Err(refused(format!(
+                return Err(invalid_option(format!(
                     "{name} must be {expected}, not {text:?}; nothing was changed"
                 )));
             }
@@ -212,7 +212,7 @@ pub(crate) fn encoded(key: &[u8]) -> String {
 fn unsupported(name: &[u8], known: &[impl Borrow<str>]) -> Failure {
     let name = String::from_utf8_lossy(name);
     let known = if known.is_empty() { "none".into() } else { known.join(", ") };
-    refused(format!(
+    invalid_option(format!(
         "the option {name:?} is not supported by this request; nothing was changed. Supported options: {known}"
     ))
 }
@@ -230,7 +230,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Name {
     }
 }
 
-fn refused(message: String) -> Failure {
+fn invalid_option(message: String) -> Failure {
     Failure::new(Code::InvalidOption, message)
 }
 

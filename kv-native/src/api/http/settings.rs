@@ -100,17 +100,19 @@ fn changes_of(body: &[u8]) -> Result<Vec<(Setting, u64)>, String> {
             let names = names.join(", ");
             format!("there is no setting {name:?}; nothing was changed. The settings are {names}")
         })?;
-        Ok((setting, number(setting.spec(), &value)?))
+        Ok((setting, stored_number(setting.spec(), &value)?))
     };
     named.into_iter().map(change).collect()
 }
 
 /// The value for a setting as the core stores it. Only its type is checked here, not its range.
-fn number(spec: &Spec, value: &Value) -> Result<u64, String> {
+fn stored_number(spec: &Spec, value: &Value) -> Result<u64, String> {
     match (spec.kind, value) {
         (Kind::Switch, Value::Bool(on)) => Ok(u64::from(*on)),
         // This also lets a switch be given as 0 or 1.
-        (_, Value::Number(number)) if number.is_u64() => Ok(number.as_u64().unwrap_or_default()),
+        (_, Value::Number(number)) if number.is_u64() => {
+            Ok(number.as_u64().expect("checked by the guard"))
+        }
         (Kind::Switch, _) => {
             Err(format!("{} must be true or false, not {value}; nothing was changed", spec.name))
         }

@@ -53,7 +53,7 @@ pub(super) async fn list(call: HttpCall) -> Answer<UsersAndRoles> {
     ),
 )]
 pub(super) async fn enable(call: HttpCall, body: Body) -> Answer<AuthChanged> {
-    let enabled: bool = parsed(&call.headers, body).await?;
+    let enabled: bool = read_json(&call.headers, body).await?;
     call.service.users().require_tokens(enabled).await?;
     Ok(Json(AuthChanged {}))
 }
@@ -70,7 +70,7 @@ pub(super) async fn enable(call: HttpCall, body: Body) -> Answer<AuthChanged> {
     ),
 )]
 pub(super) async fn put_user(call: HttpCall, Name(name): Name, body: Body) -> Answer<UserChanged> {
-    let UserChange { password, roles } = parsed(&call.headers, body).await?;
+    let UserChange { password, roles } = read_json(&call.headers, body).await?;
     let password = password.map(Password::new).transpose().map_err(bad_request)?;
     let is_new = call.service.users().put_user(name, password, roles).await?;
     Ok(Json(UserChanged { is_new }))
@@ -106,7 +106,7 @@ pub(super) async fn remove_user(call: HttpCall, Name(name): Name) -> Answer<Auth
     ),
 )]
 pub(super) async fn put_role(call: HttpCall, Name(name): Name, body: Body) -> Answer<AuthChanged> {
-    let RoleGrants { grants } = parsed(&call.headers, body).await?;
+    let RoleGrants { grants } = read_json(&call.headers, body).await?;
     let grants: Result<Vec<Grant>, String> = grants.into_iter().map(KeyGrant::into_grant).collect();
     call.service.users().put_role(name, grants.map_err(bad_request)?).await?;
     Ok(Json(AuthChanged {}))
@@ -145,7 +145,7 @@ pub(super) async fn login(
     HttpCall { headers, .. }: HttpCall,
     body: Body,
 ) -> Answer<IssuedToken> {
-    let Credentials { user: name, password } = parsed(&headers, body).await?;
+    let Credentials { user: name, password } = read_json(&headers, body).await?;
     let token = app.service.users().login(&name, password).await;
     if matches!(token, Err(Error::LoginFailed)) {
         app.audit_log.login_failed(peer.address.ip(), &name);
@@ -167,7 +167,7 @@ pub(super) async fn login(
     ),
 )]
 pub(super) async fn token(call: HttpCall, body: Body) -> Answer<IssuedToken> {
-    let TokenRequest { user: name, ttl_s } = parsed(&call.headers, body).await?;
+    let TokenRequest { user: name, ttl_s } = read_json(&call.headers, body).await?;
     let lifetime = Lifetime::of_seconds(ttl_s).map_err(bad_request)?;
     let token = call.service.users().create_token(&name, lifetime).await?;
     Ok(token_answer(token, lifetime))
@@ -193,7 +193,7 @@ pub(super) async fn reset_password(
         }
     };
 
-    let Credentials { user, password } = parsed(&headers, body).await?;
+    let Credentials { user, password } = read_json(&headers, body).await?;
     let password = Password::new(password).map_err(bad_request)?;
     app.service.users().reset_password(user, password, secret, from).await?;
     Ok(Json(AuthChanged {}))
@@ -204,7 +204,7 @@ fn token_answer(token: String, lifetime: Lifetime) -> Json<IssuedToken> {
 }
 
 /// Reads a small body, and parses it as JSON.
-async fn parsed<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Failure> {
+async fn read_json<T: DeserializeOwned>(headers: &HeaderMap, body: Body) -> Result<T, Failure> {
     let body = body::small(headers, body).await?;
     serde_json::from_slice(&body).map_err(|error| {
         bad_request(format!(

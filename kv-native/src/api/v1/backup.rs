@@ -24,10 +24,10 @@ pub(super) async fn page(call: HttpCall) -> Result<Response, Failure> {
     let position =
         call.query.parsed("cursor", expected, |text| call.service.backup_position(text))?;
     let is_stale = call.query.flag("stale")?.unwrap_or(false);
-    let (progress, left_out) = call.service.backup(position, is_stale).await?;
+    let (progress, gap) = call.service.backup(position, is_stale).await?;
 
-    let left_out_header = left_out.map(|note| [(GAP, note)]);
-    let mut response = (left_out_header, progress.page).into_response();
+    let gap_header = gap.map(|note| [(GAP, note)]);
+    let mut response = (gap_header, progress.page).into_response();
     if let Some(next) = &progress.next
         && let Ok(next) = HeaderValue::try_from(call.service.backup_cursor(next))
     {

@@ -1,4 +1,4 @@
-//! The JSON body of a batch, as far as it is the same in all keyspaces.
+//! Parses what all keyspaces share in the JSON body of a *batch*, which is a list of operations on several keys.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -19,10 +19,10 @@ pub(crate) fn parse<Batch: DeserializeOwned, Operation, Converted>(
         invalid_body(&format!("the body must look like {example}: {error}"))
     })?;
 
-    let convert_numbered = |(number, operation)| {
-        convert(operation).map_err(|message| invalid_body(&message).in_operation(number as u64))
+    let convert_at = |(index, operation)| {
+        convert(operation).map_err(|message| invalid_body(&message).in_operation(index as u64))
     };
-    operations(batch).into_iter().enumerate().map(convert_numbered).collect()
+    operations(batch).into_iter().enumerate().map(convert_at).collect()
 }
 
 /// Decodes a key, which is percent-encoded as in a path.

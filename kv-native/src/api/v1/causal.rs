@@ -125,7 +125,7 @@ pub(super) async fn scan(call: HttpCall) -> Result<Response, Failure> {
     };
     call.query.check_scan_key(&start.key)?;
 
-    let values = call.query.flag("values")?.unwrap_or(true);
+    let has_values = call.query.flag("values")?.unwrap_or(true);
     let coverage = call.query.coverage()?;
     let context = context_of(&call)?;
     // `read=stale` asks for `Reachable`. The default context is that of a client that has seen nothing.
@@ -134,13 +134,13 @@ pub(super) async fn scan(call: HttpCall) -> Result<Response, Failure> {
         return Err(Failure::new(Code::InvalidOption, message));
     }
 
-    let scan = CausalScan { prefix, start, limit, values, coverage };
+    let scan = CausalScan { prefix, start, limit, values: has_values, coverage };
     let (page, context) = call.service.causal().scan_after(scan, context, timeout).await?;
 
     let next = encode_cursor(&page.next);
     let record = |(key, value)| CausalRecord {
         key: EncodedKey(key),
-        value_base64: values.then_some(Base64(value)),
+        value_base64: has_values.then_some(Base64(value)),
     };
     let records = page.records.into_iter().map(record).collect();
     let mut response = Json(CausalPage { records, next }).into_response();

@@ -27,11 +27,8 @@ use crate::service::monitor::{ClusterReport, Recording};
 )]
 pub(super) async fn report(call: HttpCall) -> Result<impl IntoResponse, Failure> {
     let monitor = call.service.monitor();
-    let supposed =
-        call.query.parsed("suppose", "a setting and a number, such as read_quorum:3", |text| {
-            let (name, value) = text.split_once(':')?;
-            Some((Setting::of_name(name)?, value.parse().ok()?))
-        })?;
+    let expected = "a setting and a number, such as read_quorum:3";
+    let supposed = call.query.parsed("suppose", expected, parse_supposition)?;
 
     let (mut report, age) = match call.query.timeout()? {
         Some(wait) => {
@@ -45,6 +42,12 @@ pub(super) async fn report(call: HttpCall) -> Result<impl IntoResponse, Failure>
         report = monitor.supposing(&report, setting, value).await?.into();
     }
     Ok(([(AGE, age.as_secs())], Json(report)))
+}
+
+/// Parses `NAME:NUMBER`: a setting, and the value that the diagnosis is to assume for it.
+fn parse_supposition(text: &str) -> Option<(Setting, u64)> {
+    let (name, value) = text.split_once(':')?;
+    Some((Setting::of_name(name)?, value.parse().ok()?))
 }
 
 /// Collects what the members have recorded in the last hour.

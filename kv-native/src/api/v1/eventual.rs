@@ -31,7 +31,7 @@ use crate::server::driver::PublishedState;
 use crate::service::eventual::{Read, Written};
 
 /// The operations of this keyspace.
-pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
+pub(super) fn operations() -> Vec<Endpoint<HandlerState>> {
     endpoints![get, put, delete, scan::scan, batch::batch, watch::watch]
 }
 
@@ -55,14 +55,14 @@ async fn get(call: HttpCall) -> Result<Response, Failure> {
         call.service.eventual().get(key.clone(), options.quorum).await?;
 
     let dots = values.iter().map(|value| value.dot).collect();
-    let count = values.len();
+    let siblings = values.len();
     let mut response = read_response(Record { key: key.clone(), values, has_concurrent_delete });
-    add_context(&mut response, &context, count);
+    add_context(&mut response, &context, siblings);
     if has_concurrent_delete {
         response.headers_mut().insert(CONCURRENT_DELETE, HeaderValue::from_static("true"));
     }
-    if options.receipt {
-        add_receipt(&mut response, &call.service.status(), &key, &receipt, dots, false);
+    if options.wants_receipt {
+        add_receipt(&mut response, &call.service.status(), &key, &receipt, Dots::Read(dots));
     }
     Ok(response)
 }
@@ -88,11 +88,11 @@ async fn get(call: HttpCall) -> Result<Response, Failure> {
 async fn put(call: HttpCall, body: Body) -> Result<Response, Failure> {
     let key = key_of(&call.uri);
     let options = Options::of(&call)?;
-    let basis = basis_of(&call.headers)?;
+    let basis = what_to_replace(&call.headers)?;
     let value = body::value(&call, body).await?;
 
     let written = call.service.eventual().put(key, value, basis, options.quorum).await?;
-    Ok(write_response(&call, written, options.receipt))
+    Ok(write_response(&call, written, options.wants_receipt))
 }
 
 /// Deletes a key.
@@ -111,10 +111,10 @@ async fn put(call: HttpCall, body: Body) -> Result<Response, Failure> {
 async fn delete(call: HttpCall) -> Result<Response, Failure> {
     let key = key_of(&call.uri);
     let options = Options::of(&call)?;
-    let basis = basis_of(&call.headers)?;
+    let basis = what_to_replace(&call.headers)?;
 
     let written = call.service.eventual().delete(key, basis, options.quorum).await?;
-    Ok(write_response(&call, written, options.receipt))
+    Ok(write_response(&call, written, options.wants_receipt))
 }
 
 fn write_response(call: &HttpCall, written: Written, wants_receipt: bool) -> Response {
@@ -123,7 +123,7 @@ fn write_response(call: &HttpCall, written: Written, wants_receipt: bool) -> Res
     add_context(&mut response, &context, siblings as usize);
     if wants_receipt {
         let key = key_of(&call.uri);
-        add_receipt(&mut response, &call.service.status(), &key, &receipt, vec![dot], true);
+        add_receipt(&mut response, &call.service.status(), &key, &receipt, Dots::Written(dot));
     }
     response
 }
@@ -139,7 +139,8 @@ fn read_response(record: Record) -> Response {
             }
             response
         }
-        _ => (StatusCode::MULTIPLE_CHOICES, Json(EventualRecord::of_get(record))).into_response(),
+        _ => (StatusCode::MULTIPLE_CHOICES, Json(EventualRecord::of_single_read(record)))
+            .into_response(),
     }
 }
 
@@ -154,26 +155,35 @@ fn add_context(response: &mut Response, context: &Context, siblings: usize) {
     }
 }
 
-/// Adds the *receipt*, which tells the client which nodes were asked and which have answered. `dots` names the values
-/// that a read has found, or the write that was made.
+/// The writes that a request has dealt with. A *dot* is the id of a write.
+enum Dots {
+    /// The writes whose values a read has found.
+    Read(Vec<Dot>),
+    Written(Dot),
+}
+
+/// Adds the *receipt*, which tells the client which nodes were asked and which have answered.
 fn add_receipt(
     response: &mut Response,
     status: &PublishedState,
     key: &[u8],
     receipt: &Receipt,
-    dots: Vec<Dot>,
-    is_write: bool,
+    dots: Dots,
 ) {
     let names = |nodes: &[NodeId]| -> Vec<String> {
         nodes.iter().map(|node| status.name_of(*node)).collect()
     };
     let acknowledged = names(&receipt.acknowledged);
+    let (dots, fsynced) = match dots {
+        Dots::Read(dots) => (dots, Vec::new()),
+        // A replica acknowledges a write only after its sync.
+        Dots::Written(dot) => (vec![dot], acknowledged.clone()),
+    };
     let receipt = EventualReceipt {
         coordinator: status.name_of(receipt.coordinator),
         partition: status.layout.as_ref().map(|layout| layout.ring.partition_of(key).0),
         asked: names(&receipt.asked),
-        // A replica acknowledges a write only after its sync.
-        fsynced: if is_write { acknowledged.clone() } else { Vec::new() },
+        fsynced,
         acknowledged,
         needed: receipt.needed,
         stand_ins: names(&receipt.stand_ins),
@@ -191,7 +201,7 @@ fn key_of(uri: &Uri) -> Bytes {
 }
 
 /// What a write replaces, according to its headers.
-fn basis_of(headers: &HeaderMap) -> Result<Basis, Failure> {
+fn what_to_replace(headers: &HeaderMap) -> Result<Basis, Failure> {
     let Some(text) = headers.get(CONTEXT) else { return Ok(Basis::ReadFirst) };
     let context = text.to_str().ok().and_then(Context::from_text);
     context.map(Basis::Context).ok_or_else(|| {

@@ -23,8 +23,8 @@ use crate::service::import::{Failures, ImportWrite};
     responses(WriteErrors, (status = 200, body = Imported, description = "The writes that have failed")),
 )]
 pub(super) async fn eventual(call: HttpCall, body: Body) -> Answer<Imported> {
-    let writes = writes(&call, Keyspace::Eventual, body).await?;
-    Ok(answer(call.service.eventual().import(&writes).await))
+    let writes = read_writes(&call, Keyspace::Eventual, body).await?;
+    Ok(report_failures(call.service.eventual().import(&writes).await))
 }
 
 /// Puts and deletes many keys, each on its own.
@@ -37,9 +37,9 @@ pub(super) async fn eventual(call: HttpCall, body: Body) -> Answer<Imported> {
 )]
 pub(super) async fn causal(call: HttpCall, body: Body) -> Result<Response, Failure> {
     let mut context = context_of(&call)?;
-    let writes = writes(&call, Keyspace::Causal, body).await?;
+    let writes = read_writes(&call, Keyspace::Causal, body).await?;
     let failures = call.service.causal().import(&writes, &mut context).await;
-    let mut response = answer(failures).into_response();
+    let mut response = report_failures(failures).into_response();
     add_context(&mut response, &call, &context);
     Ok(response)
 }
@@ -52,12 +52,12 @@ pub(super) async fn causal(call: HttpCall, body: Body) -> Result<Response, Failu
 )]
 pub(super) async fn strong(call: HttpCall, body: Body) -> Answer<Imported> {
     super::strong::refuse_conditions(&call)?;
-    let writes = writes(&call, Keyspace::Strong, body).await?;
-    Ok(answer(call.service.strong().import(&writes).await))
+    let writes = read_writes(&call, Keyspace::Strong, body).await?;
+    Ok(report_failures(call.service.strong().import(&writes).await))
 }
 
-/// Reads the body, and refuses all of it if a write does not suit the keyspace.
-async fn writes(
+/// Reads the body. One write that does not suit the keyspace fails the whole import.
+async fn read_writes(
     call: &HttpCall,
     keyspace: Keyspace,
     body: Body,
@@ -71,9 +71,14 @@ async fn writes(
         return Err(invalid_body(&format!("an import has at most {OPERATIONS_MAX} operations")));
     }
 
+    check_writes(&writes, keyspace)?;
+    Ok(writes)
+}
+
+fn check_writes(writes: &[ImportWrite], keyspace: Keyspace) -> Result<(), Failure> {
     let mut seen_keys = HashSet::new();
-    for (number, write) in writes.iter().enumerate() {
-        let refuse = |problem| Err(invalid_body(problem).in_operation(number as u64));
+    for (index, write) in writes.iter().enumerate() {
+        let refuse = |problem| Err(invalid_body(problem).in_operation(index as u64));
         if keyspace == Keyspace::Causal && write.ttl.is_some() {
             return refuse("values of the causal keyspace have no lifetime");
         }
@@ -82,12 +87,12 @@ async fn writes(
         }
 
         let is_new_key = seen_keys.insert(&write.key);
-        // A key that was seen before has an earlier write, so `number` is at least 1 where it is decremented.
-        if !is_new_key && writes[number - 1].key != write.key {
+        // A key that was seen before has an earlier write, so `index` is at least 1 where it is decremented.
+        if !is_new_key && writes[index - 1].key != write.key {
             return refuse("the operations of one key must follow each other");
         }
     }
-    Ok(writes)
+    Ok(())
 }
 
 fn write_of(operation: ImportOperation) -> ImportWrite {
@@ -105,9 +110,9 @@ fn write_of(operation: ImportOperation) -> ImportWrite {
 }
 
 /// Lists each failure with the position of its operation in the request.
-fn answer(failures: Failures) -> Json<Imported> {
-    let body = |(number, error)| ErrorBody {
-        operation: Some(number as u64),
+fn report_failures(failures: Failures) -> Json<Imported> {
+    let body = |(index, error)| ErrorBody {
+        operation: Some(index as u64),
         ..Failure::from(error).body().clone()
     };
     Json(Imported { failures: failures.into_iter().map(body).collect() })

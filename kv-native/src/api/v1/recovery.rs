@@ -57,7 +57,7 @@ fn describe(call: &HttpCall, shards: Vec<admin::LostShard>) -> Json<LostShards> 
     let member = |node| status.layout.as_ref()?.members.get(&node);
     let name = |node| member(node).map_or("a removed member", |member| &member.name).to_owned();
 
-    let describe = |lost: admin::LostShard| {
+    let describe_shard = |lost: admin::LostShard| {
         let missing: BTreeSet<String> = lost.missing.into_iter().map(name).collect();
         LostShard {
             shard: lost.shard.0,
@@ -66,7 +66,7 @@ fn describe(call: &HttpCall, shards: Vec<admin::LostShard>) -> Json<LostShards> 
             missing: missing.into_iter().collect(),
         }
     };
-    Json(LostShards { shards: shards.into_iter().map(describe).collect() })
+    Json(LostShards { shards: shards.into_iter().map(describe_shard).collect() })
 }
 
 /// Lets a Raft group whose replicas disagree go on with the data of this node. The others lose what differs.

@@ -43,7 +43,7 @@ use crate::server::limits::{Shortage, with_copies};
 use message::{Beginning, Command, Id};
 
 /// The headers of the handshake that say who is calling, and from where.
-const INHERITED: [HeaderName; 4] = [HOST, ORIGIN, FETCH_SITE, PROXY];
+const INHERITED_HEADERS: [HeaderName; 4] = [HOST, ORIGIN, FETCH_SITE, PROXY];
 
 /// How many bytes a message may have in addition to twice the size of the largest value. The sum is enough for the
 /// largest batch, even in base64.
@@ -130,13 +130,13 @@ impl Conversation for Socket {
         // `select!` drops the futures that lose, and a message that has partly arrived would be lost with its future. A
         // stream keeps that future between the passes of the loop.
         let messages = stream::unfold(inbox, |inbox| async {
-            let message = inbox.next(|beginning| self.allowance(beginning)).await;
+            let message = inbox.next(|beginning| self.allowance_for(beginning)).await;
             Some((message, inbox))
         });
         let mut messages = pin!(messages);
         let mut stopping = pin!(self.app.service.stopping());
         let mut running = FuturesUnordered::new();
-        let mut ids = OpenIds::new();
+        let mut open_ids = OpenIds::new();
         let running_max = self.app.connections.limits.streams() as usize;
 
         loop {
@@ -144,15 +144,15 @@ impl Conversation for Socket {
             tokio::select! {
                 biased;
                 () = &mut stopping => break,
-                Some(ended) = running.next() => {
-                    let ended: Option<Id> = ended;
-                    if let Some(id) = ended {
-                        ids.remove(id.text());
+                Some(finished) = running.next() => {
+                    let finished: Option<Id> = finished;
+                    if let Some(id) = finished {
+                        open_ids.remove(id.text());
                     }
                 }
                 Some(message) = messages.next(), if running.len() < running_max => match message {
                     Ok(message) => {
-                        if let Some(work) = self.work_for(message, &mut ids) {
+                        if let Some(work) = self.work_for(message, &mut open_ids) {
                             running.push(self.carry_out(work, outbox).boxed());
                         }
                     }
@@ -176,7 +176,7 @@ impl Socket {
         let credentials = (!peer.is_foreign_page).then_some(AUTHORIZATION);
 
         let mut inherited = HeaderMap::new();
-        for name in INHERITED.into_iter().chain(credentials) {
+        for name in INHERITED_HEADERS.into_iter().chain(credentials) {
             if let Some(value) = handshake.headers().get(&name) {
                 inherited.insert(name, value.clone());
             }
@@ -185,7 +185,7 @@ impl Socket {
     }
 
     /// Decides what to do about a message; `None` if it needs no answer of its own.
-    fn work_for(&self, message: Message, ids: &mut OpenIds) -> Option<Work> {
+    fn work_for(&self, message: Message, open_ids: &mut OpenIds) -> Option<Work> {
         let command = match &message.room {
             Room::Refused(refusal) => Err(self.failure_of(refusal)),
             Room::NotNeeded | Room::Reserved(_) => {
@@ -197,22 +197,23 @@ impl Socket {
         match command {
             Err(failure) => {
                 // The message was not parsed, but its first bytes may still show its id.
-                let id = Beginning::of(&message.bytes).id.filter(|id| !ids.contains_key(id.text()));
+                let id =
+                    Beginning::of(&message.bytes).id.filter(|id| !open_ids.contains_key(id.text()));
                 Some(Work::Refuse { id, failure })
             }
-            Ok(Command::Request(id, _)) if ids.contains_key(id.text()) => {
+            Ok(Command::Request(id, _)) if open_ids.contains_key(id.text()) => {
                 let failure = malformed(format!("an open request has the id {}", id.text()));
                 Some(Work::Refuse { id: None, failure })
             }
             Ok(Command::Request(id, request)) => {
                 let cancel = Arc::new(Notify::new());
-                ids.insert(id.text().into(), Arc::clone(&cancel));
-                let request = Box::new(self.complete(*request, message.room));
+                open_ids.insert(id.text().into(), Arc::clone(&cancel));
+                let request = Box::new(self.to_http_request(*request, message.room));
                 Some(Work::Serve { id, request, cancel })
             }
             Ok(Command::Cancel(id)) => {
                 // The watch may have ended meanwhile. Its last message is then on its way.
-                if let Some(cancel) = ids.get(id.text()) {
+                if let Some(cancel) = open_ids.get(id.text()) {
                     cancel.notify_one();
                 }
                 None
@@ -222,7 +223,7 @@ impl Socket {
 
     /// Adds what a request would have brought along over HTTP: its version, the inherited headers, and the memory of
     /// its body. `Prepaid` tells the handler that this memory is reserved already.
-    fn complete(&self, request: Request<Vec<u8>>, room: Room) -> Request {
+    fn to_http_request(&self, request: Request<Vec<u8>>, room: Room) -> Request {
         let body_bytes = request.body().len() as u64;
         let mut request = request.map(Body::from);
         *request.version_mut() = Version::HTTP_2;
@@ -258,7 +259,7 @@ impl Socket {
 
     /// Decides, from the first bytes of a long message, whose limits it counts against and how long it may be. The
     /// sender is identified by a mock request with the headers that have arrived so far.
-    fn allowance(&self, beginning: &[u8]) -> Allowance {
+    fn allowance_for(&self, beginning: &[u8]) -> Allowance {
         let mut request = Request::new(Body::empty());
         *request.uri_mut() = Uri::from_static(SOCKET);
         *request.headers_mut() = Beginning::of(beginning).headers;

@@ -63,7 +63,9 @@ pub(super) async fn health(app: App, call: HttpCall) -> Result<impl IntoResponse
     if let Some(reason @ (NotReady::Joining { .. } | NotReady::Removed)) = &view.not_ready {
         return Err(Failure::new(Code::NotMember, reason.to_string()));
     }
-    if call.query.flag("serializable")? != Some(true) {
+    // The option has etcd's name. It asks for a check that needs no leader.
+    let checks_only_membership = call.query.flag("serializable")? == Some(true);
+    if !checks_only_membership {
         app.service.strong().check_leader().await?;
     }
 

@@ -34,7 +34,7 @@ use crate::api::http::openapi::{Endpoint, endpoints};
 use crate::service::Error;
 
 /// The operations of this keyspace.
-pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
+pub(super) fn operations() -> Vec<Endpoint<HandlerState>> {
     [
         endpoints![keys::get, keys::put, keys::delete, scan::scan, watch::watch],
         endpoints![batch::batch, transaction::transact, session::open],
@@ -45,7 +45,7 @@ pub(super) fn all() -> Vec<Endpoint<HandlerState>> {
 }
 
 /// The failure for an invalid header.
-fn bad_request(message: impl Into<String>) -> Failure {
+fn invalid_header(message: impl Into<String>) -> Failure {
     Failure::new(Code::InvalidHeader, message)
 }
 
@@ -56,26 +56,33 @@ fn parse_body<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Fail
 }
 
 /// Adds the revision of a value as its entity tag.
-fn add_tag(response: &mut Response, revision: Revision) {
+fn add_entity_tag(response: &mut Response, revision: Revision) {
     if let Ok(tag) = HeaderValue::try_from(format!("\"{}\"", revision.0)) {
         response.headers_mut().insert(http_header::ETAG, tag);
     }
 }
 
+/// How many operations a write request has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WriteKind {
+    SingleKey,
+    Batch,
+}
+
 /// The answer to a write that has failed. If a condition is not met, the entity tag is the revision that the key has
 /// instead, if any. For a batch, the answer also names the operation with that condition.
-fn write_failed(error: Error, is_batch: bool) -> Response {
+fn write_failed(error: Error, kind: WriteKind) -> Response {
     let Error::ConditionNotMet { operation, found } = error else {
         return Failure::from(error).into();
     };
 
     let mut failure = Failure::from(error);
-    if is_batch {
+    if kind == WriteKind::Batch {
         failure = failure.in_operation(operation.into());
     }
     let mut response = Response::from(failure);
     if let Some(revision) = found {
-        add_tag(&mut response, revision);
+        add_entity_tag(&mut response, revision);
     }
     response
 }

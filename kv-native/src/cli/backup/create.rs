@@ -6,7 +6,7 @@
 //!
 //! A *stale* backup takes what can be reached without a quorum, and may lack acknowledged writes.
 //!
-//! The folder `-` (`STANDARD`) means that the backup goes to standard output.
+//! The folder `-` (`STDIO`) means that the backup goes to standard output.
 
 use std::io::IsTerminal;
 use std::path::Path;
@@ -25,12 +25,12 @@ use kv_core::storage::StoreOptions;
 use serde_json::json;
 
 use super::manifest::{self, Counts, FORMAT, Manifest, Origin};
-use super::pages::{End, PageWriter};
-use super::{STANDARD, styled};
+use super::pages::{PageWriter, WrittenSoFar};
+use super::{STDIO, with_template};
 use crate::api::http::names::{GAP, NEXT};
-use crate::cli::client::args::AtArgs;
+use crate::cli::client::args::TargetArgs;
 use crate::cli::run_node::allow_many_files;
-use crate::cli::{Exit, Kind, confirm, tell};
+use crate::cli::{Exit, Kind, report_done, tell};
 use crate::server::clock::SystemClock;
 use crate::server::disk::{FileDisk, FolderError, make_folder};
 
@@ -54,18 +54,18 @@ const BEGIN_PAGE_BYTES_BOUND: usize = 16;
 struct Fetched {
     page: Bytes,
     /// What the node could not reach for this page of a stale backup, in words for the user.
-    missing: Option<String>,
+    gap: Option<String>,
 }
 
 /// Runs `kv backup`.
-pub(in crate::cli) fn create(at: &AtArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
-    let mut builder = at.builder()?;
+pub(in crate::cli) fn create(target: &TargetArgs, folder: &Path, stale: bool) -> Result<(), Exit> {
+    let mut builder = target.builder()?;
     if stale {
         builder = builder.timeout(STALE_WAIT);
     }
 
-    AtArgs::run_with(builder, |client| {
-        let fetch = |pages: &SyncSender<_>| fetch(client.untracked(), stale, pages);
+    TargetArgs::run_with(builder, |client| {
+        let fetch = |pages: &SyncSender<_>| fetch_pages(client.for_reads(), stale, pages);
         create_with(folder, Origin { stale, ..Origin::default() }, fetch)
     })
 }
@@ -80,9 +80,9 @@ pub(in crate::cli) fn create_from(data: &Path, folder: &Path) -> Result<(), Exit
         )),
         other => Exit::misuse(other.to_string()),
     })?;
-    let unusable = |error| Exit::failed(format!("{} cannot be saved: {error}", data.display()));
+    let cannot_save = |error| Exit::failed(format!("{} cannot be saved: {error}", data.display()));
     let mut stopped = StoppedNode::open(StoreOptions::SERVER, SystemClock::new().now().wall, &disk)
-        .map_err(unusable)?;
+        .map_err(cannot_save)?;
 
     let Contents { node, missing_parts, caveats } = stopped.contents().clone();
     // One node alone may lack acknowledged writes, so such a backup is always stale.
@@ -90,8 +90,9 @@ pub(in crate::cli) fn create_from(data: &Path, folder: &Path) -> Result<(), Exit
     create_with(folder, origin, move |pages| {
         while let Some(page) = stopped.next_page(&disk).transpose() {
             let has_failed = page.is_err();
-            let fetched = page.map(|page| Fetched { page, missing: None }).map_err(unusable);
-            if pages.send(fetched).is_err() || has_failed {
+            let fetched = page.map(|page| Fetched { page, gap: None }).map_err(cannot_save);
+            let sent = pages.send(fetched);
+            if sent.is_err() || has_failed {
                 return;
             }
         }
@@ -105,11 +106,11 @@ fn create_with(
     fetch: impl FnOnce(&SyncSender<Result<Fetched, Exit>>) + Send,
 ) -> Result<(), Exit> {
     let stale = origin.stale;
-    prepare(folder)?;
+    prepare_empty_folder(folder)?;
     let manifest = save(folder, origin, fetch).map_err(|exit| give_up(folder, stale, exit))?;
 
     let counts = manifest.counts;
-    if folder == STANDARD {
+    if folder == STDIO {
         // Standard output has the backup, so the result cannot go there.
         tell(&format!("wrote {} to standard output{}", counts.keys(), manifest.warning()));
         return Ok(());
@@ -117,7 +118,7 @@ fn create_with(
 
     let name = folder.to_string_lossy();
     let message = format!("saved {} in {name}{}", counts.keys(), manifest.warning());
-    confirm(&json!({ "folder": name, "keys": counts.by_keyspace(), "stale": stale }), &message)
+    report_done(&json!({ "folder": name, "keys": counts.by_keyspace(), "stale": stale }), &message)
 }
 
 /// Removes what a failed backup has written, and adds to the error message whether anything is left.
@@ -125,11 +126,11 @@ fn give_up(folder: &Path, stale: bool, mut exit: Exit) -> Exit {
     if exit.kind() == Kind::Unavailable && !stale {
         exit = exit.also("--stale saves what can be reached");
     }
-    if folder == STANDARD {
+    if folder == STDIO {
         return exit.also("the stream is incomplete, and cannot be restored");
     }
 
-    match clear(folder) {
+    match remove_backup_files(folder) {
         Ok(()) => exit.also("nothing was saved"),
         Err(_) => exit.into_kind(Kind::Partial).also(&format!(
             "the backup is incomplete; delete {} before you run the command again",
@@ -139,8 +140,8 @@ fn give_up(folder: &Path, stale: bool, mut exit: Exit) -> Exit {
 }
 
 /// Creates the folder if necessary, and checks that it is empty.
-fn prepare(folder: &Path) -> Result<(), Exit> {
-    if folder == STANDARD {
+fn prepare_empty_folder(folder: &Path) -> Result<(), Exit> {
+    if folder == STDIO {
         let message = "a backup is not text; nothing was saved. Send it to a file with > FILE, or to a program";
         return if io::stdout().is_terminal() { Err(Exit::misuse(message)) } else { Ok(()) };
     }
@@ -156,7 +157,7 @@ fn prepare(folder: &Path) -> Result<(), Exit> {
 }
 
 /// Removes the files of a backup that has failed.
-fn clear(folder: &Path) -> io::Result<()> {
+fn remove_backup_files(folder: &Path) -> io::Result<()> {
     [manifest::path_in(folder), manifest::checksum_path_in(folder), super::pages::path_in(folder)]
         .into_iter()
         .filter(|path| path.exists())
@@ -181,19 +182,19 @@ fn save(
         restarts: 0,
     };
 
-    let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys saved, {msg}");
+    let bar = with_template(ProgressBar::no_length(), "{spinner} {human_pos} keys saved, {msg}");
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(PAGES_WAITING);
         scope.spawn(move || fetch(&sender));
 
         let mut bytes = 0;
         for fetched in pages {
-            let Fetched { page, missing } = fetched?;
+            let Fetched { page, gap } = fetched?;
             // The first page describes the cluster, so a gap in it is only a caveat. A gap in a later page means that
             // keys are missing.
             let is_first_page = bytes == 0;
             let notes = if is_first_page { &mut origin.caveats } else { &mut origin.missing_parts };
-            notes.extend(missing);
+            notes.extend(gap);
 
             saving.add(&page)?;
             bytes += page.len() as u64;
@@ -219,7 +220,7 @@ fn save(
 }
 
 /// Requests the pages, until the last one, the first failure, or the end of the receiver.
-fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>) {
+fn fetch_pages(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>) {
     let mut cursor = None;
     loop {
         let request =
@@ -236,8 +237,10 @@ fn fetch(client: &Client, stale: bool, pages: &SyncSender<Result<Fetched, Exit>>
         let took = began.elapsed();
 
         cursor = response.header(NEXT).map(str::to_owned);
-        let missing = response.header(GAP).map(str::to_owned);
-        if pages.send(Ok(Fetched { page: response.body, missing })).is_err() || cursor.is_none() {
+        let gap = response.header(GAP).map(str::to_owned);
+        let sent = pages.send(Ok(Fetched { page: response.body, gap }));
+        let is_last_page = cursor.is_none();
+        if sent.is_err() || is_last_page {
             return;
         }
 
@@ -278,7 +281,7 @@ struct Saving<'a> {
 
 /// A state to which [`Saving`] can return.
 struct Checkpoint {
-    end: End,
+    end: WrittenSoFar,
     reader: Reader,
     counts: Counts,
 }
@@ -342,6 +345,6 @@ fn cannot_write(folder: &Path, error: &io::Error) -> Exit {
         }
         _ => "",
     };
-    let name = if folder == STANDARD { Path::new("standard output") } else { folder };
+    let name = if folder == STDIO { Path::new("standard output") } else { folder };
     Exit::misuse(format!("{} cannot be written: {error}{advice}", name.display()))
 }

@@ -24,14 +24,14 @@ use kv_core::model::time::{LogTime, Micros};
 use serde_json::{Value, json};
 
 use super::manifest::Counts;
-use super::pages::Backup;
-use super::{revisions, styled};
+use super::pages::{Backup, Progress};
+use super::{revisions, with_template};
 use crate::api::http::query::encoded;
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Eventual, Strong};
-use crate::cli::client::args::AtArgs;
+use crate::cli::client::args::TargetArgs;
 use crate::cli::client::command_client::CommandClient;
 use crate::cli::client::loader::{Loader, load};
-use crate::cli::{Exit, confirm};
+use crate::cli::{Exit, report_done};
 use crate::service::status::Status;
 
 /// What the first pass over a backup finds.
@@ -43,26 +43,26 @@ struct Summary {
     stale: bool,
     counts: Counts,
     /// The highest revision of any shard.
-    revision: Revision,
+    highest_revision: Revision,
     /// The size of the largest value.
-    largest_value: u64,
+    largest_value_bytes: u64,
     /// The key of that value, as `KEYSPACE/KEY`.
     key_of_largest_value: String,
     /// The size of the longest key in `strong`.
-    longest_key: u64,
+    longest_key_bytes: u64,
     /// The most siblings that a key has.
     most_siblings: u64,
     /// The most bytes that the siblings of a key have together.
     most_sibling_bytes: usize,
     /// The time at which each shard was saved, by its own clock.
-    clocks: BTreeMap<ShardId, LogTime>,
+    shard_clocks: BTreeMap<ShardId, LogTime>,
     /// When each lease ends, by the clock of its shard.
-    leases: BTreeMap<LeaseId, LogTime>,
+    lease_ends: BTreeMap<LeaseId, LogTime>,
 }
 
 /// Runs `kv restore`.
-pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
-    at.run(|client| {
+pub(in crate::cli) fn import(target: &TargetArgs, folder: &Path) -> Result<(), Exit> {
+    target.run(|client| {
         let backup = Backup::open(folder, &env::temp_dir())?;
         let summary = summarize(&backup)?;
         check_limits(client, &summary)?;
@@ -72,32 +72,19 @@ pub(in crate::cli) fn import(at: &AtArgs, folder: &Path) -> Result<(), Exit> {
 
         let warning = backup.manifest().warning();
         let message = format!("restored {}{warning}", summary.counts.keys());
-        confirm(&json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }), &message)
+        report_done(
+            &json!({ "keys": summary.counts.by_keyspace(), "stale": summary.stale }),
+            &message,
+        )
     })
 }
 
 fn summarize(backup: &Backup) -> Result<Summary, Exit> {
     let mut summary = Summary { stale: backup.manifest().origin.stale, ..Summary::default() };
-    let description = backup.read_items(Some("checked"), |items| {
+    let description = backup.read_items(Progress::Checking, |items| {
         summary.counts.add(&items);
         for item in items {
-            if let Item::Strong { key, .. } = &item {
-                summary.longest_key = summary.longest_key.max(key.len() as u64);
-            }
-            match item {
-                Item::Shard { shard, revision, clock } => {
-                    summary.revision = summary.revision.max(revision);
-                    summary.clocks.insert(shard, clock);
-                }
-                Item::Lease { id, expires } => {
-                    summary.leases.insert(id, expires);
-                }
-                item => {
-                    if let Some((keyspace, record)) = summary.record_of(item) {
-                        summary.note_sizes(keyspace, &record);
-                    }
-                }
-            }
+            summary.add(item);
         }
         Ok(())
     })?;
@@ -105,6 +92,27 @@ fn summarize(backup: &Backup) -> Result<Summary, Exit> {
 }
 
 impl Summary {
+    fn add(&mut self, item: Item<'_>) {
+        if let Item::Strong { key, .. } = &item {
+            self.longest_key_bytes = self.longest_key_bytes.max(key.len() as u64);
+        }
+
+        match item {
+            Item::Shard { shard, revision, clock } => {
+                self.highest_revision = self.highest_revision.max(revision);
+                self.shard_clocks.insert(shard, clock);
+            }
+            Item::Lease { id, expires } => {
+                self.lease_ends.insert(id, expires);
+            }
+            item => {
+                if let Some((keyspace, record)) = self.record_of(item) {
+                    self.note_sizes(keyspace, &record);
+                }
+            }
+        }
+    }
+
     fn note_sizes(&mut self, keyspace: KeyspaceName, record: &Record) {
         let Record { key, values, concurrent_delete, .. } = record;
 
@@ -117,15 +125,15 @@ impl Summary {
         }
 
         let largest = values.iter().map(|value| value.len() as u64).max().unwrap_or_default();
-        if self.largest_value < largest {
-            self.largest_value = largest;
+        if self.largest_value_bytes < largest {
+            self.largest_value_bytes = largest;
             self.key_of_largest_value = format!("{}/{}", keyspace.name(), encoded(key));
         }
     }
 
     /// The record to write for an item, with its keyspace. `None` if the item is no key.
     fn record_of(&self, item: Item<'_>) -> Option<(KeyspaceName, Record)> {
-        let single = |key, value, lifetime| Record {
+        let record_with_one_value = |key, value, lifetime| Record {
             key: Bytes::copy_from_slice(key),
             values: vec![value],
             lifetimes: vec![lifetime],
@@ -135,20 +143,23 @@ impl Summary {
         match item {
             Item::Strong { shard, key, value, expires, lease } => {
                 // A key with a lease gets the time that the lease had left, so that an imported lock still ends.
+                // A lease that the backup lacks counts as ended.
                 let end_of_lease =
-                    lease.map(|id| self.leases.get(&id).copied().unwrap_or_default());
-                let saved_at = self.clocks.get(&shard).copied().unwrap_or_default();
-                let left = expires.or(end_of_lease).map(|end| lifetime_of(end - saved_at));
-                Some((Strong, single(key, Bytes::copy_from_slice(value), left)))
+                    lease.map(|id| self.lease_ends.get(&id).copied().unwrap_or_default());
+                let saved_at = self.shard_clocks.get(&shard).copied().unwrap_or_default();
+                let left = expires.or(end_of_lease).map(|end| capped_lifetime(end - saved_at));
+                Some((Strong, record_with_one_value(key, Bytes::copy_from_slice(value), left)))
             }
-            Item::Causal { key, value, .. } => Some((Causal, single(key, value, None))),
+            Item::Causal { key, value, .. } => {
+                Some((Causal, record_with_one_value(key, value, None)))
+            }
             Item::Eventual(mut saved) => {
                 // A backup saves a delete that was concurrent with the values as a last, special sibling.
                 let concurrent_delete = saved.values.pop_if(|last| last.is_delete()).is_some();
                 let mut record = Record { key: saved.key, concurrent_delete, ..Record::default() };
                 for sibling in saved.values {
                     record.values.push(sibling.value);
-                    record.lifetimes.push(sibling.ttl.map(lifetime_of));
+                    record.lifetimes.push(sibling.ttl.map(capped_lifetime));
                 }
                 Some((Eventual, record))
             }
@@ -158,33 +169,34 @@ impl Summary {
 }
 
 /// The lifetime to write: the time that was left, but no more than a node accepts.
-fn lifetime_of(left: Micros) -> Duration {
+fn capped_lifetime(left: Micros) -> Duration {
     Duration::from_micros(left.min(TTL_MAX).0)
 }
 
 /// Refuses a backup that the settings of the cluster would not let in completely.
 fn check_limits(client: &CommandClient, summary: &Summary) -> Result<(), Exit> {
-    let Summary { largest_value: bytes, key_of_largest_value: key, longest_key, .. } = summary;
+    let Summary {
+        largest_value_bytes: bytes, key_of_largest_value: key, longest_key_bytes, ..
+    } = summary;
     let settings: Value = client.call_with_retries(&Request::get("/config"))?.parse()?;
 
-    if let Some(max) = settings["key_bytes_max"].as_u64().filter(|max| max < longest_key) {
+    if let Some(max) = settings["key_bytes_max"].as_u64().filter(|max| max < longest_key_bytes) {
         return Err(Exit::misuse(format!(
-            "a key has {longest_key} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings key_bytes_max {longest_key}"
+            "a key has {longest_key_bytes} bytes, but this cluster accepts only {max}; nothing was restored. First run kv settings key_bytes_max {longest_key_bytes}"
         )));
     }
 
+    let require_at_least = |name: &str, least: u64| match settings[name].as_u64() {
+        Some(value) if value < least => Err(Exit::misuse(format!(
+            "the setting {name} is too low for this backup; nothing was restored. First run kv settings {name} {least}"
+        ))),
+        _ => Ok(()),
+    };
     // The first sibling that is written deletes the key's present values. If the cluster then refused the other
     // siblings, the key would have neither its present values nor all of the saved ones.
-    //
-    // `transaction_keys_max` must not be 0, because `skip_revisions` gives the existing keys new revisions by
-    // transactions.
-    for (name, least) in [("siblings_max", summary.most_siblings), ("transaction_keys_max", 1)] {
-        if settings[name].as_u64().is_some_and(|max| max < least) {
-            return Err(Exit::misuse(format!(
-                "the setting {name} is too low for this backup; nothing was restored. First run kv settings {name} {least}"
-            )));
-        }
-    }
+    require_at_least("siblings_max", summary.most_siblings)?;
+    // `skip_revisions` needs transactions, to give the existing keys new revisions.
+    require_at_least("transaction_keys_max", 1)?;
 
     if SIBLINGS_BYTES_MAX < summary.most_sibling_bytes {
         return Err(Exit::misuse(
@@ -207,21 +219,21 @@ fn skip_revisions(client: &CommandClient, summary: &Summary) -> Result<(), Exit>
     let Some(cluster) = status.core.cluster.filter(|cluster| cluster.id != summary.cluster) else {
         return Ok(());
     };
-    revisions::skip(client, cluster.shards as u32, summary.revision)
+    revisions::skip(client, cluster.shards as u32, summary.highest_revision)
 }
 
 fn write_all(client: &CommandClient, backup: &Backup, summary: &Summary) -> Result<(), Exit> {
     let template = "{wide_bar} {human_pos} of {human_len} keys restored, {eta} left";
-    let bar = styled(ProgressBar::new(summary.counts.total()), template);
+    let bar = with_template(ProgressBar::new(summary.counts.total()), template);
     let feed = |loader: &mut Loader| {
-        backup.read_items(None, |items| {
+        backup.read_items(Progress::Hidden, |items| {
             for (keyspace, record) in items.into_iter().filter_map(|item| summary.record_of(item)) {
-                loader.add(keyspace, record, None)?;
+                let input_line = None;
+                loader.add(keyspace, record, input_line)?;
             }
             Ok(())
         })?;
         Ok(())
     };
-    // The loader itself reports how much it has written, so it gets the client that does not track writes.
-    load(client.untracked(), &bar, "restored", feed).map(drop)
+    load(client, &bar, "restored", feed).map(drop)
 }

@@ -22,6 +22,9 @@ use crate::cli::Exit;
 /// The format of the backups that this release writes and reads.
 pub(super) const FORMAT: u64 = 2;
 
+/// The latest time that is shown, in seconds since 1970. It is well before the year 10000, where `httpdate` panics.
+const STARTED_SECONDS_MAX: u64 = 200_000_000_000;
+
 /// The path of the manifest in the folder of a backup.
 pub(super) fn path_in(folder: &Path) -> PathBuf {
     folder.join("manifest.json")
@@ -104,8 +107,7 @@ impl Manifest {
 
     /// When the backup was started, for people.
     pub(super) fn started(&self) -> String {
-        // `httpdate` panics from the year 10000 on, so the time is capped well before that.
-        let seconds = Duration::from_secs(self.started_s.min(200_000_000_000));
+        let seconds = Duration::from_secs(self.started_s.min(STARTED_SECONDS_MAX));
         httpdate::fmt_http_date(UNIX_EPOCH + seconds)
     }
 
@@ -209,12 +211,12 @@ pub(super) fn read_as<T: DeserializeOwned>(folder: &Path) -> Result<T, Exit> {
         _ => unusable(&path, &error.to_string()),
     })?;
 
-    check(folder, &bytes)?;
+    verify_checksum(folder, &bytes)?;
     serde_json::from_slice(&bytes).map_err(|_| unusable(&path, "it is damaged"))
 }
 
 /// Compares a manifest with the checksum in its folder, if that has one.
-fn check(folder: &Path, json: &[u8]) -> Result<(), Exit> {
+fn verify_checksum(folder: &Path, json: &[u8]) -> Result<(), Exit> {
     let path = checksum_path_in(folder);
     match fs::read(&path) {
         Ok(saved) if saved == checksum(json) => Ok(()),

@@ -1,8 +1,8 @@
 //! Writes and reads the data of a backup: `PageWriter` for `kv backup`, and `Backup` for checking and restoring it.
 //!
 //! The data is a sequence of *pages*, the encoded pieces in which a node sends its keys. A *manifest* describes the
-//! backup, and has the size and SHA-256 digest of the pages. The *place* of a backup is either a folder with files for
-//! both, or a *stream* that has both in a row: one file, or `STANDARD` (`-`) for standard input or output.
+//! backup, and has the size and SHA-256 digest of the pages. The location of a backup is either a folder with files for
+//! both, or a *stream* that has both in a row: one file, or `STDIO` (`-`) for standard input or output.
 //!
 //! Each page is stored as one block of LZ4:
 //!
@@ -24,7 +24,7 @@ use ring::digest::{self, SHA256};
 
 use super::manifest::{Manifest, check_release};
 use super::stream::{self, NotCopied};
-use super::{STANDARD, create_private, hexadecimal, styled, unusable};
+use super::{STDIO, create_private, hexadecimal, unusable, with_template};
 use crate::cli::{Exit, Kind};
 use crate::server::disk::sync_folder;
 
@@ -47,24 +47,24 @@ pub(super) struct PageWriter {
     file: File,
     /// `None` for a stream.
     folder: Option<PathBuf>,
-    end: End,
+    end: WrittenSoFar,
 }
 
 /// The size and the running digest of the pages up to some point, to which a writer can return.
 #[derive(Clone)]
-pub(super) struct End {
+pub(super) struct WrittenSoFar {
     bytes: u64,
     digest: digest::Context,
 }
 
 impl PageWriter {
     /// Begins a backup in an empty folder, or on standard output.
-    pub(super) fn create(place: &Path) -> io::Result<Self> {
-        let end = End { bytes: 0, digest: digest::Context::new(&SHA256) };
-        if place != STANDARD {
+    pub(super) fn create(location: &Path) -> io::Result<Self> {
+        let end = WrittenSoFar { bytes: 0, digest: digest::Context::new(&SHA256) };
+        if location != STDIO {
             return Ok(Self {
-                file: create_private(&path_in(place))?,
-                folder: Some(place.into()),
+                file: create_private(&path_in(location))?,
+                folder: Some(location.into()),
                 end,
             });
         }
@@ -85,13 +85,13 @@ impl PageWriter {
         Ok(())
     }
 
-    pub(super) fn end(&self) -> End {
+    pub(super) fn end(&self) -> WrittenSoFar {
         self.end.clone()
     }
 
     /// Discards the pages that were added after `end`. A stream cannot take bytes back, so it gets a mark that tells
     /// its reader to discard them.
-    pub(super) fn return_to(&mut self, end: End) -> io::Result<()> {
+    pub(super) fn return_to(&mut self, end: WrittenSoFar) -> io::Result<()> {
         if self.folder.is_some() {
             self.file.set_len(end.bytes)?;
             self.file.seek(SeekFrom::Start(end.bytes))?;
@@ -124,6 +124,14 @@ impl PageWriter {
     }
 }
 
+/// Which progress bar to show while a backup is read.
+#[derive(Clone, Copy)]
+pub(super) enum Progress {
+    Checking,
+    Restoring,
+    Hidden,
+}
+
 /// A backup that can be read any number of times.
 pub(super) struct Backup {
     manifest: Manifest,
@@ -134,16 +142,16 @@ pub(super) struct Backup {
 
 impl Backup {
     /// Opens a backup. A stream may be readable only once, so it is first copied to a temporary file in `scratch`.
-    pub(super) fn open(place: &Path, scratch: &Path) -> Result<Self, Exit> {
-        if !is_stream(place) {
-            let manifest = Manifest::read(place)?;
-            let name = path_in(place);
+    pub(super) fn open(location: &Path, scratch: &Path) -> Result<Self, Exit> {
+        if !is_stream(location) {
+            let manifest = Manifest::read(location)?;
+            let name = path_in(location);
             let pages = File::open(&name).map_err(|error| unusable(&name, &error.to_string()))?;
             return Ok(Self { manifest, pages, name });
         }
 
-        let name = if place == STANDARD { Path::new("standard input") } else { place };
-        let (pages, json) = Self::copy(place, scratch).map_err(|error| match error {
+        let name = if location == STDIO { Path::new("standard input") } else { location };
+        let (pages, json) = Self::copy(location, scratch).map_err(|error| match error {
             NotCopied::Foreign => unusable(
                 name,
                 "it is no backup that this release of kv can read, or is still encrypted",
@@ -165,9 +173,9 @@ impl Backup {
     }
 
     /// Copies a stream. Returns the file with its pages, and the JSON of its manifest.
-    fn copy(place: &Path, scratch: &Path) -> Result<(File, Vec<u8>), NotCopied> {
-        let source = if place != STANDARD {
-            File::open(place)?
+    fn copy(location: &Path, scratch: &Path) -> Result<(File, Vec<u8>), NotCopied> {
+        let source = if location != STDIO {
+            File::open(location)?
         } else if io::stdin().is_terminal() {
             return Err(io::Error::other("it is a terminal").into());
         } else {
@@ -189,7 +197,7 @@ impl Backup {
     }
 
     /// Checks the digest of the pages, without decoding them.
-    pub(super) fn check(&self) -> Result<(), Exit> {
+    pub(super) fn check_digest(&self) -> Result<(), Exit> {
         let digest = self.digest().map_err(|error| self.unusable(error))?;
         if digest != self.manifest.sha256 {
             return Err(self.unusable("it is incomplete or damaged, or belongs to another backup"));
@@ -198,7 +206,7 @@ impl Backup {
     }
 
     fn digest(&self) -> io::Result<String> {
-        let mut file = self.reader(Some("checked"))?;
+        let mut file = self.reader(Progress::Checking)?;
         let mut digest = digest::Context::new(&SHA256);
         let mut buffer = vec![0; 1 << 20];
         loop {
@@ -210,16 +218,16 @@ impl Backup {
     }
 
     /// Checks the digest, and then passes the decoded items of each page to `visit`. Returns the description of the
-    /// cluster. With a `verb`, such as "checked", a progress bar shows how many bytes were "checked".
+    /// cluster.
     pub(super) fn read_items(
         &self,
-        verb: Option<&str>,
+        progress: Progress,
         mut visit: impl FnMut(Vec<Item<'_>>) -> Result<(), Exit>,
     ) -> Result<Description, Exit> {
-        self.check()?;
+        self.check_digest()?;
 
         let mut reader = Reader::default();
-        self.read(verb, |page| {
+        self.read_pages(progress, |page| {
             let items = reader.read(page).map_err(|error| self.unusable(error))?;
             visit(items)
         })?;
@@ -228,18 +236,18 @@ impl Backup {
 
     /// Passes each page to `visit`, without checking the digest. Another thread reads and decompresses the next pages
     /// meanwhile.
-    pub(super) fn read(
+    pub(super) fn read_pages(
         &self,
-        verb: Option<&str>,
+        progress: Progress,
         mut visit: impl FnMut(&[u8]) -> Result<(), Exit>,
     ) -> Result<(), Exit> {
-        let mut file = BufReader::new(self.reader(verb).map_err(|error| self.unusable(error))?);
+        let mut file = BufReader::new(self.reader(progress).map_err(|error| self.unusable(error))?);
         thread::scope(|scope| {
             let (sender, pages) = mpsc::sync_channel(PAGES_AHEAD);
             scope.spawn(move || {
-                let mut left = self.manifest.bytes;
-                while left > 0 {
-                    let page = next_page(&mut file, &mut left);
+                let mut bytes_left = self.manifest.bytes;
+                while bytes_left > 0 {
+                    let page = next_page(&mut file, &mut bytes_left);
                     // After any error, the loop below returns and drops the receiver, which ends this thread.
                     if sender.send(page).is_err() {
                         break;
@@ -254,16 +262,16 @@ impl Backup {
         })
     }
 
-    /// Reads the file from its beginning. With a `verb`, a progress bar follows the reading.
-    fn reader(&self, verb: Option<&str>) -> io::Result<impl Read + Send> {
+    /// Reads the file from its beginning. The progress bar follows the reading.
+    fn reader(&self, progress: Progress) -> io::Result<impl Read + Send> {
         (&self.pages).rewind()?;
-        Ok(bar(&self.manifest, verb).wrap_read(&self.pages))
+        Ok(bar(&self.manifest, progress).wrap_read(&self.pages))
     }
 }
 
 /// Whether a backup is a stream, and no folder.
-pub(super) fn is_stream(place: &Path) -> bool {
-    place == STANDARD || place.metadata().is_ok_and(|metadata| !metadata.is_dir())
+pub(super) fn is_stream(location: &Path) -> bool {
+    location == STDIO || location.metadata().is_ok_and(|metadata| !metadata.is_dir())
 }
 
 /// The failure for a damaged stream. Its exit code differs from that of a backup that is merely unusable.
@@ -271,8 +279,8 @@ fn damaged(name: &Path, reason: &str) -> Exit {
     unusable(name, reason).into_kind(Kind::Violation)
 }
 
-/// Reads a page, and subtracts its size in the file from `left`.
-fn next_page(file: &mut impl Read, left: &mut u64) -> io::Result<Vec<u8>> {
+/// Reads a page, and subtracts its size in the file from `bytes_left`.
+fn next_page(file: &mut impl Read, bytes_left: &mut u64) -> io::Result<Vec<u8>> {
     let mut lengths = [[0; 4]; 2];
     file.read_exact(lengths.as_flattened_mut())?;
 
@@ -281,15 +289,20 @@ fn next_page(file: &mut impl Read, left: &mut u64) -> io::Result<Vec<u8>> {
     if compressed.max(length) > PAGE_BYTES_MAX {
         return Err(damaged());
     }
-    *left = left.checked_sub(PAGE_HEADER_BYTES + compressed as u64).ok_or_else(damaged)?;
+    *bytes_left =
+        bytes_left.checked_sub(PAGE_HEADER_BYTES + compressed as u64).ok_or_else(damaged)?;
 
     let mut block = vec![0; compressed];
     file.read_exact(&mut block)?;
     lz4_flex::block::decompress(&block, length).map_err(|_| damaged())
 }
 
-fn bar(manifest: &Manifest, verb: Option<&str>) -> ProgressBar {
-    let Some(verb) = verb else { return ProgressBar::hidden() };
+fn bar(manifest: &Manifest, progress: Progress) -> ProgressBar {
+    let verb = match progress {
+        Progress::Checking => "checked",
+        Progress::Restoring => "restored",
+        Progress::Hidden => return ProgressBar::hidden(),
+    };
     let template = format!("{{wide_bar}} {{bytes}} of {{total_bytes}} {verb}, {{eta}} left");
-    styled(ProgressBar::new(manifest.bytes), &template)
+    with_template(ProgressBar::new(manifest.bytes), &template)
 }

@@ -18,16 +18,16 @@ use kv_core::model::time::Wall;
 use kv_core::storage::disk::Disk;
 use tracing::{info, warn};
 
-use super::STANDARD;
+use super::STDIO;
 use super::manifest::Manifest;
-use super::pages::Backup;
+use super::pages::{Backup, Progress};
 use crate::cli::Exit;
 use crate::client::probe;
 use crate::server::disk::{FileDisk, OutdatedFiles, sync_folder};
 
 /// The name of the note. Its first line is the path of the backup. Its second line is a *fingerprint* that shows
 /// whether the backup has changed: the digest for a folder, or the size and time of modification for a file.
-const NOTE: &str = "restored-from";
+const NOTE_FILE: &str = "restored-from";
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -45,7 +45,7 @@ impl Restore {
     /// Whether an earlier start has restored the backup. The backup may be gone by now, but must not have changed.
     pub(in crate::cli) fn was_done(&self, disk: &FileDisk) -> bool {
         // Standard input has no fingerprint, and may bring another backup each time.
-        if self.backup == Path::new(STANDARD) {
+        if self.backup == Path::new(STDIO) {
             return false;
         }
 
@@ -56,9 +56,10 @@ impl Restore {
             return false;
         }
 
-        let note = fs::read_to_string(self.data.join(NOTE));
-        // If the backup is gone, `self.note()` has only the path, and so matches the beginning of the stored note.
-        let is_done = note.is_ok_and(|note| note.starts_with(&self.note()));
+        let note = fs::read_to_string(self.data.join(NOTE_FILE));
+        // If the backup is gone, `self.note_content()` has only the path, and so matches the beginning of the stored
+        // note.
+        let is_done = note.is_ok_and(|note| note.starts_with(&self.note_content()));
         if is_done {
             info!(
                 "--restore has no effect: the data folder was already restored from {}",
@@ -91,11 +92,11 @@ impl Restore {
         // A witness is another node that says that it has no cluster. Together with this node, the witnesses must be a
         // majority: five listed nodes need two. A folder with files needs no witnesses: it is refused below, or belongs
         // to an interrupted restore that has already waited.
-        let witnesses = match &boot.founding {
+        let witnesses_needed = match &boot.founding {
             Founding::Listed { nodes } if is_empty => nodes.len() / 2,
             _ => 0,
         };
-        await_end_of_old_cluster(witnesses, peers)?;
+        await_end_of_old_cluster(witnesses_needed, peers)?;
 
         let failed = |error| match error {
             LoadError::NotEmpty | LoadError::Open(_) => self.not_empty(),
@@ -118,8 +119,8 @@ impl Restore {
             self.backup.display(),
             manifest.started()
         );
-        backup.check()?;
-        backup.read(Some("restored"), |page| loader.load(page, disk).map_err(failed))?;
+        backup.check_digest()?;
+        backup.read_pages(Progress::Restoring, |page| loader.load(page, disk).map_err(failed))?;
         let description = loader.finish(disk).map_err(failed)?;
 
         self.remember()?;
@@ -132,9 +133,9 @@ impl Restore {
 
     /// Notes in the data folder that it comes from this backup.
     pub(in crate::cli) fn remember(&self) -> Result<(), Exit> {
-        let path = self.data.join(NOTE);
+        let path = self.data.join(NOTE_FILE);
         let written = File::create(&path).and_then(|mut file| {
-            file.write_all(self.note().as_bytes())?;
+            file.write_all(self.note_content().as_bytes())?;
             file.sync_all()?;
             sync_folder(&self.data)
         });
@@ -145,7 +146,7 @@ impl Restore {
     /// Undoes [`Self::remember`].
     pub(in crate::cli) fn forget(data: &Path) {
         // A failure is ignored: usually there is no note, and one that stays matches only the same backup.
-        drop(fs::remove_file(data.join(NOTE)));
+        drop(fs::remove_file(data.join(NOTE_FILE)));
     }
 
     /// The refusal for a folder that has been used.
@@ -157,7 +158,7 @@ impl Restore {
     }
 
     /// The content of the note. It has no fingerprint if the backup is absent, or a pipe.
-    fn note(&self) -> String {
+    fn note_content(&self) -> String {
         let fingerprint = match self.backup.metadata() {
             Ok(file) if file.is_file() => format!("{} {:?}\n", file.len(), file.modified().ok()),
             Ok(folder) if folder.is_dir() => Manifest::read(&self.backup)
@@ -168,15 +169,18 @@ impl Restore {
     }
 }
 
-/// Waits until `needed` peers say that they have no cluster, and fails if any peer is a member of one.
+/// Waits until `witnesses_needed` peers say that they have no cluster, and fails if any peer is a member of one.
 ///
 /// A silent peer does not count, because it may still have its data. The old cluster may be intact, while this node
 /// has merely lost its disk and still has `--restore` among its options.
-fn await_end_of_old_cluster(needed: usize, peers: &[String]) -> Result<(), Exit> {
+fn await_end_of_old_cluster(witnesses_needed: usize, peers: &[String]) -> Result<(), Exit> {
     let mut is_logged = false;
     loop {
-        let empty =
-            peers.iter().filter(|peer| probe::is_without_cluster(peer)).take(needed).count();
+        let witnesses = peers
+            .iter()
+            .filter(|peer| probe::is_without_cluster(peer))
+            .take(witnesses_needed)
+            .count();
         if let Some(member) = probe::members_at(peers.iter().map(String::as_str)).first() {
             return Err(Exit::misuse(format!(
                 "{} is a member of a running cluster, which a restore would split; nothing was restored. To join that cluster, start the node without --restore. To replace it, stop all its nodes first",
@@ -184,13 +188,13 @@ fn await_end_of_old_cluster(needed: usize, peers: &[String]) -> Result<(), Exit>
             )));
         }
 
-        if empty == needed {
+        if witnesses == witnesses_needed {
             return Ok(());
         }
         if !is_logged {
             is_logged = true;
             info!(
-                "the restore waits for {needed} more of the listed nodes, to be sure that their cluster has ended; start them with --restore and empty folders"
+                "the restore waits for {witnesses_needed} more of the listed nodes, to be sure that their cluster has ended; start them with --restore and empty folders"
             );
         }
         thread::sleep(PROBE_INTERVAL);

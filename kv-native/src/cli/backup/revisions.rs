@@ -12,13 +12,13 @@ use kv_client::http::{Method, Request};
 use kv_core::model::id::Revision;
 use serde_json::json;
 
-use super::styled;
+use super::with_template;
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision, StrongPage, StrongRecord};
 use crate::cli::client::command_client::CommandClient;
 use crate::cli::{Exit, Kind};
 use crate::server::clock::SystemClock;
 
-const KEYS: &str = "/v1/strong/keys";
+const KEYS_PATH: &str = "/v1/strong/keys";
 
 /// How many keys are touched at a time. The client keeps as many connections to a node open.
 const THREADS: usize = 16;
@@ -27,16 +27,16 @@ const THREADS: usize = 16;
 /// since the backup.
 pub(super) fn skip(client: &CommandClient, shards: u32, last: Revision) -> Result<(), Exit> {
     // A user who may not list the keys is refused before anything changes.
-    client.call_with_retries(&Request::get(KEYS).option("limit", Some(1)))?;
+    client.call_with_retries(&Request::get(KEYS_PATH).option("limit", Some(1)))?;
 
     // This revision is beyond any that the other cluster can have reached after its backup.
-    let least = last.after_loss(SystemClock::new().now().wall).0;
+    let new_revision = last.after_loss(SystemClock::new().now().wall).0;
     for shard in 0..shards {
-        advance(client, shard, least)?;
+        advance(client, shard, new_revision)?;
     }
 
     // From here on, every write gets a later revision. So the scan need not be a snapshot.
-    touch_up_to(client, least).map_err(|exit| {
+    touch_up_to(client, new_revision).map_err(|exit| {
         exit.during("giving the existing keys new revisions").into_kind(Kind::Partial).advise(
             "Revisions were skipped, but no keys were restored. You can safely run the command again",
         )
@@ -44,17 +44,17 @@ pub(super) fn skip(client: &CommandClient, shards: u32, last: Revision) -> Resul
 }
 
 /// Raises the revision of a shard, and discards its history.
-fn advance(client: &CommandClient, shard: u32, least: u64) -> Result<(), Exit> {
-    let change = |name: &str, revision| {
+fn advance(client: &CommandClient, shard: u32, new_revision: u64) -> Result<(), Exit> {
+    let post_to_history = |name: &str, revision| {
         let body = HistoryChange { revision, shard: Some(shard) };
         client.call_with_retries(
             &Request::new(Method::POST, format!("/v1/strong/history/{name}")).json(&body),
         )
     };
 
-    let ShardRevision { revision, .. } = change("advance", least)?.parse()?;
+    let ShardRevision { revision, .. } = post_to_history("advance", new_revision)?.parse()?;
     // `Compacted` means that the history is gone already.
-    match change("compact", revision) {
+    match post_to_history("compact", revision) {
         Err(error) if error.kind() != ErrorKind::Compacted => Err(error.into()),
         _ => Ok(()),
     }
@@ -62,10 +62,11 @@ fn advance(client: &CommandClient, shard: u32, least: u64) -> Result<(), Exit> {
 
 /// Touches all keys that have at most this revision, many at a time.
 fn touch_up_to(client: &CommandClient, revision: u64) -> Result<(), Exit> {
-    let bar = styled(ProgressBar::no_length(), "{spinner} {human_pos} keys got a new revision");
+    let bar =
+        with_template(ProgressBar::no_length(), "{spinner} {human_pos} keys got a new revision");
     let mut after = None;
     loop {
-        let request = Request::get(KEYS).option("after", after);
+        let request = Request::get(KEYS_PATH).option("after", after);
         let StrongPage { mut records, next } = client.call_with_retries(&request)?.parse()?;
         records.retain(|record| record.revision <= revision);
         touch_all(client, &records)?;

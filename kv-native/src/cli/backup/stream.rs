@@ -22,8 +22,8 @@ use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 const MAGIC: &[u8; 19] = b"kv backup stream 1\n";
 
 // The kinds of marks.
-const RETURN: u32 = 1;
-const END: u32 = 2;
+const RETURN_MARK: u32 = 1;
+const END_MARK: u32 = 2;
 
 /// No manifest is larger than this.
 const MANIFEST_BYTES_MAX: u64 = 16 << 20;
@@ -34,16 +34,16 @@ pub(super) fn begin(stream: &mut impl Write) -> io::Result<()> {
 
 /// Writes the mark that makes a reader keep only the first `bytes` bytes of pages.
 pub(super) fn return_to(stream: &mut impl Write, bytes: u64) -> io::Result<()> {
-    mark(stream, RETURN, bytes)
+    write_mark(stream, RETURN_MARK, bytes)
 }
 
 pub(super) fn end(stream: &mut impl Write, manifest: &[u8]) -> io::Result<()> {
-    mark(stream, END, manifest.len() as u64)?;
+    write_mark(stream, END_MARK, manifest.len() as u64)?;
     stream.write_all(manifest)?;
     stream.write_all(digest(&SHA256, manifest).as_ref())
 }
 
-fn mark(stream: &mut impl Write, kind: u32, length: u64) -> io::Result<()> {
+fn write_mark(stream: &mut impl Write, kind: u32, length: u64) -> io::Result<()> {
     stream.write_all(&[&[0; 4][..], &kind.to_le_bytes(), &length.to_le_bytes()].concat())
 }
 
@@ -66,15 +66,15 @@ impl From<io::Error> for NotCopied {
 
 /// Copies the pages of a stream to an empty file, and returns its manifest.
 pub(super) fn copy(stream: &mut impl BufRead, mut pages: &File) -> Result<Vec<u8>, NotCopied> {
-    if next(stream)? != *MAGIC {
+    if read_array(stream)? != *MAGIC {
         return Err(NotCopied::Foreign);
     }
 
     loop {
         // A page begins with its compressed and its original length, and a mark with zero and its kind. The first
         // length is the number of bytes that follow.
-        let first = next(stream)?;
-        let second = next(stream)?;
+        let first = read_array(stream)?;
+        let second = read_array(stream)?;
         if first != [0; 4] {
             pages.write_all([first, second].as_flattened())?;
             copy_exactly(stream, u32::from_le_bytes(first).into(), &mut pages)?;
@@ -82,13 +82,13 @@ pub(super) fn copy(stream: &mut impl BufRead, mut pages: &File) -> Result<Vec<u8
         }
 
         let kind = u32::from_le_bytes(second);
-        let length = u64::from_le_bytes(next(stream)?);
+        let length = u64::from_le_bytes(read_array(stream)?);
         match kind {
-            RETURN if length <= pages.stream_position()? => {
+            RETURN_MARK if length <= pages.stream_position()? => {
                 pages.set_len(length)?;
                 pages.seek(SeekFrom::Start(length))?;
             }
-            END if length <= MANIFEST_BYTES_MAX => return read_manifest(stream, length),
+            END_MARK if length <= MANIFEST_BYTES_MAX => return read_manifest(stream, length),
             _ => return Err(NotCopied::Damaged),
         }
     }
@@ -99,13 +99,13 @@ fn read_manifest(stream: &mut impl BufRead, length: u64) -> Result<Vec<u8>, NotC
     let mut manifest = Vec::new();
     copy_exactly(stream, length, &mut manifest)?;
 
-    let expected: [u8; SHA256_OUTPUT_LEN] = next(stream)?;
+    let expected: [u8; SHA256_OUTPUT_LEN] = read_array(stream)?;
     let is_intact = digest(&SHA256, &manifest).as_ref() == expected;
     if is_intact && stream.fill_buf()?.is_empty() { Ok(manifest) } else { Err(NotCopied::Damaged) }
 }
 
 /// Reads a fixed number of bytes. The type that the caller expects decides how many.
-fn next<const BYTES: usize>(stream: &mut impl Read) -> io::Result<[u8; BYTES]> {
+fn read_array<const BYTES: usize>(stream: &mut impl Read) -> io::Result<[u8; BYTES]> {
     let mut bytes = [0; BYTES];
     stream.read_exact(&mut bytes).map(|()| bytes)
 }

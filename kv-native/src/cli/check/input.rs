@@ -28,10 +28,10 @@ use crate::cli::Exit;
 const OPERATIONS_MAX: usize = 1_000_000;
 
 /// The longest line, in bytes.
-const LINE_MAX: u64 = 1 << 20;
+const LINE_BYTES_MAX: u64 = 1 << 20;
 
 /// The most memory that all keys and values may take, in bytes.
-const MEMORY_MAX: usize = 1 << 30;
+const MEMORY_BYTES_MAX: usize = 1 << 30;
 
 /// The byte order mark, which some programs write at the beginning of a text.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -42,29 +42,29 @@ const FIELDS: [&str; 7] = ["client", "kind", "key", "value", "call", "return", "
 /// Reads a history from a file, or from the standard input if it is named `-`.
 pub(super) fn read(file: &Path) -> Result<Vec<Operation>, Exit> {
     if file == Path::new("-") {
-        return parse(io::stdin().lock(), MEMORY_MAX).map_err(Exit::misuse);
+        return parse(io::stdin().lock(), MEMORY_BYTES_MAX).map_err(Exit::misuse);
     }
 
     let history = File::open(file)
         .map_err(|error| Exit::misuse(format!("cannot read {}: {error}", file.display())))?;
-    parse(BufReader::new(history), MEMORY_MAX).map_err(Exit::misuse)
+    parse(BufReader::new(history), MEMORY_BYTES_MAX).map_err(Exit::misuse)
 }
 
-/// Parses a history whose keys and values take at most `memory` bytes. The error names the line and the
+/// Parses a history whose keys and values take at most `memory_left` bytes. The error names the line and the
 /// problem.
-fn parse(mut from: impl BufRead, mut memory: usize) -> Result<Vec<Operation>, String> {
+fn parse(mut from: impl BufRead, mut memory_left: usize) -> Result<Vec<Operation>, String> {
     let mut history = Vec::new();
     let mut bytes = Vec::new();
     for number in 1.. {
         bytes.clear();
         let in_line = |problem: String| format!("line {number}: {problem}");
         // Reading one byte more than the limit shows that a line is too long, without loading all of it.
-        let read = from.by_ref().take(LINE_MAX + 1).read_until(b'\n', &mut bytes);
+        let read = from.by_ref().take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes);
         if read.map_err(|error| format!("cannot read the history: {error}"))? == 0 {
             break;
         }
-        if bytes.len() as u64 > LINE_MAX {
-            return Err(in_line(format!("the line is longer than {LINE_MAX} bytes")));
+        if bytes.len() as u64 > LINE_BYTES_MAX {
+            return Err(in_line(format!("the line is longer than {LINE_BYTES_MAX} bytes")));
         }
 
         let line = match bytes.strip_prefix(BYTE_ORDER_MARK) {
@@ -80,8 +80,8 @@ fn parse(mut from: impl BufRead, mut memory: usize) -> Result<Vec<Operation>, St
                 "a history can have at most {OPERATIONS_MAX} operations; each key is checked separately, so split the history by key"
             )));
         }
-        let operation = operation(number, line).map_err(in_line)?;
-        memory = memory.checked_sub(size(&operation)).ok_or_else(|| {
+        let operation = parse_operation(number, line).map_err(in_line)?;
+        memory_left = memory_left.checked_sub(memory_of(&operation)).ok_or_else(|| {
             in_line("the keys and values up to this line take too much memory; each key is checked separately, so split the history by key".into())
         })?;
         history.push(operation);
@@ -94,7 +94,7 @@ fn parse(mut from: impl BufRead, mut memory: usize) -> Result<Vec<Operation>, St
 }
 
 /// The bytes that the key and values of an operation take in memory. Even an empty value takes the size of a `Bytes`.
-fn size(operation: &Operation) -> usize {
+fn memory_of(operation: &Operation) -> usize {
     let found = operation.done().map_or(&[][..], |(_, answer)| &answer.values);
     let (old, new) = match &operation.kind {
         Kind::Read | Kind::Delete => (None, None),
@@ -140,16 +140,17 @@ impl<'de> Visitor<'de> for Fields {
 
 /// Text from a history for error messages: shortened, and with control characters escaped.
 fn shown(text: &str) -> String {
-    const SHOWN: usize = 24;
-    let mut shown: String = text.chars().take(SHOWN).flat_map(char::escape_debug).collect();
-    if text.chars().nth(SHOWN).is_some() {
+    const SHOWN_CHARACTERS_MAX: usize = 24;
+    let mut shown: String =
+        text.chars().take(SHOWN_CHARACTERS_MAX).flat_map(char::escape_debug).collect();
+    if text.chars().nth(SHOWN_CHARACTERS_MAX).is_some() {
         shown.push('…');
     }
     shown
 }
 
 /// Parses the operation in a line. The error says what is wrong.
-fn operation(number: u64, line: &[u8]) -> Result<Operation, String> {
+fn parse_operation(number: u64, line: &[u8]) -> Result<Operation, String> {
     let Fields { fields, duplicate } = serde_json::from_slice(line).map_err(|error| {
         // A data error means that the line is valid JSON, but of another type.
         if error.is_data() {
@@ -169,18 +170,18 @@ fn operation(number: u64, line: &[u8]) -> Result<Operation, String> {
         return Err(format!("duplicate field `{field}`"));
     }
 
-    let client = integer(&fields, "client")?.ok_or("`client` is missing")?;
-    let key = Bytes::from(text(&fields, "key")?.to_owned());
-    let called = Mono(integer(&fields, "call")?.ok_or("`call` is missing")?);
-    let returned = integer(&fields, "return")?.map(Mono);
+    let client = integer_field(&fields, "client")?.ok_or("`client` is missing")?;
+    let key = Bytes::from(text_field(&fields, "key")?.to_owned());
+    let called = Mono(integer_field(&fields, "call")?.ok_or("`call` is missing")?);
+    let returned = integer_field(&fields, "return")?.map(Mono);
     if returned.is_some_and(|returned| returned < called) {
         return Err("`return` is earlier than `call`".into());
     }
 
-    let outcome = text(&fields, "outcome")?;
-    let kind = kind(&fields)?;
+    let outcome = text_field(&fields, "outcome")?;
+    let kind = parse_kind(&fields)?;
     let outcome = match outcome {
-        "ok" => Outcome::Done(Answer { values: found(&kind, &fields)?, versions: None }),
+        "ok" => Outcome::Done(Answer { values: values_read(&kind, &fields)?, versions: None }),
         "failed" => Outcome::Failed,
         "unknown" => Outcome::Unknown,
         other => {
@@ -201,16 +202,16 @@ fn operation(number: u64, line: &[u8]) -> Result<Operation, String> {
 }
 
 /// What an operation does, from its fields `kind` and `value`.
-fn kind(fields: &Map<String, Value>) -> Result<Kind, String> {
+fn parse_kind(fields: &Map<String, Value>) -> Result<Kind, String> {
     let value = fields.get("value").unwrap_or(&Value::Null);
-    Ok(match (text(fields, "kind")?, value) {
+    Ok(match (text_field(fields, "kind")?, value) {
         ("read", _) => Kind::Read,
         ("write", Value::String(value)) => Kind::Write(Bytes::from(value.clone())),
         ("write", _) => return Err("the `value` of a write must be a string".into()),
         ("delete", Value::Null) => Kind::Delete,
         ("delete", _) => return Err("a delete must not have a `value`".into()),
         ("cas", Value::Array(pair)) if pair.len() == 2 => {
-            Kind::CompareAndSet { old: optional(&pair[0])?, new: optional(&pair[1])? }
+            Kind::CompareAndSet { old: string_or_null(&pair[0])?, new: string_or_null(&pair[1])? }
         }
         ("cas", _) => return Err("the `value` of a cas must be [old, new]".into()),
         (other, _) => {
@@ -220,7 +221,7 @@ fn kind(fields: &Map<String, Value>) -> Result<Kind, String> {
 }
 
 /// The values that a completed operation has read. `value` is null, one string, or a list of concurrent values.
-fn found(kind: &Kind, fields: &Map<String, Value>) -> Result<Vec<Bytes>, String> {
+fn values_read(kind: &Kind, fields: &Map<String, Value>) -> Result<Vec<Bytes>, String> {
     if *kind != Kind::Read {
         return Ok(Vec::new());
     }
@@ -229,15 +230,16 @@ fn found(kind: &Kind, fields: &Map<String, Value>) -> Result<Vec<Bytes>, String>
         Some(Value::Array(values)) => values
             .iter()
             .map(|value| {
-                optional(value)?.ok_or_else(|| "a list of values must not contain null".into())
+                string_or_null(value)?
+                    .ok_or_else(|| "a list of values must not contain null".into())
             })
             .collect(),
-        Some(value) => Ok(optional(value)?.into_iter().collect()),
+        Some(value) => Ok(string_or_null(value)?.into_iter().collect()),
     }
 }
 
 /// A value that may be null, which stands for an absent key.
-fn optional(value: &Value) -> Result<Option<Bytes>, String> {
+fn string_or_null(value: &Value) -> Result<Option<Bytes>, String> {
     match value {
         Value::Null => Ok(None),
         Value::String(value) => Ok(Some(Bytes::from(value.clone()))),
@@ -247,12 +249,12 @@ fn optional(value: &Value) -> Result<Option<Bytes>, String> {
     }
 }
 
-fn text<'a>(fields: &'a Map<String, Value>, field: &str) -> Result<&'a str, String> {
+fn text_field<'a>(fields: &'a Map<String, Value>, field: &str) -> Result<&'a str, String> {
     let value = fields.get(field).ok_or_else(|| format!("`{field}` is missing"))?;
     value.as_str().ok_or_else(|| format!("`{field}` must be a string"))
 }
 
-fn integer(fields: &Map<String, Value>, field: &str) -> Result<Option<u64>, String> {
+fn integer_field(fields: &Map<String, Value>, field: &str) -> Result<Option<u64>, String> {
     match fields.get(field) {
         None | Some(Value::Null) => Ok(None),
         Some(value) => match value.as_u64() {
@@ -276,10 +278,10 @@ mod tests {
             )
         };
         // Room for two keys of one byte, and ten empty values.
-        let memory = 2 * (1 + size_of::<Bytes>()) + 10 * size_of::<Bytes>();
+        let memory_left = 2 * (1 + size_of::<Bytes>()) + 10 * size_of::<Bytes>();
         let fits = format!("{}\n{}\n", read(4), read(6));
-        assert_eq!(parse(fits.as_bytes(), memory).unwrap().len(), 2);
-        let refused = parse(format!("{}\n{}\n", read(4), read(7)).as_bytes(), memory);
+        assert_eq!(parse(fits.as_bytes(), memory_left).unwrap().len(), 2);
+        let refused = parse(format!("{}\n{}\n", read(4), read(7)).as_bytes(), memory_left);
         let error = refused.unwrap_err();
         assert!(error.starts_with("line 2: ") && error.contains("too much memory"), "{error}");
     }

@@ -1,6 +1,6 @@
 //! The options of the commands that call a cluster, such as `kv get`, `kv put` and `kv scan`.
 //!
-//! The doc comments of the fields are the texts of `--help`. Every such command has `AtArgs`, which say at which nodes
+//! The doc comments of the fields are the texts of `--help`. Every such command has `TargetArgs`, which say which nodes
 //! to ask; `AtArgs::run` builds the client and runs the command with it. Some options fit only some keyspaces, which
 //! each command checks with `check_option`.
 
@@ -36,7 +36,7 @@ pub(super) fn lease_id(text: &str) -> Result<u64, &'static str> {
 
 /// The nodes that a client command may ask, and how to reach them.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct AtArgs {
+pub(crate) struct TargetArgs {
     /// Nodes of one cluster, tried in order until one can serve the request. Prefix an
     /// address with https:// to use TLS
     #[arg(long, env = "KV_ADDR", visible_alias = "endpoints", value_name = "HOST:PORT,…", value_delimiter = ',', default_value = LISTEN, global = true)]
@@ -53,9 +53,9 @@ pub(crate) struct AtArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KeyArgs {
     #[command(flatten)]
-    pub(crate) at: AtArgs,
+    pub(crate) target: TargetArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspace_parser())]
     pub(crate) keyspace: KeyspaceName,
     /// Number of replicas that must answer a read, or have a write on disk (eventual only)
     #[arg(long, value_name = "NODES", value_parser = value_parser!(u32).range(1..))]
@@ -113,9 +113,9 @@ pub(crate) struct DeleteArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct PrefixArgs {
     #[command(flatten)]
-    pub(crate) at: AtArgs,
+    pub(crate) target: TargetArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspace_parser())]
     pub(crate) keyspace: KeyspaceName,
     /// Read from the replicas that can be reached; values may be stale, and keys may be missing
     #[arg(long)]
@@ -129,9 +129,9 @@ pub(crate) struct PrefixArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ImportArgs {
     #[command(flatten)]
-    pub(crate) at: AtArgs,
+    pub(crate) target: TargetArgs,
     /// Keyspace to use
-    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspaces())]
+    #[arg(long, env = "KV_KEYSPACE", default_value = "eventual", value_parser = keyspace_parser())]
     pub(crate) keyspace: KeyspaceName,
     /// File with one record per line; `-` for standard input
     #[arg(default_value = "-")]
@@ -173,9 +173,9 @@ pub(crate) struct ScanArgs {
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WatchArgs {
     #[command(flatten)]
-    pub(crate) at: AtArgs,
+    pub(crate) target: TargetArgs,
     /// Keyspace to watch: eventual or strong
-    #[arg(long, env = "KV_KEYSPACE", hide_possible_values = true, value_parser = keyspaces(), default_value = "eventual")]
+    #[arg(long, env = "KV_KEYSPACE", hide_possible_values = true, value_parser = keyspace_parser(), default_value = "eventual")]
     pub(crate) keyspace: KeyspaceName,
     /// Continue after the event with this id; only new changes if omitted
     #[arg(long, value_name = "ID", allow_hyphen_values = true)]
@@ -191,7 +191,7 @@ pub(crate) struct WatchArgs {
 impl KeyArgs {
     /// If a write has failed because its condition was not met, adds the key to the message. Other failures stay as
     /// they are.
-    pub(crate) fn name_conflict(&self, exit: Exit) -> Exit {
+    pub(crate) fn name_key_in_conflict(&self, exit: Exit) -> Exit {
         match exit.kind() {
             Kind::Conflict => {
                 exit.during(&format!("writing {}/{}", self.keyspace.name(), self.key.display()))
@@ -201,7 +201,7 @@ impl KeyArgs {
     }
 }
 
-impl AtArgs {
+impl TargetArgs {
     /// Runs a command with the nodes that the options name.
     pub(crate) fn run(
         &self,
@@ -227,11 +227,13 @@ impl AtArgs {
     pub(crate) fn builder(&self) -> Result<Builder, Exit> {
         let mut builder = Client::builder_of(self.addr.clone()).fail_fast();
         if let Some(path) = &self.token_file {
-            builder = builder.token(&read(path, "Save a token with kv auth login NAME FILE")?);
+            builder = builder
+                .token(&read_option_file(path, "Save a token with kv auth login NAME FILE")?);
         }
 
         if let Some(path) = &self.ca_file {
-            let pem = read(path, "Name the certificate of the authority with --ca-file")?;
+            let pem =
+                read_option_file(path, "Name the certificate of the authority with --ca-file")?;
             let unusable =
                 |_| Exit::misuse(format!("{} contains no PEM certificate", path.display()));
             builder = builder.trust(pem.as_bytes()).map_err(unusable)?;
@@ -247,7 +249,7 @@ impl AtArgs {
 }
 
 /// Reads the file that an option names. A failure ends with the advice.
-fn read(path: &Path, advice: &str) -> Result<String, Exit> {
+fn read_option_file(path: &Path, advice: &str) -> Result<String, Exit> {
     std::fs::read_to_string(path).map_err(|error| {
         let path = path.display();
         Exit::misuse(format!("{path} cannot be read: {error}; nothing was sent. {advice}"))
@@ -273,7 +275,7 @@ pub(super) fn check_option(
 }
 
 /// Parses the name of a keyspace.
-fn keyspaces() -> impl TypedValueParser<Value = KeyspaceName> {
+fn keyspace_parser() -> impl TypedValueParser<Value = KeyspaceName> {
     const ALL: [KeyspaceName; 3] = [Eventual, Causal, Strong];
     PossibleValuesParser::new(ALL.map(KeyspaceName::name)).try_map(|name| {
         ALL.into_iter().find(|keyspace| keyspace.name() == name).ok_or("unknown keyspace")

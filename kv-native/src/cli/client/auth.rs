@@ -15,7 +15,7 @@ use percent_encoding::percent_decode_str;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use serde_json::json;
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use super::command_client::CommandClient;
 use super::operator_args::AuthCommand;
 use crate::api::http::names::PASSWORD_RESET;
@@ -25,28 +25,28 @@ use crate::api::v1::bodies::auth::{
 };
 use crate::cli::run_node::runtime;
 use crate::cli::table::Table;
-use crate::cli::{Exit, confirm, report, warn};
+use crate::cli::{Exit, report, report_done, warn};
 use crate::client::with_secret;
 use crate::server::config::LimitArgs;
 use crate::server::secure::KeyRing;
 
 /// Runs `kv auth`.
-pub(crate) fn auth(at: &AtArgs, command: Option<&AuthCommand>) -> Result<(), Exit> {
-    let mut at = at.clone();
+pub(crate) fn auth(target: &TargetArgs, command: Option<&AuthCommand>) -> Result<(), Exit> {
+    let mut target = target.clone();
     match command {
         // A user who logs in may have no token yet.
         Some(AuthCommand::Login { file, .. }) => {
-            if let Some(token_file) = at.token_file.take() {
+            if let Some(token_file) = target.token_file.take() {
                 warn_about_token_file(&token_file, file.as_deref());
             }
         }
         // A user who has lost the password may have lost the token, too.
-        Some(AuthCommand::Reset { .. }) => at.token_file = None,
+        Some(AuthCommand::Reset { .. }) => target.token_file = None,
         _ => {}
     }
 
-    at.run(|client| match command {
-        Some(command) => run(client, &at.addr, command),
+    target.run(|client| match command {
+        Some(command) => run(client, &target.addr, command),
         None => {
             let auth = client.fetch(&Request::get("/v1/auth"))?;
             report(&auth, &auth_text(&auth))
@@ -70,17 +70,17 @@ fn warn_about_token_file(token_file: &Path, saved_in: Option<&Path>) {
 
 /// Runs a subcommand. Only `reset` needs the `addresses`, because it does not use the client.
 fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> Result<(), Exit> {
-    let named =
+    let request_about =
         |method, kind, name| Request::new(method, format!("/v1/auth/{kind}/{}", encoded(name)));
     // Nodes do not store tokens, so asking for one changes nothing. `read_only` tells the client that it may repeat
     // the request, although its method is POST.
-    let for_token = |path| Request::new(Method::POST, path).read_only();
-    let enable = |enabled: bool, message| {
+    let token_request = |path| Request::new(Method::POST, path).read_only();
+    let set_enabled = |enabled: bool, message| {
         client.call(&Request::new(Method::PUT, "/v1/auth/enabled").json(&enabled))?;
-        confirm(&json!({ "enabled": enabled }), message)
+        report_done(&json!({ "enabled": enabled }), message)
     };
     let remove = |kind, name| {
-        client.call(&named(Method::DELETE, kind, name))?;
+        client.call(&request_about(Method::DELETE, kind, name))?;
         report(&json!({ "removed": name }), "")
     };
 
@@ -100,13 +100,13 @@ fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> 
 
             let change = UserChange { roles, password };
             let UserChanged { is_new } =
-                client.fetch(&named(Method::PUT, "users", name).json(&change))?;
+                client.fetch(&request_about(Method::PUT, "users", name).json(&change))?;
             let done = if is_new { "created" } else { "changed" };
-            confirm(&json!({ "user": name, "created": is_new }), &format!("{done} user {name}"))
+            report_done(&json!({ "user": name, "created": is_new }), &format!("{done} user {name}"))
         }
         AuthCommand::Role { name, read, write } => {
             let role = RoleGrants { grants: grants(read, write)? };
-            client.call(&named(Method::PUT, "roles", name).json(&role))?;
+            client.call(&request_about(Method::PUT, "roles", name).json(&role))?;
             report(&json!({ "role": name }), "")
         }
         AuthCommand::RemoveUser { name } => remove("users", name),
@@ -114,21 +114,21 @@ fn run(client: &CommandClient, addresses: &[Address], command: &AuthCommand) -> 
         AuthCommand::Login { name, file } => {
             let password = ask_password(&format!("Password for {name}: "))?;
             let body = Credentials { user: name.clone(), password };
-            let issued = client.fetch(&for_token("/v1/auth/login").json(&body))?;
+            let issued = client.fetch(&token_request("/v1/auth/login").json(&body))?;
             save_token(&issued, file.as_deref())
         }
         AuthCommand::Token { name, days, file } => {
             // Despite the name of its option, `days` is a duration.
             let body = TokenRequest { user: name.clone(), ttl_s: days.as_secs() };
-            let issued = client.fetch(&for_token("/v1/auth/tokens").json(&body))?;
+            let issued = client.fetch(&token_request("/v1/auth/tokens").json(&body))?;
             save_token(&issued, file.as_deref())
         }
         AuthCommand::Reset { name, secret_file } => reset(addresses, name, secret_file),
-        AuthCommand::Enable => enable(
+        AuthCommand::Enable => set_enabled(
             true,
             "the cluster now requires a token; get one with kv auth login NAME FILE, and use it with --token-file FILE",
         ),
-        AuthCommand::Disable => enable(
+        AuthCommand::Disable => set_enabled(
             false,
             "the cluster no longer requires a token; everyone whom a node lets in has full access. Only nodes with --tls-client-ca still ask other machines for a certificate or a token",
         ),
@@ -149,7 +149,7 @@ fn reset(addresses: &[Address], name: &str, secret_file: &Path) -> Result<(), Ex
                 let message = format!(
                     "{name} has a new password, and all earlier tokens of {name} are revoked; get a new one with kv auth login"
                 );
-                return confirm(&json!({ "user": name }), &message);
+                return report_done(&json!({ "user": name }), &message);
             }
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 // Try the next node. If all fail, the message names the failure of each.
@@ -251,17 +251,17 @@ fn auth_text(auth: &UsersAndRoles) -> String {
 fn keys_of(grant: &KeyGrant) -> String {
     let keyspace = grant.keyspace.name();
     // The API sends keys percent-encoded, because they need not be text.
-    let plain = |key: &Option<String>| {
+    let decoded = |key: &Option<String>| {
         Some(percent_decode_str(key.as_ref()?).decode_utf8_lossy().into_owned())
     };
 
-    if let Some(prefix) = plain(&grant.prefix) {
+    if let Some(prefix) = decoded(&grant.prefix) {
         return format!("{keyspace}/{prefix}…");
     }
-    if let Some(key) = plain(&grant.key) {
+    if let Some(key) = decoded(&grant.key) {
         return format!("only {keyspace}/{key}");
     }
-    match (plain(&grant.from), grant.to.as_ref().and_then(plain)) {
+    match (decoded(&grant.from), grant.to.as_ref().and_then(decoded)) {
         (Some(from), Some(to)) => {
             format!("from {keyspace}/{from} up to but not including {keyspace}/{to}")
         }
@@ -272,9 +272,10 @@ fn keys_of(grant: &KeyGrant) -> String {
 /// Reads a password: on a terminal without showing it, otherwise the first line of standard input.
 fn ask_password(prompt: &str) -> Result<String, Exit> {
     let input = io::stdin().lock();
-    let cannot = |error: io::Error| Exit::failed(format!("the password cannot be read: {error}"));
+    let unreadable =
+        |error: io::Error| Exit::failed(format!("the password cannot be read: {error}"));
     if !input.is_terminal() {
-        return first_line(input).map_err(cannot);
+        return first_line(input).map_err(unreadable);
     }
 
     let mut terminal_output = io::stderr();
@@ -282,17 +283,17 @@ fn ask_password(prompt: &str) -> Result<String, Exit> {
     let _ = terminal_output.write_all(prompt.as_bytes()).and_then(|()| terminal_output.flush());
 
     // Switch off the terminal's echo while the password is typed. It is switched on again even if the read fails.
-    let visible = tcgetattr(&input).map_err(|error| cannot(error.into()))?;
+    let visible = tcgetattr(&input).map_err(|error| unreadable(error.into()))?;
     let mut hidden = visible.clone();
     hidden.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&input, OptionalActions::Flush, &hidden).map_err(|error| cannot(error.into()))?;
+    tcsetattr(&input, OptionalActions::Flush, &hidden).map_err(|error| unreadable(error.into()))?;
 
     let terminal = io::stdin();
     let password = first_line(input);
     let restored = tcsetattr(&terminal, OptionalActions::Now, &visible);
     let _ = terminal_output.write_all(b"\n");
-    restored.map_err(|error| cannot(error.into()))?;
-    password.map_err(cannot)
+    restored.map_err(|error| unreadable(error.into()))?;
+    password.map_err(unreadable)
 }
 
 fn first_line(mut input: impl BufRead) -> io::Result<String> {

@@ -49,8 +49,13 @@ impl CommandClient {
         self.client.call_with_retries(request).inspect(|_| self.note_success(request))
     }
 
-    /// The plain client: for reads, and for the [loader](super::loader), which reports itself how much it has written.
-    pub(crate) fn untracked(&self) -> &Client {
+    /// The underlying client, for requests that change nothing.
+    pub(crate) fn for_reads(&self) -> &Client {
+        &self.client
+    }
+
+    /// The underlying client, for a caller whose own errors say how much it has written.
+    pub(crate) fn without_write_tracking(&self) -> &Client {
         &self.client
     }
 

@@ -1,4 +1,5 @@
-//! The file of `--context`, which takes what a client has seen from one command to the next.
+//! Reads and writes the file of `--context`, which carries a *context* from one command to the next. A context is a
+//! text in which a node says which writes the client has seen. The client sends it back with its next request.
 
 use std::fs::{self, File};
 use std::io;
@@ -25,11 +26,11 @@ fn replace(path: &Path, context: &[u8]) -> io::Result<()> {
         return fs::write(path, context);
     }
 
-    let new = path.with_added_extension(format!("{}.new", std::process::id()));
-    let result = fs::write(&new, context).and_then(|()| fs::rename(&new, path));
+    let temporary = path.with_added_extension(format!("{}.new", std::process::id()));
+    let result = fs::write(&temporary, context).and_then(|()| fs::rename(&temporary, path));
     if result.is_err() {
         // The first error is the one to report.
-        let _ = fs::remove_file(&new);
+        let _ = fs::remove_file(&temporary);
     }
     result
 }

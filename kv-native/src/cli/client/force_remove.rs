@@ -9,18 +9,18 @@ use kv_client::http::{Method, Request};
 use serde_json::json;
 
 use super::command_client::CommandClient;
-use super::members::{await_copies, last_copies, list, request_removal};
+use super::members::{await_copies, describe_last_copies, list, request_removal};
 use crate::api::v1::bodies::cluster::{LostShard, LostShards};
-use crate::cli::{Exit, Kind, ask, confirm, tell};
+use crate::cli::{Exit, Kind, ask_to_continue, report_done, tell};
 use crate::service::status::MemberStatus;
 
-const PATH: &str = "/v1/recovery";
+const RECOVERY_PATH: &str = "/v1/recovery";
 
 /// Runs the command for the members with these names. With `yes`, it does not ask for a confirmation.
 pub(super) fn remove_lost(client: &CommandClient, names: &[String], yes: bool) -> Result<(), Exit> {
     // This request only asks which shards have lost their majority. It comes first because the node answers only once
     // it suspects the silent members. The list of members therefore shows them as down.
-    let LostShards { shards } = client.fetch(&Request::get(PATH))?;
+    let LostShards { shards } = client.fetch(&Request::get(RECOVERY_PATH))?;
     let members = list(client)?.members;
     let named: Vec<_> = members.iter().filter(|member| names.contains(&member.name)).collect();
     check_names(names, &members, &shards)?;
@@ -31,19 +31,19 @@ pub(super) fn remove_lost(client: &CommandClient, names: &[String], yes: bool) -
         }
     }
     if shards.is_empty() && named.is_empty() {
-        // `confirm` prints the result of a command. It is `ask` that waits for the operator.
-        return confirm(
+        return report_done(
             &json!({ "recovered": [], "removed": [] }),
             "every shard has its majority; nothing was changed",
         );
     }
 
     tell_losses(&shards, &named);
-    ask("Accept the loss?", yes)?;
+    ask_to_continue("Accept the loss?", yes)?;
 
     // The recovery itself. The request lists the losses that the operator has accepted.
     let accepted = LostShards { shards };
-    let recovered: LostShards = client.fetch(&Request::new(Method::POST, PATH).json(&accepted))?;
+    let recovered: LostShards =
+        client.fetch(&Request::new(Method::POST, RECOVERY_PATH).json(&accepted))?;
     let force = true;
     for member in &named {
         request_removal(client, &member.name, force)?;
@@ -60,7 +60,7 @@ pub(super) fn remove_lost(client: &CommandClient, names: &[String], yes: bool) -
     } else {
         format!("{shards}, and removed {}", removed.join(", "))
     };
-    confirm(&json!({ "recovered": recovered.shards, "removed": removed }), &message)
+    report_done(&json!({ "recovered": recovered.shards, "removed": removed }), &message)
 }
 
 /// Refuses the names if one is that of a running member, or if they lack a member for which a shard is waiting.
@@ -98,7 +98,7 @@ fn tell_losses(shards: &[LostShard], members: &[&MemberStatus]) {
         tell(&describe(shard));
     }
     for member in members {
-        match last_copies(member) {
+        match describe_last_copies(member) {
             Some(loss) => tell(&format!("{loss}; ALL THESE KEYS will be lost")),
             None => tell(&format!("writes that only {} has confirmed will be lost", member.name)),
         }

@@ -38,10 +38,10 @@ pub(crate) fn get(args: &KeyArgs, stale: bool, revision: Option<u64>) -> Result<
         check_option("--revision", args.keyspace, &[Strong])?;
     }
 
-    let request = request(args, Method::GET)?
+    let request = base_request(args, Method::GET)?
         .option("read", stale.then_some("stale"))
         .option("revision", revision);
-    call(args, &request, |response, receipt| {
+    run_exchange(args, &request, |response, receipt| {
         let record = Record::of_response(args.key.as_encoded_bytes(), response)?;
         if is_json() {
             report(&WithReceipt { result: AsJson(&record), receipt }, "")?;
@@ -102,7 +102,7 @@ pub(crate) fn put(args: &KeyArgs, value: &OsStr, options: &PutArgs) -> Result<()
         .option("lease", options.lease)
         .option("ttl_ms", options.ttl.map(|ttl| ttl.as_millis()));
     let value = if value == "-" { read_value()? } else { value.as_encoded_bytes().to_vec() };
-    call(args, &request.body(value), print_written)
+    run_exchange(args, &request.body(value), print_written)
 }
 
 /// Reads all of standard input.
@@ -131,7 +131,7 @@ fn read_value() -> Result<Vec<u8>, Exit> {
 /// keyspace, so the command reads first, and warns.
 pub(crate) fn delete(args: &KeyArgs, if_match: Option<u64>) -> Result<(), Exit> {
     let request = write_request(args, Method::DELETE, if_match)?;
-    args.at.run(|client| {
+    args.target.run(|client| {
         let was_absent = !is_json() && is_absent(client, args);
         exchange(client, args, &request, print_written)?;
 
@@ -190,11 +190,11 @@ fn write_request(args: &KeyArgs, method: Method, if_match: Option<u64>) -> Resul
 
     // HTTP requires the quotes around the value of `If-Match`.
     let etag = if_match.map(|revision| format!("\"{revision}\""));
-    Ok(request(args, method)?.header(IF_MATCH, etag))
+    Ok(base_request(args, method)?.header(IF_MATCH, etag))
 }
 
 /// A request with the options that reads and writes have in common.
-fn request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
+fn base_request(args: &KeyArgs, method: Method) -> Result<Request, Exit> {
     if args.quorum.is_some() {
         check_option("--quorum", args.keyspace, &[Eventual])?;
     }
@@ -233,12 +233,12 @@ fn path_of(args: &KeyArgs) -> String {
 }
 
 /// Runs a command that is one [`exchange`].
-fn call(
+fn run_exchange(
     args: &KeyArgs,
     request: &Request,
     print: impl FnOnce(&Response, Option<Value>) -> Result<(), Exit>,
 ) -> Result<(), Exit> {
-    args.at.run(|client| exchange(client, args, request, print))
+    args.target.run(|client| exchange(client, args, request, print))
 }
 
 /// Sends a request, stores the new context, and passes a successful response to `print` with its receipt.

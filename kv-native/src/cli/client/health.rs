@@ -15,19 +15,19 @@ use kv_client::http::{Address, Request};
 use kv_core::cluster::health::{Diagnosis, Finding, Presence};
 use serde_json::json;
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use super::command_client::CommandClient;
-use crate::cli::{Exit, Kind, confirm, tell, warn};
+use crate::cli::{Exit, Kind, report_done, tell, warn};
 use crate::service::monitor::{ClusterReport, Recording};
 
 /// How long the members may take to report.
-const WAIT_MS: u64 = 1_500;
+const ANSWER_WAIT_MS: u64 = 1_500;
 /// The pause between two checks of a member.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The request for the state of the cluster, which the node collects anew from the members.
 pub(super) fn fresh_report() -> Request {
-    Request::get("/v1/cluster").timeout_ms(Some(WAIT_MS))
+    Request::get("/v1/cluster").timeout_ms(Some(ANSWER_WAIT_MS))
 }
 
 /// The headline, the findings, and the members that are safe to stop.
@@ -58,18 +58,18 @@ pub(super) fn diagnosis_text(Diagnosis { headline, findings, members, .. }: &Dia
 }
 
 /// Runs `kv ready`.
-pub(crate) fn ready(at: &AtArgs, wait: Duration) -> Result<(), Exit> {
-    retry(wait, || at.addr.iter().try_for_each(|address| check_ready(at, address)))?;
+pub(crate) fn ready(target: &TargetArgs, wait: Duration) -> Result<(), Exit> {
+    retry(wait, || target.addr.iter().try_for_each(|address| check_ready(target, address)))?;
 
-    let message = if at.addr.len() == 1 { "the node is ready" } else { "all nodes are ready" };
-    confirm(&json!({ "ready": true }), message)
+    let message = if target.addr.len() == 1 { "the node is ready" } else { "all nodes are ready" };
+    report_done(&json!({ "ready": true }), message)
 }
 
 /// Asks one node whether it is ready. The failure always names the node.
-fn check_ready(at: &AtArgs, address: &Address) -> Result<(), Exit> {
-    let only_this = AtArgs { addr: vec![address.clone()], token_file: None, ..at.clone() };
+fn check_ready(target: &TargetArgs, address: &Address) -> Result<(), Exit> {
+    let only_this = TargetArgs { addr: vec![address.clone()], token_file: None, ..target.clone() };
     let client = only_this.builder()?.build()?;
-    let request = Request::get("/ready").wait(Duration::from_millis(WAIT_MS));
+    let request = Request::get("/ready").wait(Duration::from_millis(ANSWER_WAIT_MS));
     let Err(error) = client.call(&request) else { return Ok(()) };
 
     let exit = Exit::from(error);
@@ -82,13 +82,13 @@ fn check_ready(at: &AtArgs, address: &Address) -> Result<(), Exit> {
 /// Runs `kv members safe-to-stop`.
 pub(super) fn safe_to_stop(client: &CommandClient, name: &str, wait: Duration) -> Result<(), Exit> {
     retry(wait, || check_safe_to_stop(client, name))?;
-    confirm(&json!({ "safe_to_stop": name }), &format!("{name} is safe to stop"))
+    report_done(&json!({ "safe_to_stop": name }), &format!("{name} is safe to stop"))
 }
 
 /// Repeats a check until it succeeds, for at most `wait`. A failure that waiting cannot cure ends it at once.
 fn retry(wait: Duration, check: impl Fn() -> Result<(), Exit>) -> Result<(), Exit> {
     let deadline = Instant::now() + wait;
-    let mut is_told = false;
+    let mut has_announced_wait = false;
     loop {
         let Err(exit) = check() else { return Ok(()) };
 
@@ -99,9 +99,9 @@ fn retry(wait: Duration, check: impl Fn() -> Result<(), Exit>) -> Result<(), Exi
             return Err(exit);
         }
 
-        if !is_told {
+        if !has_announced_wait {
             tell(&format!("waiting: {}", exit.message()));
-            is_told = true;
+            has_announced_wait = true;
         }
         thread::sleep(POLL_INTERVAL);
     }
@@ -124,8 +124,8 @@ fn check_safe_to_stop(client: &CommandClient, name: &str) -> Result<(), Exit> {
 }
 
 /// Runs `kv report`.
-pub(crate) fn save_report(at: &AtArgs, path: &Path) -> Result<(), Exit> {
-    at.run(|client| {
+pub(crate) fn save_report(target: &TargetArgs, path: &Path) -> Result<(), Exit> {
+    target.run(|client| {
         let response =
             client.call(&Request::get("/v1/cluster/recording").wait(Duration::from_secs(60)))?;
         let Recording { latest, missing, moments, .. } = response.parse()?;
@@ -157,6 +157,6 @@ pub(crate) fn save_report(at: &AtArgs, path: &Path) -> Result<(), Exit> {
             seconds / 60,
             seconds % 60
         );
-        confirm(&json!({ "file": name, "seconds": seconds, "missing": missing }), &message)
+        report_done(&json!({ "file": name, "seconds": seconds, "missing": missing }), &message)
     })
 }

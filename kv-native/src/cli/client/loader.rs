@@ -23,18 +23,19 @@ use kv_core::model::request::strong::OPERATIONS_MAX;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::command_client::CommandClient;
 use crate::api::http::query::encoded;
 use crate::api::v1::bodies::auth::KeyspaceName;
 use crate::cli::{Exit, Kind};
 
 /// The most bytes of keys and values in one request, unless it has only one value.
-const REQUEST_BYTES: usize = 256 << 10;
+const REQUEST_BYTES_MAX: usize = 256 << 10;
 
 /// The pause before failed writes are sent again.
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// How many keys with an unknown outcome the message lists.
-const UNKNOWN_SHOWN: usize = 10;
+const UNKNOWN_KEYS_SHOWN_MAX: usize = 10;
 
 /// Gathers records into requests.
 pub(crate) struct Loader {
@@ -76,13 +77,14 @@ struct Operation {
 /// Runs `feed`, and writes the records that it adds. Returns their number, which `bar` counts, too.
 ///
 /// If `feed` fails, what it has added before is still written. A failure says how many keys were written, with the word
-/// in `done`, such as "imported".
+/// in `past_participle`, such as "imported".
 pub(crate) fn load(
-    client: &Client,
+    client: &CommandClient,
     bar: &ProgressBar,
-    done: &str,
+    past_participle: &str,
     feed: impl FnOnce(&mut Loader) -> Result<(), Exit>,
 ) -> Result<u64, Exit> {
+    let client = client.without_write_tracking();
     // The channel has no buffer, so the loader waits until the writer has finished the previous request.
     let (requests, received) = mpsc::sync_channel::<Batch>(0);
     let mut writer = Writer { client, bar, unknown: BTreeSet::new(), repeated: HashSet::new() };
@@ -94,7 +96,7 @@ pub(crate) fn load(
         let batch = Batch { keyspace: KeyspaceName::Eventual, operations: Vec::new() };
         let mut loader = Loader { requests, batch, keys: HashSet::new(), bytes: 0 };
         let fed = feed(&mut loader);
-        let sent = loader.send();
+        let sent = loader.pass_to_writer();
 
         // Closing the channel ends the writer. Its failure comes first, because it makes the loader fail, too.
         drop(loader);
@@ -107,17 +109,19 @@ pub(crate) fn load(
 
     let unknown = Vec::from_iter(writer.unknown);
     // A failure of the load and keys with an unknown outcome each make the command fail.
-    let exit = match (result, in_doubt(&unknown)) {
+    let exit = match (result, unknown_outcome_failure(&unknown)) {
         (Ok(()), None) => return Ok(count),
         (Ok(()), Some(exit)) | (Err(exit), None) => exit,
-        (Err(exit), Some(in_doubt)) => exit.and(Some(&in_doubt)).into_kind(Kind::Unknown),
+        (Err(exit), Some(other)) => exit.and(Some(&other)).into_kind(Kind::Unknown),
     };
 
     let fix = if exit.kind() == Kind::Usage { "correct that and " } else { "" };
     let exit = if count > 0 { exit.into_kind(Kind::Partial) } else { exit };
-    let summary =
-        format!("In all, {} {done}. You can safely {fix}run the command again", were(count));
-    Err(exit.with(done, count).with("unknown_keys", unknown).advise(&summary))
+    let summary = format!(
+        "In all, {} {past_participle}. You can safely {fix}run the command again",
+        keys_with_verb(count)
+    );
+    Err(exit.with(past_participle, count).with("unknown_keys", unknown).advise(&summary))
 }
 
 /// A number of keys, in words.
@@ -126,19 +130,19 @@ pub(crate) fn keys(count: u64) -> String {
 }
 
 /// A number of keys with its verb, such as "1 key was" or "2 keys were".
-fn were(count: u64) -> String {
+fn keys_with_verb(count: u64) -> String {
     format!("{} {}", keys(count), if count == 1 { "was" } else { "were" })
 }
 
 /// The failure that lists the keys with an unknown outcome, if there are any.
-fn in_doubt(keys: &[String]) -> Option<Exit> {
+fn unknown_outcome_failure(keys: &[String]) -> Option<Exit> {
     if keys.is_empty() {
         return None;
     }
 
-    let mut list = keys[..keys.len().min(UNKNOWN_SHOWN)].join(", ");
-    if UNKNOWN_SHOWN < keys.len() {
-        list += &format!(" and {} more, which --json lists", keys.len() - UNKNOWN_SHOWN);
+    let mut list = keys[..keys.len().min(UNKNOWN_KEYS_SHOWN_MAX)].join(", ");
+    if UNKNOWN_KEYS_SHOWN_MAX < keys.len() {
+        list += &format!(" and {} more, which --json lists", keys.len() - UNKNOWN_KEYS_SHOWN_MAX);
     }
     let message = format!("it is unknown whether these keys were written: {list}");
     Some(Exit::new(Kind::Unknown, message))
@@ -154,7 +158,7 @@ impl Loader {
         line: Option<u64>,
     ) -> Result<(), Exit> {
         if keyspace != self.batch.keyspace || self.keys.contains(&record.key) {
-            self.send()?;
+            self.pass_to_writer()?;
         }
 
         // Each write is a value with its lifetime, or a delete if it has no value. The first write replaces all present
@@ -170,12 +174,12 @@ impl Loader {
             writes.push((Some(value), *lifetime));
         }
 
-        for (number, (value, lifetime)) in writes.iter().enumerate() {
+        for (position, (value, lifetime)) in writes.iter().enumerate() {
             let bytes = record.key.len() + value.map_or(0, Bytes::len);
-            let is_full =
-                self.batch.operations.len() == OPERATIONS_MAX || REQUEST_BYTES < self.bytes + bytes;
+            let is_full = self.batch.operations.len() == OPERATIONS_MAX
+                || REQUEST_BYTES_MAX < self.bytes + bytes;
             if is_full {
-                self.send()?;
+                self.pass_to_writer()?;
             }
 
             self.bytes += bytes;
@@ -186,8 +190,8 @@ impl Loader {
                 value_base64: value.map(|value| STANDARD.encode(value)),
                 // Less than a millisecond may be left, but zero is not a valid lifetime.
                 ttl_ms: lifetime.map(|lifetime| (lifetime.as_millis() as u64).max(1)),
-                sibling: number > 0,
-                is_last: number + 1 == writes.len(),
+                sibling: position > 0,
+                is_last: position + 1 == writes.len(),
                 line,
             });
         }
@@ -197,7 +201,7 @@ impl Loader {
     }
 
     /// Passes the gathered request to the writer. Fails if the writer has stopped, whose own failure is then reported.
-    fn send(&mut self) -> Result<(), Exit> {
+    fn pass_to_writer(&mut self) -> Result<(), Exit> {
         let batch = Batch { operations: mem::take(&mut self.batch.operations), ..self.batch };
         self.keys.clear();
         self.bytes = 0;
@@ -273,7 +277,7 @@ impl Writer<'_> {
         operations: &mut Vec<Operation>,
         mut errors: VecDeque<Option<Error>>,
     ) -> kv_client::Result<()> {
-        let mut left = Vec::new();
+        let mut failed_keys = Vec::new();
         for of_key in operations.chunk_by(|one, next| one.key == next.key) {
             let last = &of_key[of_key.len() - 1];
             let Some(mut error) = errors.drain(..of_key.len()).flatten().next() else {
@@ -287,13 +291,13 @@ impl Writer<'_> {
                 self.repeated.insert(last.name_in(keyspace));
                 error = Error::new(ErrorKind::Unavailable, error.code(), error.to_string());
             }
-            left.push((error, of_key.to_vec()));
+            failed_keys.push((error, of_key.to_vec()));
         }
 
         // Failures that a repetition cannot cure come first, so that the caller gives up and reports one of them.
-        left.sort_by_key(|(error, _)| error.kind() == ErrorKind::Unavailable);
-        let failure = left.first().map(|(error, _)| error.clone());
-        *operations = left.into_iter().flat_map(|(_, operations)| operations).collect();
+        failed_keys.sort_by_key(|(error, _)| error.kind() == ErrorKind::Unavailable);
+        let failure = failed_keys.first().map(|(error, _)| error.clone());
+        *operations = failed_keys.into_iter().flat_map(|(_, operations)| operations).collect();
         failure.map_or(Ok(()), Err)
     }
 }
@@ -341,8 +345,8 @@ fn send(
         if let Some(index) = failure["operation"].as_u64()
             && let Some(error) = errors.get_mut(index as usize)
         {
-            // `true` says that the operation is a write, whose outcome may be unknown.
-            *error = Error::reported(failure, true);
+            let is_write = true;
+            *error = Error::reported(failure, is_write);
         }
     }
     Ok(errors.into())

@@ -21,10 +21,10 @@ use super::command_client::CommandClient;
 use super::get_put_delete::wildcard_advice;
 use super::loader::{Loader, keys, load};
 use super::record::{AsJson, parse};
-use super::scan::{begin, each_page, first_page};
+use super::scan::{ALL_RECORDS, first_page_request, for_each_page, start_scan};
 use crate::api::v1::bodies::auth::KeyspaceName::{self, Causal, Strong};
 use crate::api::v1::bodies::leases::LeaseState;
-use crate::cli::{Exit, Kind, confirm, is_json, json_line, output, styled, tell};
+use crate::cli::{Exit, Kind, is_json, json_line, output, report_done, tell, with_template};
 
 /// The mark with which some editors begin a file.
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -34,15 +34,17 @@ const LINE_BYTES_MAX: u64 = 400 << 20;
 
 /// Runs `kv export`.
 pub(crate) fn export(args: &PrefixArgs) -> Result<(), Exit> {
-    args.at.run(|client| {
-        // An export writes nothing, so it uses the plain client, which does not keep track of changes.
-        let client = client.untracked();
+    args.target.run(|client| {
+        let client = client.for_reads();
 
         // On a terminal, the records themselves show the progress.
-        let bar =
-            if io::stdout().is_terminal() { ProgressBar::hidden() } else { counter("exported") };
-        let scan = begin(client, &client.causal(), args, first_page(args));
-        let exported = each_page(scan, None, |mut page| {
+        let bar = if io::stdout().is_terminal() {
+            ProgressBar::hidden()
+        } else {
+            key_counter("exported")
+        };
+        let scan = start_scan(client, &client.causal(), args, first_page_request(args));
+        let exported = for_each_page(scan, ALL_RECORDS, |mut page| {
             replace_leases_by_lifetimes(client, &mut page)?;
             bar.inc(page.len() as u64);
             let lines: String = page.iter().map(|record| json_line(&AsJson(record))).collect();
@@ -85,7 +87,7 @@ fn time_left(client: &Client, lease: &str) -> Result<Duration, Exit> {
 }
 
 /// Runs `kv import`.
-pub(crate) fn import(ImportArgs { at, keyspace, file }: &ImportArgs) -> Result<(), Exit> {
+pub(crate) fn import(ImportArgs { target, keyspace, file }: &ImportArgs) -> Result<(), Exit> {
     let is_piped = file == Path::new("-");
     let name = if is_piped { "standard input".into() } else { file.display().to_string() };
     let mut input: Box<dyn BufRead> = if is_piped {
@@ -98,11 +100,11 @@ pub(crate) fn import(ImportArgs { at, keyspace, file }: &ImportArgs) -> Result<(
         tell("reading records from the terminal, one per line; end them with Ctrl-D");
     }
 
-    at.run(|client| {
+    target.run(|client| {
         let feed = |loader: &mut Loader| add_lines(&mut input, &name, *keyspace, loader);
-        let count = load(client.untracked(), &counter("imported"), "imported", feed)?;
+        let count = load(client, &key_counter("imported"), "imported", feed)?;
         let message = format!("imported {} into {}", keys(count), keyspace.name());
-        confirm(&json!({ "imported": count }), &message)
+        report_done(&json!({ "imported": count }), &message)
     })
 }
 
@@ -166,25 +168,26 @@ pub(crate) fn delete_prefix(args: &KeyArgs, may_be_empty: bool) -> Result<(), Ex
         )));
     }
 
-    args.at.run(|client| {
-        let at_once = if keyspace == Strong { delete_at_once(client, prefix)? } else { None };
-        let count = match at_once {
+    args.target.run(|client| {
+        let deleted_atomically =
+            if keyspace == Strong { delete_atomically(client, prefix)? } else { None };
+        let count = match deleted_atomically {
             Some(count) => count,
-            None => delete_one_by_one(client.untracked(), keyspace, prefix)?,
+            None => delete_one_by_one(client, keyspace, prefix)?,
         };
 
-        let how = match at_once {
+        let how = match deleted_atomically {
             Some(_) => "atomically",
             None => "one by one, so a key that was written meanwhile may remain",
         };
         let advice = if count == 0 { wildcard_advice(&args.key) } else { "" };
         let message = format!("deleted {} from {}, {how}{advice}", keys(count), keyspace.name());
-        confirm(&json!({ "deleted": count, "atomic": at_once.is_some() }), &message)
+        report_done(&json!({ "deleted": count, "atomic": deleted_atomically.is_some() }), &message)
     })
 }
 
 /// Deletes the keys in one transaction, and returns their number. `None` if they may be in several shards.
-fn delete_at_once(client: &CommandClient, prefix: &[u8]) -> Result<Option<u64>, Exit> {
+fn delete_atomically(client: &CommandClient, prefix: &[u8]) -> Result<Option<u64>, Exit> {
     let delete = Transaction::default().then(Step::delete_prefix(prefix));
     let request = Request::new(Method::POST, "/v1/strong/transaction").json(&delete);
     let outcome: Outcome = match client.call_with_retries(&request) {
@@ -196,24 +199,29 @@ fn delete_at_once(client: &CommandClient, prefix: &[u8]) -> Result<Option<u64>, 
     Ok(Some(outcome.results.iter().map(|result| result.count).sum()))
 }
 
-fn delete_one_by_one(client: &Client, keyspace: KeyspaceName, prefix: &[u8]) -> Result<u64, Exit> {
+fn delete_one_by_one(
+    client: &CommandClient,
+    keyspace: KeyspaceName,
+    prefix: &[u8],
+) -> Result<u64, Exit> {
     let first = Request::get(format!("/v1/{}/keys", keyspace.name()))
         .option("prefix", Some(encoded(prefix)))
         .option("values", Some(false))
         // One replica alone may lack keys that were written a moment ago.
         .option("read", (keyspace == Causal).then_some("complete"));
 
-    load(client, &counter("deleted"), "deleted", |loader| {
-        for record in Scan::new(client, first) {
+    load(client, &key_counter("deleted"), "deleted", |loader| {
+        for record in Scan::new(client.for_reads(), first) {
             let without_values = Record { key: record?.key, ..Record::default() };
-            loader.add(keyspace, without_values, None)?;
+            let input_line = None;
+            loader.add(keyspace, without_values, input_line)?;
         }
         Ok(())
     })
 }
 
 /// A progress bar that counts keys. `done` says what happens to them, such as "imported".
-fn counter(done: &str) -> ProgressBar {
+fn key_counter(done: &str) -> ProgressBar {
     let bar = if is_json() { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
-    styled(bar, &format!("{{spinner}} {{human_pos}} keys {done}"))
+    with_template(bar, &format!("{{spinner}} {{human_pos}} keys {done}"))
 }

@@ -14,27 +14,27 @@ use kv_client::http::{Request, Response, encoded};
 use serde_json::json;
 use ureq::http::{Method, StatusCode};
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use super::command_client::CommandClient;
 use super::operator_args::MembersCommand;
 use super::status::members_text;
 use super::{force_remove, health};
 use crate::api::v1::bodies::cluster::{MemberAdded, NewMember, Plan, Resharding};
 use crate::cli::table::Table;
-use crate::cli::{Exit, Kind, ask, confirm, report, tell};
+use crate::cli::{Exit, Kind, ask_to_continue, report, report_done, tell};
 use crate::service::status::{MemberList, MemberStatus};
 use kv_core::primitives::text::count;
 
-const PATH: &str = "/v1/members";
+const MEMBERS_PATH: &str = "/v1/members";
 
 /// The pause between two checks of the members.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs `kv members`.
-pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(), Exit> {
+pub(crate) fn members(target: &TargetArgs, command: Option<&MembersCommand>) -> Result<(), Exit> {
     let plan =
         |change, member: &String| Request::get("/v1/plan").option(change, Some(encoded(member)));
-    at.run(|client| match command {
+    target.run(|client| match command {
         None => {
             let list = list(client)?;
             let text = members_text(&list) + &paragraph(list.moving.as_deref());
@@ -45,8 +45,8 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
         }
         Some(&MembersCommand::Reshard { shards }) => {
             let request = Request::new(Method::POST, "/v1/reshard").json(&Resharding { shards });
-            until_complete(client, &request, client.call(&request)?)?;
-            confirm(&json!({ "shards": shards }), "the shards of causal serve their keys")
+            await_completion(client, &request, client.call(&request)?)?;
+            report_done(&json!({ "shards": shards }), "the shards of causal serve their keys")
         }
         Some(MembersCommand::Add { address, dry_run: true, weight, zone }) => {
             let request = plan("add", address).option("weight", *weight);
@@ -55,8 +55,8 @@ pub(crate) fn members(at: &AtArgs, command: Option<&MembersCommand>) -> Result<(
         Some(MembersCommand::Add { address, .. }) => {
             let member = NewMember { address: address.clone() };
             let added: MemberAdded =
-                client.fetch(&Request::new(Method::POST, PATH).json(&member))?;
-            confirm(&json!({ "added": added.name }), &format!("{} is now a member", added.name))
+                client.fetch(&Request::new(Method::POST, MEMBERS_PATH).json(&member))?;
+            report_done(&json!({ "added": added.name }), &format!("{} is now a member", added.name))
         }
         Some(MembersCommand::Remove { names, accept_data_loss: true, yes, .. }) => {
             force_remove::remove_lost(client, names, *yes)
@@ -89,7 +89,7 @@ fn replace(client: &CommandClient, old: &str, new: &str) -> Result<(), Exit> {
 
 /// Waits until a change that copies data is complete, and reports its progress. `response` is the first one to
 /// `request`. With the status 202, the node invites the client to wait by sending it the same request again.
-pub(super) fn until_complete(
+pub(super) fn await_completion(
     client: &CommandClient,
     request: &Request,
     mut response: Response,
@@ -114,7 +114,7 @@ pub(super) fn until_complete(
 }
 
 pub(super) fn list(client: &CommandClient) -> Result<MemberList, Exit> {
-    Ok(client.fetch(&Request::get(PATH))?)
+    Ok(client.fetch(&Request::get(MEMBERS_PATH))?)
 }
 
 /// Shows what a change would copy.
@@ -155,7 +155,7 @@ fn plan_table(plan: &Plan) -> Table {
 fn await_member(client: &CommandClient, name: &str) -> Result<(), Exit> {
     let mut is_reported = false;
     loop {
-        let response = client.call(&Request::get(PATH))?;
+        let response = client.call(&Request::get(MEMBERS_PATH))?;
         let list: MemberList = response.parse()?;
         if list.members.iter().any(|member| member.name == name && member.alive) {
             return Ok(());
@@ -171,15 +171,16 @@ fn await_member(client: &CommandClient, name: &str) -> Result<(), Exit> {
 
 /// Removes a member, and waits until it can be switched off.
 fn remove(client: &CommandClient, name: &str) -> Result<(), Exit> {
-    request_removal(client, name, false)?;
-    confirm(&json!({ "removed": name }), &format!("{name} was removed"))
+    let force = false;
+    request_removal(client, name, force)?;
+    report_done(&json!({ "removed": name }), &format!("{name} was removed"))
 }
 
 /// Removes a member by force. Only a user at a terminal is asked to confirm. A script is not, because the removal is
 /// refused anyway if a shard or partition would lose its last copy.
 fn remove_dead(client: &CommandClient, name: &str, yes: bool) -> Result<(), Exit> {
     if let Some(member) = list(client)?.members.iter().find(|member| member.name == name) {
-        if let Some(loss) = last_copies(member) {
+        if let Some(loss) = describe_last_copies(member) {
             return Err(Exit::new(
                 Kind::Conflict,
                 format!(
@@ -188,18 +189,19 @@ fn remove_dead(client: &CommandClient, name: &str, yes: bool) -> Result<(), Exit
             ));
         }
         tell(&format!("writes that only {name} has confirmed will be lost"));
-        // `ask` prints the question only if its second argument is false, and fails unless the user agrees.
-        ask("Remove it anyway?", yes || !io::stdin().is_terminal())?;
+        let is_script = !io::stdin().is_terminal();
+        ask_to_continue("Remove it anyway?", yes || is_script)?;
     }
 
-    request_removal(client, name, true)?;
+    let force = true;
+    request_removal(client, name, force)?;
     await_copies(client)?;
-    confirm(&json!({ "removed": name }), &format!("{name} was removed"))
+    report_done(&json!({ "removed": name }), &format!("{name} was removed"))
 }
 
 /// Asks the cluster to remove a member, and waits until it has.
 pub(super) fn request_removal(client: &CommandClient, name: &str, force: bool) -> Result<(), Exit> {
-    let request = Request::new(Method::DELETE, format!("{PATH}/{}", encoded(name)))
+    let request = Request::new(Method::DELETE, format!("{MEMBERS_PATH}/{}", encoded(name)))
         .option("force", force.then_some(1));
     let accepted = client.call(&request).map_err(Exit::from).inspect_err(|exit| {
         if force && exit.kind() == Kind::Unavailable {
@@ -210,7 +212,7 @@ pub(super) fn request_removal(client: &CommandClient, name: &str, force: bool) -
     })?;
 
     // The removal was accepted. If a repetition then gives `NotFound`, the member is gone, which is a success.
-    if let Err(exit) = until_complete(client, &request, accepted)
+    if let Err(exit) = await_completion(client, &request, accepted)
         && exit.kind() != Kind::NotFound
     {
         return Err(exit);
@@ -262,15 +264,15 @@ fn report_progress(list: &MemberList, reported: &mut Option<String>) {
 
 /// Describes the keys of `eventual` and `causal` that no other reachable member has, if there are any. For `strong`,
 /// the cluster itself refuses a removal that loses data.
-pub(super) fn last_copies(
-    MemberStatus { name, sole_holder_of: risk, .. }: &MemberStatus,
+pub(super) fn describe_last_copies(
+    MemberStatus { name, sole_holder_of: sole_copies, .. }: &MemberStatus,
 ) -> Option<String> {
     let mut parts = Vec::new();
-    if risk.partitions > 0 {
-        parts.push(format!("{} of eventual", count(risk.partitions, "partition")));
+    if sole_copies.partitions > 0 {
+        parts.push(format!("{} of eventual", count(sole_copies.partitions, "partition")));
     }
-    if risk.causal_shards > 0 {
-        parts.push(format!("{} of causal", count(risk.causal_shards, "shard")));
+    if sole_copies.causal_shards > 0 {
+        parts.push(format!("{} of causal", count(sole_copies.causal_shards, "shard")));
     }
 
     if parts.is_empty() {

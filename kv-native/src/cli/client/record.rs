@@ -22,12 +22,12 @@ pub(crate) struct AsJson<'a>(pub(crate) &'a Record);
 impl Serialize for AsJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let Self(record) = self;
-        let mut fields = bytes_as("key", &record.key);
+        let mut fields = text_or_base64_field("key", &record.key);
         match record.values.as_slice() {
             [] => {
                 fields.insert("deleted".into(), true.into());
             }
-            [value] => fields.extend(bytes_as("value", value)),
+            [value] => fields.extend(text_or_base64_field("value", value)),
             _ => {
                 fields.insert("siblings".into(), siblings(record));
             }
@@ -57,7 +57,7 @@ impl Serialize for AsJson<'_> {
 fn siblings(record: &Record) -> Value {
     let mut siblings = Vec::new();
     for (value, lifetime) in record.values.iter().zip(&record.lifetimes) {
-        let mut fields = bytes_as("value", value);
+        let mut fields = text_or_base64_field("value", value);
         if let Some(lifetime) = lifetime {
             fields.insert("ttl_ms".into(), millis(*lifetime).into());
         }
@@ -71,7 +71,7 @@ fn millis(lifetime: Duration) -> u64 {
 }
 
 /// The field `NAME` for text, which is UTF-8 without zero bytes, and otherwise `NAME_base64`.
-pub(super) fn bytes_as(name: &str, bytes: &Bytes) -> Map<String, Value> {
+pub(super) fn text_or_base64_field(name: &str, bytes: &Bytes) -> Map<String, Value> {
     let field = match str::from_utf8(bytes) {
         Ok(text) if !text.contains('\0') => (name.to_owned(), json!(text)),
         _ => (format!("{name}_base64"), json!(Base64(bytes.clone()))),
@@ -152,10 +152,10 @@ pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
     if has_value {
         siblings.push(Sibling { value, value_base64, ttl_ms });
     }
-    let key = bytes_in("key", line.key, line.key_base64)?;
+    let key = decode_field("key", line.key, line.key_base64)?;
     let mut record = Record { key, concurrent_delete, ..Record::default() };
     for sibling in siblings {
-        record.values.push(bytes_in("value", sibling.value, sibling.value_base64)?);
+        record.values.push(decode_field("value", sibling.value, sibling.value_base64)?);
         record.lifetimes.push(sibling.ttl_ms.map(Duration::from_millis));
     }
     Ok(record)
@@ -163,7 +163,7 @@ pub(super) fn parse(line: &[u8]) -> Result<Record, String> {
 
 /// The bytes in the field `NAME` or `NAME_base64`. If both are given they must agree, as somebody may have edited only
 /// one.
-fn bytes_in(name: &str, text: Option<String>, base64: Option<Base64>) -> Result<Bytes, String> {
+fn decode_field(name: &str, text: Option<String>, base64: Option<Base64>) -> Result<Bytes, String> {
     match (text.map(Bytes::from), base64) {
         (Some(text), Some(Base64(bytes))) if text != bytes => {
             Err(format!("{name} and {name}_base64 differ; remove one of them"))

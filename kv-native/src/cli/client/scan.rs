@@ -16,12 +16,15 @@ use serde_json::json;
 use super::args::{PrefixArgs, ScanArgs, check_option};
 use super::context_file;
 use super::get_put_delete::wildcard_advice;
-use super::record::{AsJson, bytes_as, lines, printed};
+use super::record::{AsJson, lines, printed, text_or_base64_field};
 use crate::api::v1::bodies::auth::KeyspaceName::{Causal, Eventual, Strong};
 use crate::cli::{Exit, is_json, json_line, output, report, warn};
 
 /// The most keys that are asked for at once.
 const PAGE_KEYS: u32 = 1_000;
+
+/// The `limit` of a scan that runs to its end.
+pub(super) const ALL_RECORDS: Option<u32> = None;
 
 /// Runs `kv scan`.
 pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
@@ -31,7 +34,7 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
     let page_keys =
         if args.separator.is_none() { args.limit.filter(|limit| *limit < PAGE_KEYS) } else { None };
     let needs_no_values = args.count || args.keys_only || args.separator.is_some();
-    let first = first_page(&args.keys)
+    let first = first_page_request(&args.keys)
         .option("end", args.end.as_ref().map(|end| encoded(end.as_encoded_bytes())))
         .option("revision", args.revision)
         .option("local", args.local.then_some(true))
@@ -39,11 +42,10 @@ pub(crate) fn scan(args: &ScanArgs) -> Result<(), Exit> {
         .option("values", needs_no_values.then_some(false));
 
     let context = args.context.as_deref().map(context_file::load).transpose()?;
-    args.keys.at.run(|client| {
-        // A scan changes nothing, so it needs no record of the requests that have succeeded.
-        let client = client.untracked();
+    args.keys.target.run(|client| {
+        let client = client.for_reads();
         let causal = client.causal().with_context(&context.unwrap_or_default());
-        let scan = begin(client, &causal, &args.keys, first);
+        let scan = start_scan(client, &causal, &args.keys, first);
         let printed = match &args.separator {
             Some(separator) => print_level(args, scan, separator),
             None => print_records(args, scan),
@@ -74,7 +76,7 @@ fn check_options(args: &ScanArgs) -> Result<(), Exit> {
         check_option("--context", keyspace, &[Causal])?;
     }
 
-    if args.local && args.keys.at.addr.len() > 1 {
+    if args.local && args.keys.target.addr.len() > 1 {
         return Err(Exit::misuse(
             "--local lists the keys of one node; give --addr only one address",
         ));
@@ -83,7 +85,9 @@ fn check_options(args: &ScanArgs) -> Result<(), Exit> {
 }
 
 /// The request for the first page of these keys.
-pub(super) fn first_page(PrefixArgs { keyspace, stale, prefix, .. }: &PrefixArgs) -> Request {
+pub(super) fn first_page_request(
+    PrefixArgs { keyspace, stale, prefix, .. }: &PrefixArgs,
+) -> Request {
     Request::get(format!("/v1/{}/keys", keyspace.name()))
         .option("prefix", Some(encoded(prefix.as_encoded_bytes())))
         .option("read", stale.then_some("stale"))
@@ -91,7 +95,7 @@ pub(super) fn first_page(PrefixArgs { keyspace, stale, prefix, .. }: &PrefixArgs
 
 /// The scan that begins with the request `first`. In the `causal` keyspace, the scan sends and updates the context that
 /// the argument `causal` holds, unless the user has allowed stale reads.
-pub(super) fn begin(
+pub(super) fn start_scan(
     client: &Client,
     causal: &kv_client::Causal,
     keys: &PrefixArgs,
@@ -102,7 +106,7 @@ pub(super) fn begin(
 }
 
 /// Passes the pages of a scan to `take`, up to a limit, and returns the number of records.
-pub(super) fn each_page(
+pub(super) fn for_each_page(
     mut scan: Scan,
     limit: Option<u32>,
     mut take: impl FnMut(Vec<Record>) -> Result<(), Exit>,
@@ -129,7 +133,7 @@ fn print_records(args: &ScanArgs, scan: Scan) -> Result<(), Exit> {
         let text: String = page.iter().map(|record| record_text(args, record)).collect();
         output(text.as_bytes())
     };
-    let count = each_page(scan, args.limit, print)?;
+    let count = for_each_page(scan, args.limit, print)?;
 
     // There is advice only if the prefix ends in `*`, which the user may have meant as a wildcard.
     let advice = wildcard_advice(&args.keys.prefix);
@@ -160,17 +164,17 @@ fn record_text(args: &ScanArgs, record: &Record) -> String {
 /// Prints one level of the tree: each key is cut after the first separator that follows the prefix, and each result is
 /// printed once, in ascending order. This reads all keys first, because only `strong` lists them in order.
 fn print_level(args: &ScanArgs, scan: Scan, separator: &str) -> Result<(), Exit> {
-    let start = args.keys.prefix.len();
+    let prefix_bytes = args.keys.prefix.len();
     let beginning_of = |Record { key, .. }: Record| {
-        let after_prefix = key.get(start..).unwrap_or_default();
+        let after_prefix = key.get(prefix_bytes..).unwrap_or_default();
         match memchr::memmem::find(after_prefix, separator.as_bytes()) {
-            Some(offset) => key.slice(..start + offset + separator.len()),
+            Some(offset) => key.slice(..prefix_bytes + offset + separator.len()),
             None => key,
         }
     };
 
     let mut beginnings = BTreeSet::new();
-    each_page(scan, None, |page| {
+    for_each_page(scan, ALL_RECORDS, |page| {
         beginnings.extend(page.into_iter().map(beginning_of));
         Ok(())
     })?;
@@ -181,5 +185,5 @@ fn print_level(args: &ScanArgs, scan: Scan, separator: &str) -> Result<(), Exit>
 }
 
 fn key_line(key: &Bytes) -> String {
-    if is_json() { json_line(&bytes_as("key", key)) } else { printed(key) + "\n" }
+    if is_json() { json_line(&text_or_base64_field("key", key)) } else { printed(key) + "\n" }
 }

@@ -7,26 +7,26 @@ use kv_client::http::{Method, Request};
 use kv_core::model::error::Code;
 use serde_json::{Map, Value, json};
 
-use super::args::AtArgs;
-use super::members::until_complete;
+use super::args::TargetArgs;
+use super::members::await_completion;
 use crate::api::v1::bodies::settings::{SettingRow, SettingValue, SettingsTable};
 use crate::cli::table::Table;
 use crate::cli::{Exit, report};
 use crate::units;
 
-const PATH: &str = "/v1/settings";
+const SETTINGS_PATH: &str = "/v1/settings";
 
 /// Runs `kv settings`, with no words, with one name, or with pairs of a name and a value.
-pub(crate) fn settings(at: &AtArgs, words: &[String]) -> Result<(), Exit> {
-    let changes = if words.len() > 1 { Some(changes(words)?) } else { None };
-    at.run(|client| {
+pub(crate) fn settings(target: &TargetArgs, words: &[String]) -> Result<(), Exit> {
+    let changes = if words.len() > 1 { Some(parse_changes(words)?) } else { None };
+    target.run(|client| {
         let mut shown: SettingsTable = match &changes {
             Some(changes) => {
-                let request = Request::new(Method::PATCH, PATH).json(changes);
+                let request = Request::new(Method::PATCH, SETTINGS_PATH).json(changes);
                 let response = client.call(&request)?;
-                until_complete(client, &request, response)?.parse()?
+                await_completion(client, &request, response)?.parse()?
             }
-            None => client.fetch(&Request::get(PATH))?,
+            None => client.fetch(&Request::get(SETTINGS_PATH))?,
         };
 
         // The node always sends all settings. Only those that the user has named are printed.
@@ -43,7 +43,7 @@ pub(crate) fn settings(at: &AtArgs, words: &[String]) -> Result<(), Exit> {
 }
 
 /// Turns pairs of a name and a value into a JSON object. Checking the names and ranges is left to the node.
-fn changes(words: &[String]) -> Result<Value, Exit> {
+fn parse_changes(words: &[String]) -> Result<Value, Exit> {
     let mut changes = Map::new();
     for pair in words.chunks(2) {
         let name = &pair[0];
@@ -69,7 +69,7 @@ fn table(rows: &[SettingRow]) -> Table {
         table.row([
             row.name.clone(),
             with_unit(row),
-            text(row.default),
+            value_text(row.default),
             range(row),
             row.meaning.clone(),
         ]);
@@ -91,25 +91,25 @@ fn details(row: &SettingRow) -> String {
         row.meaning,
         row.trade_off,
         range(row),
-        text(row.default),
+        value_text(row.default),
     )
 }
 
 fn range(row: &SettingRow) -> String {
     match row.value {
         SettingValue::Switch(_) => "false or true".into(),
-        SettingValue::Number(_) => format!("{} to {}", text(row.min), text(row.max)),
+        SettingValue::Number(_) => format!("{} to {}", value_text(row.min), value_text(row.max)),
     }
 }
 
 /// The value with its unit, such as `3 nodes` or `1 node`.
 fn with_unit(row: &SettingRow) -> String {
-    let value = text(row.value);
+    let value = value_text(row.value);
     let is_plural = row.unit.ends_with('s') && !matches!(&*row.unit, "ms" | "bytes/s");
     let unit = if value == "1" && is_plural { row.unit.trim_end_matches('s') } else { &row.unit };
     format!("{value} {unit}").trim_end().to_owned()
 }
 
-fn text(value: SettingValue) -> String {
+fn value_text(value: SettingValue) -> String {
     json!(value).to_string()
 }

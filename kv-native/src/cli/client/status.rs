@@ -14,7 +14,7 @@ use kv_core::model::status::{
 use kv_core::primitives::text::count;
 use serde::Serialize;
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use super::command_client::CommandClient;
 use super::health::{diagnosis_text, fresh_report};
 use crate::cli::table::{Table, format_bytes};
@@ -23,17 +23,17 @@ use crate::service::monitor::ClusterReport;
 use crate::service::status::{MemberList, MemberStatus, ServerStatus, Status};
 
 /// Runs `kv status`.
-pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
+pub(crate) fn status(target: &TargetArgs) -> Result<(), Exit> {
     #[derive(Serialize)]
-    struct All<'a> {
+    struct StatusJson<'a> {
         #[serde(flatten)]
         status: &'a Status,
         #[serde(flatten)]
         members: &'a MemberList,
         diagnosis: Option<&'a Diagnosis>,
     }
-    at.run(|client| {
-        let NodeView { node, status, members } = view_of_one_node(client, at.addr.len())?;
+    target.run(|client| {
+        let NodeView { node, status, members } = view_of_one_node(client, target.addr.len())?;
         // A node that is no member, or runs an earlier release, has no report. The command still prints the rest.
         let cluster = client.fetch::<ClusterReport>(&fresh_report().only_at(&node));
 
@@ -43,7 +43,7 @@ pub(crate) fn status(at: &AtArgs) -> Result<(), Exit> {
         };
         let text = status_text(&status, &members) + &findings;
         let diagnosis = cluster.as_ref().ok().map(|cluster| &cluster.diagnosis);
-        report(&All { status: &status, members: &members, diagnosis }, &text)
+        report(&StatusJson { status: &status, members: &members, diagnosis }, &text)
     })
 }
 
@@ -67,7 +67,7 @@ fn view_of_one_node(client: &CommandClient, mut attempts: usize) -> Result<NodeV
             Ok(members) => return Ok(NodeView { node, status, members }),
             Err(error) if error.kind() == ErrorKind::Unavailable && attempts > 0 => {
                 // Make the next attempt begin at another node.
-                client.untracked().avoid(&node);
+                client.for_reads().avoid(&node);
             }
             Err(error) => return Err(error.into()),
         }
@@ -123,7 +123,7 @@ fn status_text(status: &Status, members: &MemberList) -> String {
 
     let SettingsStatus { version, digest } = &core.settings;
     text += &format!("settings version {version}, digest {digest}\n");
-    text += &keys_text(server);
+    text += &secrets_text(server);
     text.extend(core.groups.iter().map(group_text));
     if let Some(causal) = &core.causal {
         text += &causal_text(causal);
@@ -194,18 +194,18 @@ fn cluster_text(cluster: &ClusterStatus) -> String {
 
 /// The line about the secrets with which nodes authenticate each other. While a secret is being replaced, a node has
 /// several keys. The line lists them, and the members whose links do not use the first key yet.
-fn keys_text(server: &ServerStatus) -> String {
+fn secrets_text(server: &ServerStatus) -> String {
     let Some(first) = server.keys.first() else { return String::new() };
-    let behind: Vec<&str> = server
+    let members_on_other_secrets: Vec<&str> = server
         .link_keys
         .iter()
         .filter(|(_, key)| *key != first)
         .map(|(name, _)| name.as_str())
         .collect();
-    let links = if behind.is_empty() {
+    let links = if members_on_other_secrets.is_empty() {
         "used by all links".to_owned()
     } else {
-        format!("not used yet by {}", behind.join(", "))
+        format!("not used yet by {}", members_on_other_secrets.join(", "))
     };
     format!("secret   key {}; the first is {links}\n", server.keys.join(", "))
 }
@@ -252,7 +252,7 @@ fn repairs_text(repairs: &RepairStatus) -> String {
         counted(repairs.differences, "copy on another node has", "copies on other nodes have");
     let traffic = repairs.traffic_bytes;
 
-    let waiting = [
+    let clauses = [
         counted(
             repairs.missed_writes,
             "write waiting for an owner that missed it",
@@ -271,8 +271,8 @@ fn repairs_text(repairs: &RepairStatus) -> String {
         ),
         (traffic > 0).then(|| format!("{} exchanged so far", format_bytes(traffic))),
     ];
-    let waiting: Vec<String> = waiting.into_iter().flatten().collect();
-    if waiting.is_empty() { String::new() } else { format!("repairs  {}\n", waiting.join("; ")) }
+    let clauses: Vec<String> = clauses.into_iter().flatten().collect();
+    if clauses.is_empty() { String::new() } else { format!("repairs  {}\n", clauses.join("; ")) }
 }
 
 fn storage_text(storage: &StorageStatus) -> String {

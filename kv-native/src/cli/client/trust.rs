@@ -4,20 +4,23 @@ use kv_client::http::{Method, Request};
 use kv_core::model::id::ShardId;
 use kv_core::node::metadata::METADATA;
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use crate::api::v1::bodies::cluster::TrustedReplica;
-use crate::cli::{Exit, confirm};
+use crate::cli::{Exit, report_done};
 
 /// Runs `kv trust` for a shard, or else for the metadata group.
-pub(crate) fn trust(at: &AtArgs, shard: Option<u32>) -> Result<(), Exit> {
-    if at.addr.len() > 1 {
+pub(crate) fn trust(target: &TargetArgs, shard: Option<u32>) -> Result<(), Exit> {
+    if target.addr.len() > 1 {
         return Err(Exit::misuse("kv trust chooses one node; give --addr only its address"));
     }
 
     let group = shard.map_or(METADATA, |shard| ShardId(shard).group()).0;
-    at.run(|client| {
+    target.run(|client| {
         let request = Request::new(Method::POST, "/v1/trust").json(&TrustedReplica { group });
         let done: TrustedReplica = client.fetch(&request)?;
-        confirm(&done, "chose the data of this node; kv status shows when the others are rebuilt")
+        report_done(
+            &done,
+            "chose the data of this node; kv status shows when the others are rebuilt",
+        )
     })
 }

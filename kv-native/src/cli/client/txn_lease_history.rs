@@ -14,16 +14,16 @@ use clap::Subcommand;
 use kv_client::http::{Method, Request};
 use serde_json::Value;
 
-use super::args::{AtArgs, lease_id};
+use super::args::{TargetArgs, lease_id};
 use super::record::printed;
 use crate::api::v1::bodies::EncodedKey;
 use crate::api::v1::bodies::leases::{LeaseList, LeaseState, NewLease};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
-use crate::cli::{Exit, confirm, json_line, report};
+use crate::cli::{Exit, json_line, report, report_done};
 use crate::units;
 
-const LEASES: &str = "/v1/strong/leases";
-const HISTORY: &str = "/v1/strong/history";
+const LEASES_PATH: &str = "/v1/strong/leases";
+const HISTORY_PATH: &str = "/v1/strong/history";
 
 /// The subcommands of `kv lease`.
 #[derive(Subcommand, Debug)]
@@ -83,7 +83,7 @@ pub(crate) enum HistoryCommand {
 }
 
 /// Runs `kv txn`.
-pub(crate) fn txn(at: &AtArgs, file: &Path) -> Result<(), Exit> {
+pub(crate) fn txn(target: &TargetArgs, file: &Path) -> Result<(), Exit> {
     let mut body = Vec::new();
     let read = if file == Path::new("-") {
         io::stdin().read_to_end(&mut body)
@@ -95,69 +95,75 @@ pub(crate) fn txn(at: &AtArgs, file: &Path) -> Result<(), Exit> {
     })?;
 
     let request = Request::new(Method::POST, "/v1/strong/transaction").body(body);
-    at.run(|client| {
+    target.run(|client| {
         let outcome: Value = client.fetch(&request)?;
         report(&outcome, &json_line(&outcome))
     })
 }
 
 /// Runs `kv lease`.
-pub(crate) fn lease(at: &AtArgs, command: &LeaseCommand) -> Result<(), Exit> {
-    at.run(|client| match command {
+pub(crate) fn lease(target: &TargetArgs, command: &LeaseCommand) -> Result<(), Exit> {
+    target.run(|client| match command {
         LeaseCommand::Grant { ttl, shard, key } => {
             let key = key.as_ref().map(|key| EncodedKey(key.as_encoded_bytes().to_vec().into()));
             let new = NewLease { ttl_ms: ttl.as_millis() as u64, shard: *shard, key };
-            let lease: LeaseState = client.fetch(&Request::new(Method::POST, LEASES).json(&new))?;
+            let lease: LeaseState =
+                client.fetch(&Request::new(Method::POST, LEASES_PATH).json(&new))?;
             report(&lease, &format!("{}\n", lease.id))
         }
         LeaseCommand::List => {
-            let list: LeaseList = client.fetch(&Request::get(LEASES))?;
+            let list: LeaseList = client.fetch(&Request::get(LEASES_PATH))?;
             let lines: String = list.leases.iter().map(|id| format!("{id}\n")).collect();
             report(&list, &lines)
         }
         LeaseCommand::Show { id, keys } => {
-            let request = Request::get(format!("{LEASES}/{id}")).option("keys", keys.then_some(1));
+            let request =
+                Request::get(format!("{LEASES_PATH}/{id}")).option("keys", keys.then_some(1));
             let lease: LeaseState = client.fetch(&request)?;
             let keys: String =
                 lease.keys.iter().flatten().map(|key| printed(&key.0) + "\n").collect();
             report(&lease, &format!("{} of {} ms left\n{keys}", lease.ttl_ms, lease.granted_ms))
         }
         LeaseCommand::Renew { id } => {
-            let request = Request::new(Method::POST, format!("{LEASES}/{id}/renew"));
+            let request = Request::new(Method::POST, format!("{LEASES_PATH}/{id}/renew"));
             let lease: LeaseState = client.fetch(&request)?;
-            confirm(&lease, &format!("renewed lease {id} for {} ms", lease.ttl_ms))
+            report_done(&lease, &format!("renewed lease {id} for {} ms", lease.ttl_ms))
         }
         LeaseCommand::Revoke { id } => {
-            let request = Request::new(Method::DELETE, format!("{LEASES}/{id}"));
+            let request = Request::new(Method::DELETE, format!("{LEASES_PATH}/{id}"));
             let lease: LeaseState = client.fetch(&request)?;
-            confirm(&lease, &format!("revoked lease {id}, and deleted its keys"))
+            report_done(&lease, &format!("revoked lease {id}, and deleted its keys"))
         }
     })
 }
 
 /// Runs `kv history`.
 pub(crate) fn history(
-    at: &AtArgs,
+    target: &TargetArgs,
     shard: Option<u32>,
     command: Option<&HistoryCommand>,
 ) -> Result<(), Exit> {
     let change = |name: &str, revision: u64| {
-        Request::new(Method::POST, format!("{HISTORY}/{name}"))
+        Request::new(Method::POST, format!("{HISTORY_PATH}/{name}"))
             .json(&HistoryChange { revision, shard })
     };
 
-    at.run(|client| match command {
+    target.run(|client| match command {
         None => {
-            let now: ShardRevision = client.fetch(&Request::get(HISTORY).option("shard", shard))?;
-            report(&now, &format!("{}\n", now.revision))
+            let current: ShardRevision =
+                client.fetch(&Request::get(HISTORY_PATH).option("shard", shard))?;
+            report(&current, &format!("{}\n", current.revision))
         }
         Some(HistoryCommand::Compact { revision }) => {
-            let now: ShardRevision = client.fetch(&change("compact", *revision))?;
-            confirm(&now, &format!("discarded the history before revision {revision}"))
+            let current: ShardRevision = client.fetch(&change("compact", *revision))?;
+            report_done(&current, &format!("discarded the history before revision {revision}"))
         }
         Some(HistoryCommand::Advance { revision }) => {
-            let now: ShardRevision = client.fetch(&change("advance", *revision))?;
-            confirm(&now, &format!("shard {} has revision {}", now.shard, now.revision))
+            let current: ShardRevision = client.fetch(&change("advance", *revision))?;
+            report_done(
+                &current,
+                &format!("shard {} has revision {}", current.shard, current.revision),
+            )
         }
     })
 }

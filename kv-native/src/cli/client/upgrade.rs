@@ -3,11 +3,11 @@
 use clap::Subcommand;
 use kv_client::http::{Method, Request};
 
-use super::args::AtArgs;
+use super::args::TargetArgs;
 use super::command_client::CommandClient;
 use super::status::members_text;
 use crate::api::v1::bodies::cluster::Finalized;
-use crate::cli::{Exit, confirm, report};
+use crate::cli::{Exit, report, report_done};
 use crate::service::status::MemberList;
 
 /// The subcommands of `kv upgrade`. Without one, it shows the releases of the members.
@@ -18,8 +18,8 @@ pub(crate) enum UpgradeCommand {
 }
 
 /// Runs `kv upgrade`.
-pub(crate) fn upgrade(at: &AtArgs, command: Option<&UpgradeCommand>) -> Result<(), Exit> {
-    at.run(|client| match command {
+pub(crate) fn upgrade(target: &TargetArgs, command: Option<&UpgradeCommand>) -> Result<(), Exit> {
+    target.run(|client| match command {
         None => show_releases(client),
         Some(UpgradeCommand::Finalize) => finalize(client),
     })
@@ -48,5 +48,5 @@ fn finalize(client: &CommandClient) -> Result<(), Exit> {
             "the cluster already has version {version}, the newest that its members support; nothing was changed"
         )
     };
-    confirm(&done, &message)
+    report_done(&done, &message)
 }

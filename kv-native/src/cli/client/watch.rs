@@ -17,23 +17,23 @@ pub(crate) fn watch(args: &WatchArgs) -> Result<(), Exit> {
         .option("current", args.current.then_some(true));
     exit_when_output_closes();
 
-    let mut id = args.after.clone();
-    let ended = args.at.run(|client| {
-        let mut watch =
-            Watch::open(client.untracked(), request, id.as_deref())?.on_reconnect(tell_cause);
+    let mut position = args.after.clone();
+    let ended = args.target.run(|client| {
+        let mut watch = Watch::open(client.for_reads(), request, position.as_deref())?
+            .on_reconnect(explain_reconnect);
         let ended = watch.try_for_each(|event| print(&event?));
-        id = Some(watch.position().to_owned());
+        position = Some(watch.position().to_owned());
         ended
     });
 
     // There is no use in continuing from a position that is invalid, or whose changes are gone.
-    ended.map_err(|exit| match (exit.kind(), id) {
+    ended.map_err(|exit| match (exit.kind(), position) {
         (Kind::Usage | Kind::Missed, _) | (_, None) => exit,
         (_, Some(id)) => exit.also(&format!("continue with --after {id}")).with("after", id),
     })
 }
 
-fn tell_cause(cause: &Error) {
+fn explain_reconnect(cause: &Error) {
     if cause.kind() == ErrorKind::Compacted {
         tell("some changes are no longer stored; beginning again with the current values");
     } else {

@@ -33,35 +33,39 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
 
-        let certificate = folder.join("ca.pem");
-        let key = folder.join("ca.key");
-        if !certificate.exists() && !is_new {
+        let certificate_file = folder.join("ca.pem");
+        let key_file = folder.join("ca.key");
+        if !certificate_file.exists() && !is_new {
             return Err(io::Error::other(
                 "ca.pem is missing, but every host has a copy in /etc/kv",
             ));
         }
-        if !certificate.exists() && !key.exists() {
+        if !certificate_file.exists() && !key_file.exists() {
             let pair = KeyPair::generate().map_err(io::Error::other)?;
-            write_private(&key, &pair.serialize_pem())?;
+            write_private(&key_file, &pair.serialize_pem())?;
         }
 
         let unreadable = |error: &dyn std::error::Error| {
-            io::Error::other(format!("{} cannot be read: {error}", key.display()))
+            io::Error::other(format!("{} cannot be read: {error}", key_file.display()))
         };
-        let text = fs::read_to_string(&key).map_err(|error| unreadable(&error))?;
+        let text = fs::read_to_string(&key_file).map_err(|error| unreadable(&error))?;
         let pair = KeyPair::from_pem(&text).map_err(|error| unreadable(&error))?;
 
-        if !certificate.exists() {
+        if !certificate_file.exists() {
             let signed = params.self_signed(&pair).map_err(io::Error::other)?;
-            write_private(&certificate, &signed.pem())?;
+            write_private(&certificate_file, &signed.pem())?;
         }
 
         // A certificate contains the bytes of its public key, so a search shows whether the files belong together.
+        // An unreadable certificate counts as empty, so the search fails.
         let signed =
-            CertificateDer::from_pem_file(&certificate).unwrap_or_else(|_| Vec::new().into());
+            CertificateDer::from_pem_file(&certificate_file).unwrap_or_else(|_| Vec::new().into());
         if memchr::memmem::find(&signed, pair.public_key_raw()).is_none() {
-            let message =
-                format!("{} is not the certificate of {}", certificate.display(), key.display());
+            let message = format!(
+                "{} is not the certificate of {}",
+                certificate_file.display(),
+                key_file.display()
+            );
             return Err(io::Error::other(message));
         }
 

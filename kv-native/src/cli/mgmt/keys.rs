@@ -17,7 +17,7 @@ use crate::cli::client::record::AsJson;
 use crate::cli::{Exit, Kind, is_json, output, report, say};
 
 /// How long a node may try to reach a majority, in milliseconds.
-const TRY_MS: u64 = 5_000;
+const NODE_TIMEOUT_MS: u64 = 5_000;
 
 /// Runs `read`, `write`, `update` or `delete`, and words its errors for the options of `kv mgmt`.
 pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
@@ -40,14 +40,14 @@ pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
 
 /// Carries out `read`, `write`, `update` or `delete`. The last two demand with `If-Match: *` that the key exists.
 fn send(client: &CommandClient, command: &str, args: &MgmtArgs) -> Result<(), Exit> {
-    let write = |request: Request, done| {
+    let write = |request: Request, success_text| {
         let needs_existing_key = command != "write";
         let request = request.header(IF_MATCH, needs_existing_key.then_some("*"));
-        report(&client.fetch::<Value>(&request)?, done)
+        report(&client.fetch::<Value>(&request)?, success_text)
     };
 
     match (command, &args.key) {
-        ("read", None) => read_all(client.untracked()),
+        ("read", None) => read_all(client.for_reads()),
         (_, None) => Err(missing("-k", "the key")),
         (_, Some(key)) if !KEY_BYTES.contains(&key.len()) => Err(Exit::failed(format!(
             "a key must be {} to {} bytes long, not {}; choose another key with -k",
@@ -59,8 +59,8 @@ fn send(client: &CommandClient, command: &str, args: &MgmtArgs) -> Result<(), Ex
         ("delete", Some(key)) => write(request(Method::DELETE, key), "deleted\n"),
         (_, Some(key)) => {
             let value = args.value.as_ref().ok_or_else(|| missing("-v", "the value"))?;
-            let done = if command == "update" { "updated\n" } else { "written\n" };
-            write(request(Method::PUT, key).body(value.clone()), done)
+            let success_text = if command == "update" { "updated\n" } else { "written\n" };
+            write(request(Method::PUT, key).body(value.clone()), success_text)
         }
     }
 }
@@ -77,7 +77,7 @@ fn read(client: &CommandClient, key: &str) -> Result<(), Exit> {
 
 /// Prints every key with its value, one per line.
 fn read_all(client: &Client) -> Result<(), Exit> {
-    let first = Request::get("/v1/strong/keys").timeout_ms(Some(TRY_MS));
+    let first = Request::get("/v1/strong/keys").timeout_ms(Some(NODE_TIMEOUT_MS));
     let mut has_keys = false;
     for record in Scan::new(client, first) {
         let record = record?;
@@ -92,7 +92,8 @@ fn read_all(client: &Client) -> Result<(), Exit> {
 }
 
 fn request(method: Method, key: &str) -> Request {
-    Request::new(method, format!("/v1/strong/keys/{}", encoded(key))).timeout_ms(Some(TRY_MS))
+    Request::new(method, format!("/v1/strong/keys/{}", encoded(key)))
+        .timeout_ms(Some(NODE_TIMEOUT_MS))
 }
 
 fn record_line(record: &Record) -> String {

@@ -37,7 +37,7 @@ const SETTLE_WAIT: Duration = Duration::from_secs(15);
 /// How long a node may take to end after a signal.
 const STOP_WAIT: Duration = Duration::from_secs(15);
 /// The most members that a new node gets in its `--join` list.
-const SEEDS: usize = 3;
+const SEEDS_MAX: usize = 3;
 /// How many lines of its log are shown when a node fails to start.
 const LOG_LINES: usize = 3;
 
@@ -64,7 +64,7 @@ pub(super) fn run(command: &str, args: &MgmtArgs) -> Result<(), Exit> {
 fn start(home: &Home, host: &Address) -> Result<(), Exit> {
     let mut has_data = false;
     let (entry, child) = Registry::change(home, |registry, lock| {
-        must_be_free(home, registry, host)?;
+        check_address_free(home, registry, host)?;
         let name = registry.free_name(&default_name(host.port));
         has_data = home.data(&name).exists();
 
@@ -95,7 +95,7 @@ fn join(home: &Home, host: &Address) -> Result<(), Exit> {
             )));
         }
         Some(_) => None,
-        None => Some(seeds(home)?),
+        None => Some(choose_seeds(home)?),
     };
 
     let (entry, child) = Registry::change(home, |registry, lock| {
@@ -103,7 +103,7 @@ fn join(home: &Home, host: &Address) -> Result<(), Exit> {
             None => (free_address(registry, &through)?, vec![through.to_string()]),
             Some(seeds) => (host.clone(), seeds),
         };
-        must_be_free(home, registry, &address)?;
+        check_address_free(home, registry, &address)?;
 
         let name = registry.free_name(&default_name(address.port));
         let data = home.data(&name);
@@ -122,7 +122,7 @@ fn join(home: &Home, host: &Address) -> Result<(), Exit> {
     })?;
 
     let members = await_new_member(home, &entry, child)?;
-    if !settled(&entry.join, members) {
+    if !await_voters(&entry.join, members) {
         say(&format!(
             "{} has joined, but the cluster has not finished adding it to the replicas; until then, losing another node may stop writes",
             entry.name
@@ -132,7 +132,7 @@ fn join(home: &Home, host: &Address) -> Result<(), Exit> {
 }
 
 /// Ends the process of a node with a signal.
-fn stop(home: &Home, host: &Address, signal: Signal, how: &str) -> Result<(), Exit> {
+fn stop(home: &Home, host: &Address, signal: Signal, past_participle: &str) -> Result<(), Exit> {
     let entry = Registry::load(home)?.require(host)?.clone();
     let process = process::find(home, &entry)?.ok_or_else(|| {
         Exit::failed(format!(
@@ -141,13 +141,13 @@ fn stop(home: &Home, host: &Address, signal: Signal, how: &str) -> Result<(), Ex
         ))
     })?;
     end_process(&entry, &process, signal)?;
-    report(&entry, &format!("was {how}; it remains a member and keeps its data"))
+    report(&entry, &format!("was {past_participle}; it remains a member and keeps its data"))
 }
 
 /// Sends a signal to the process of a node, and waits until it has ended.
 fn end_process(entry: &Entry, process: &process::Process, signal: Signal) -> Result<(), Exit> {
     process.signal(signal)?;
-    if process.ended(STOP_WAIT)? {
+    if process.await_end(STOP_WAIT)? {
         return Ok(());
     }
     Err(Exit::new(
@@ -182,7 +182,7 @@ fn restart(home: &Home, host: &Address) -> Result<(), Exit> {
 }
 
 /// Fails if the registry already has a node at this address.
-fn must_be_free(home: &Home, registry: &Registry, address: &Address) -> Result<(), Exit> {
+fn check_address_free(home: &Home, registry: &Registry, address: &Address) -> Result<(), Exit> {
     let Some(entry) = registry.at(address) else { return Ok(()) };
     let state = if process::find(home, entry)?.is_some() {
         "is already running; kv mgmt -r server -c list shows all nodes"
@@ -193,14 +193,14 @@ fn must_be_free(home: &Home, registry: &Registry, address: &Address) -> Result<(
 }
 
 /// Members to join through. Fails unless the running nodes of the registry form exactly one cluster.
-fn seeds(home: &Home) -> Result<Vec<String>, Exit> {
+fn choose_seeds(home: &Home) -> Result<Vec<String>, Exit> {
     // The first nodes of the registry are usually enough.
     let mut first = Registry::load(home)?.nodes;
-    let mut others = first.split_off(SEEDS.min(first.len()));
+    let mut others = first.split_off(SEEDS_MAX.min(first.len()));
     let mut statuses = list::fetch_all(&first);
 
     let members = statuses.iter().flatten().filter(|status| status.cluster.is_some()).count();
-    if members == SEEDS {
+    if members == SEEDS_MAX {
         // There are enough seeds. The other nodes are asked only to detect a second cluster, so those that a seed
         // knows as its peers can be skipped.
         let knows = |seed: &NodeStatus, name: &str| seed.peers.iter().any(|peer| peer.name == name);
@@ -222,7 +222,7 @@ fn seeds(home: &Home) -> Result<Vec<String>, Exit> {
             "no registered node is running, so there is no cluster to join; nothing was changed. Start a cluster with kv mgmt -r server -c start; -c restart starts an existing node again",
         )),
         1 => {
-            seeds.truncate(SEEDS);
+            seeds.truncate(SEEDS_MAX);
             Ok(seeds)
         }
         count => Err(Exit::failed(format!(
@@ -241,11 +241,11 @@ fn free_address(registry: &Registry, member: &Address) -> Result<Address, Exit> 
     })?;
     let host = if own.is_ipv6() { format!("[{}]", own.ip()) } else { own.ip().to_string() };
 
-    let free = |port: &u16| {
+    let is_free = |port: &u16| {
         let address = Address { host: host.clone(), port: *port };
         registry.at(&address).is_none() && TcpListener::bind((own.ip(), *port)).is_ok()
     };
-    let port = (member.port.saturating_add(1)..u16::MAX).find(free).ok_or_else(|| {
+    let port = (member.port.saturating_add(1)..u16::MAX).find(is_free).ok_or_else(|| {
         Exit::failed(format!(
             "no port above {} is free on {host}; nothing was changed. Choose the address of the new node with -c join -h HOST:PORT",
             member.port
@@ -318,7 +318,7 @@ fn await_member(home: &Home, entry: &Entry, mut child: Option<Child>) -> Result<
 }
 
 /// Waits until a member sees that the Raft groups have adapted to `members` members; false on timeout.
-fn settled(through: &[String], members: u64) -> bool {
+fn await_voters(through: &[String], members: u64) -> bool {
     let sees_it =
         |seed: &&String| probe::status(seed).is_ok_and(|status| has_all_voters(&status, members));
     retry(SETTLE_WAIT, || through.iter().find(sees_it).ok_or(())).is_ok()

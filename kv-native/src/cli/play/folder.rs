@@ -10,23 +10,23 @@ use crate::local::{Log, name_at};
 
 const REMOVED: &str = "removed";
 
-/// The path of the folder. Its methods take nodes by their places: n1 has place 0.
+/// The path of the folder. Its methods take nodes by their indexes: n1 has index 0.
 #[derive(Clone, Copy)]
 pub(super) struct Folder<'a>(pub(super) &'a Path);
 
 impl Folder<'_> {
-    pub(super) fn data(self, place: usize) -> PathBuf {
-        self.0.join(name_at(place))
+    pub(super) fn data(self, index: usize) -> PathBuf {
+        self.0.join(name_at(index))
     }
 
-    pub(super) fn log(self, place: usize) -> Log {
-        Log(self.data(place).with_extension("log"))
+    pub(super) fn log(self, index: usize) -> Log {
+        Log(self.data(index).with_extension("log"))
     }
 
-    /// The places of the nodes to start: the first `founders`, which form the cluster, and each further one that has
+    /// The indexes of the nodes to start: the first `founders`, which form the cluster, and each further one that has
     /// a data folder because it was added later.
-    pub(super) fn places(self, founders: usize) -> Vec<usize> {
-        (0..NODES_MAX).filter(|place| *place < founders || self.data(*place).exists()).collect()
+    pub(super) fn indexes(self, founders: usize) -> Vec<usize> {
+        (0..NODES_MAX).filter(|index| *index < founders || self.data(*index).exists()).collect()
     }
 
     /// Whether a node has ever been removed. If so, a founder without a data folder may be a removed node rather than a
@@ -37,20 +37,20 @@ impl Folder<'_> {
 
     /// Moves the data and the log of a stopped node away. After a removal by force, they may have the last copy of a
     /// write. Returns their new folder.
-    pub(super) fn set_aside(self, place: usize) -> Result<PathBuf, Exit> {
-        let numbered = |number| self.0.join(REMOVED).join(format!("{}-{number}", name_at(place)));
+    pub(super) fn set_aside(self, index: usize) -> Result<PathBuf, Exit> {
+        let numbered = |number| self.0.join(REMOVED).join(format!("{}-{number}", name_at(index)));
         let to = (1..u32::MAX).map(numbered).find(|path| !path.exists()).expect("a number is free");
 
         fs::create_dir_all(self.0.join(REMOVED))
-            .and_then(|()| fs::rename(self.data(place), &to))
-            .and_then(|()| fs::rename(self.log(place).0, to.with_extension("log")))
+            .and_then(|()| fs::rename(self.data(index), &to))
+            .and_then(|()| fs::rename(self.log(index).0, to.with_extension("log")))
             .map_err(|error| self.failed(&error))?;
         Ok(to)
     }
 
     /// Deletes all that `kv play` has written, and nothing else.
     pub(super) fn clear(self) -> Result<(), Exit> {
-        let of_nodes = (0..NODES_MAX).flat_map(|place| [self.data(place), self.log(place).0]);
+        let of_nodes = (0..NODES_MAX).flat_map(|index| [self.data(index), self.log(index).0]);
         for path in of_nodes.chain([self.0.join(REMOVED)]).filter(|path| path.exists()) {
             let removed =
                 if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };

@@ -37,9 +37,10 @@ use crate::server::log::AuditLog;
 use crate::server::secure::{Reach, Security, SecurityFiles};
 
 /// The header that names the node which must get a request.
-const THROUGH: &str = "kv-through";
+const TARGET_NODE_HEADER: &str = "kv-through";
 /// The headers of requests that the console uses.
-const PASSED_ON: [HeaderName; 5] = [AUTHORIZATION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, CONTEXT];
+const FORWARDED_HEADERS: [HeaderName; 5] =
+    [AUTHORIZATION, CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, CONTEXT];
 /// The largest body in either direction.
 const BODY_BYTES_MAX: u64 = 64 << 20;
 
@@ -71,7 +72,7 @@ pub(super) fn serve(
     let router = Router::new()
         .route("/play", get(describe).post(make_move))
         .route("/play/nodes", post(add_node))
-        .route("/v1/{*path}", any(pass_on).layer(map_response(add_play_header)));
+        .route("/v1/{*path}", any(forward_to_node).layer(map_response(add_play_header)));
     let router = router.merge(console::routes(page)).with_state(playground);
     let handler =
         api::guarded(router, Arc::new(Gateway { security: Arc::clone(&security), audit_log }));
@@ -96,7 +97,10 @@ async fn make_move(
     body: Body,
 ) -> Result<Json<Description>, Failure> {
     let next = parse(&headers, body).await?;
-    playground.make(next).await.map_err(|message| Failure::new(Code::InvalidRequest, message))?;
+    playground
+        .apply_move(next)
+        .await
+        .map_err(|message| Failure::new(Code::InvalidRequest, message))?;
     Ok(describe(playground).await)
 }
 
@@ -124,12 +128,12 @@ fn prefer_member(nodes: &[RunningNode]) -> Option<String> {
 }
 
 /// Sends a request of the console to a node, and returns its response.
-async fn pass_on(
+async fn forward_to_node(
     State(playground): State<Arc<Playground>>,
     request: Request,
 ) -> Result<Response, Failure> {
     let (head, body) = request.into_parts();
-    let wanted = head.headers.get(THROUGH);
+    let wanted = head.headers.get(TARGET_NODE_HEADER);
     let nodes = playground.best_connected().await;
     let address = match wanted {
         Some(wanted) => {
@@ -150,7 +154,7 @@ async fn pass_on(
     let body = body::up_to(BODY_BYTES_MAX, &head.headers, body).await.map_err(|_| invalid())?;
     let mut request =
         Request::builder().method(&head.method).uri(format!("http://{address}{}", head.uri));
-    for (name, value) in head.headers.iter().filter(|(name, _)| PASSED_ON.contains(name)) {
+    for (name, value) in head.headers.iter().filter(|(name, _)| FORWARDED_HEADERS.contains(name)) {
         request = request.header(name, value);
     }
     let request = request.body(Vec::from(body)).map_err(|_| invalid())?;

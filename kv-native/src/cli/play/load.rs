@@ -22,7 +22,7 @@ use crate::api::v1::bodies::auth::KeyspaceName;
 /// The highest load, in requests per second.
 const PER_SECOND_MAX: u16 = 200;
 /// The number of keys in each keyspace. With so few, a read often follows a write of the same key.
-const KEYS: u32 = 10;
+const KEYS_PER_KEYSPACE: u32 = 10;
 /// The most requests that are under way. Each takes one of Tokio's 512 blocking threads, which the console needs too.
 const UNDER_WAY_MAX: usize = 256;
 /// The period that a measurement covers.
@@ -69,7 +69,7 @@ struct State {
     last_number: u64,
     under_way: usize,
     /// The requests that have ended lately, oldest first.
-    ended: VecDeque<Ended>,
+    ended: VecDeque<FinishedRequest>,
 }
 
 /// The writes of one key.
@@ -93,7 +93,7 @@ enum Request {
 }
 
 /// A request that has ended, and counts for the measurement.
-struct Ended {
+struct FinishedRequest {
     at: Instant,
     took: Duration,
     outcome: Outcome,
@@ -138,7 +138,7 @@ impl Load {
     }
 
     /// The time between two requests, unless the clients are stopped.
-    pub(super) fn pause(&self) -> Option<Duration> {
+    pub(super) fn request_interval(&self) -> Option<Duration> {
         // A rate of zero makes the division return `None`.
         Duration::from_secs(1).checked_div(self.plan().per_second.into())
     }
@@ -154,14 +154,18 @@ impl Load {
         let mut state = self.state();
         if addresses.is_empty() {
             // With no node to ask, the request fails at once.
-            state.end(Duration::ZERO, Outcome::Failed);
+            state.record_finished(Duration::ZERO, Outcome::Failed);
             return;
         }
         if state.under_way == UNDER_WAY_MAX {
             return;
         }
 
-        let path = format!("/v1/{}/keys/traffic/{}", state.plan.keyspace.name(), random(KEYS));
+        let path = format!(
+            "/v1/{}/keys/traffic/{}",
+            state.plan.keyspace.name(),
+            random(KEYS_PER_KEYSPACE)
+        );
         let request = state.choose_request(&path);
         state.under_way += 1;
 
@@ -189,7 +193,7 @@ impl Load {
 
         let mut state = self.state();
         state.under_way -= 1;
-        state.end(started.elapsed(), outcome);
+        state.record_finished(started.elapsed(), outcome);
     }
 
     /// The numbers under a key: none, one, or one for each sibling. `None` if the read fails.
@@ -232,9 +236,9 @@ impl State {
         Request::Write { number: self.last_number }
     }
 
-    fn end(&mut self, took: Duration, outcome: Outcome) {
+    fn record_finished(&mut self, took: Duration, outcome: Outcome) {
         self.forget_old_requests();
-        self.ended.push_back(Ended { at: Instant::now(), took, outcome });
+        self.ended.push_back(FinishedRequest { at: Instant::now(), took, outcome });
     }
 
     fn forget_old_requests(&mut self) {
@@ -272,7 +276,7 @@ impl Writes {
     }
 }
 
-fn measure(ended: &VecDeque<Ended>) -> Measurement {
+fn measure(ended: &VecDeque<FinishedRequest>) -> Measurement {
     let mut measurement =
         Measurement { span_ms: WINDOW.as_millis() as u64, ..Measurement::default() };
     let mut durations = Vec::new();
@@ -337,7 +341,7 @@ mod tests {
 
     #[test]
     fn failed_requests_do_not_count_for_the_latency() {
-        let ended = |outcome, millis| Ended {
+        let ended = |outcome, millis| FinishedRequest {
             at: Instant::now(),
             took: Duration::from_millis(millis),
             outcome,

@@ -13,12 +13,12 @@ use super::NODES_MAX;
 use crate::local::name_at;
 use crate::local::relay::{Link, Links};
 
-/// The relays and their faults. Its methods take nodes by their places: n1 has place 0.
+/// The relays and their faults. Its methods take nodes by their indexes: n1 has index 0.
 pub(super) struct Network {
     links: Links,
     /// The milliseconds that each message takes, in addition to those of this machine.
     latency_ms: u16,
-    /// The links that have a fault, by the places of their ends, the smaller one first.
+    /// The links that have a fault, by the indexes of their ends, the smaller one first.
     faults: BTreeMap<[usize; 2], LinkFault>,
 }
 
@@ -39,14 +39,14 @@ pub(crate) struct LinkFault {
 }
 
 impl Network {
-    /// A network without latency or faults. `addresses` has the address of the node at each place.
+    /// A network without latency or faults. `addresses` has the address of the node at each index.
     pub(super) fn new(addresses: Vec<String>) -> Self {
         Self { links: Links::new(addresses), latency_ms: 0, faults: BTreeMap::new() }
     }
 
-    /// Starts a relay for each place, and returns their addresses.
+    /// Starts a relay for each index, and returns their addresses.
     pub(super) fn start_relays(&self) -> io::Result<Vec<SocketAddr>> {
-        (0..NODES_MAX).map(|place| self.links.start_relay(place)).collect()
+        (0..NODES_MAX).map(|index| self.links.start_relay(index)).collect()
     }
 
     pub(super) fn latency_ms(&self) -> u16 {
@@ -77,20 +77,20 @@ impl Network {
     }
 
     /// Repairs all links of a node.
-    pub(super) fn repair(&mut self, place: usize) {
-        self.faults.retain(|ends, _| !ends.contains(&place));
+    pub(super) fn repair(&mut self, index: usize) {
+        self.faults.retain(|ends, _| !ends.contains(&index));
         self.update_relays();
     }
 
     /// Passes the latency and the fault of each link to the relays. A fault's delay is that of a round trip, so each
     /// direction gets half.
     fn update_relays(&self) {
-        let usual = Duration::from_millis(self.latency_ms.into());
+        let base_latency = Duration::from_millis(self.latency_ms.into());
 
         for high in 0..NODES_MAX {
             for low in 0..high {
                 let fault = self.faults.get(&[low, high]).copied().unwrap_or_default();
-                let latency = usual + Duration::from_millis(fault.delay_ms.into()) / 2;
+                let latency = base_latency + Duration::from_millis(fault.delay_ms.into()) / 2;
                 self.links.set(low, high, Link { latency, is_cut: fault.cut, ..Link::default() });
             }
         }

@@ -1,6 +1,6 @@
 //! Starts, pauses, kills and stops the nodes of `kv play`, each of which is a `kv node` in a process of its own.
 //!
-//! A node's *place* determines its name, port and folder: n1 has place 0. It dials the other nodes through a *relay*,
+//! A node's *index* determines its name, port and folder: n1 has index 0. It dials the other nodes through a *relay*,
 //! which can cut or delay its links. Its standard input is a pipe from this process. With `--with-parent`, the node
 //! stops when that pipe closes, so no node outlives `kv play`.
 
@@ -28,7 +28,7 @@ pub(super) struct PlayNode {
     is_paused: bool,
     log: Log,
     /// The command that starts it by hand.
-    restart: String,
+    restart_command: String,
 }
 
 /// What has been done to a process.
@@ -45,20 +45,20 @@ pub(super) struct Ended {
     name: String,
     status: ExitStatus,
     log: Log,
-    restart: String,
+    restart_command: String,
 }
 
 impl PlayNode {
-    pub(super) fn start(args: &PlayArgs, place: usize, relay: SocketAddr) -> Result<Self, Exit> {
-        let name = name_at(place);
+    pub(super) fn start(args: &PlayArgs, index: usize, relay: SocketAddr) -> Result<Self, Exit> {
+        let name = name_at(index);
         let folder = args.folder();
-        let data = folder.data(place);
-        let log = folder.log(place);
+        let data = folder.data(index);
+        let log = folder.log(index);
         let program = std::env::current_exe().map_err(|error| {
             Exit::failed(format!("cannot find the path of this program: {error}"))
         })?;
 
-        let options = format!("node --name {name} {}", network_options(args, place));
+        let options = format!("node --name {name} {}", network_options(args, index));
         let mut command = Command::new(&program);
         command.args(options.split(' ')).arg("--data").arg(&data);
         command.arg("--relay").arg(relay.to_string());
@@ -70,7 +70,7 @@ impl PlayNode {
             command.env_remove(variable);
         }
 
-        let restart =
+        let restart_command =
             format!("{} {options} --relay {relay} --data {}", program.display(), data.display());
 
         // In its own process group, the node gets no Ctrl-C from the terminal. Only this process does, and then stops
@@ -81,7 +81,7 @@ impl PlayNode {
 
         let process = Process::start(&mut command)
             .map_err(|error| Exit::failed(format!("cannot start {name}: {error}")))?;
-        Ok(Self { name, process: Some(process), is_paused: false, log, restart })
+        Ok(Self { name, process: Some(process), is_paused: false, log, restart_command })
     }
 
     pub(super) fn state(&self) -> State {
@@ -113,27 +113,28 @@ impl PlayNode {
             name: self.name.clone(),
             status,
             log: self.log.clone(),
-            restart: self.restart.clone(),
+            restart_command: self.restart_command.clone(),
         })
     }
 }
 
 /// The options that say where a node listens, and how it finds the others.
 ///
-/// The first `args.count()` nodes are *founders*: they create the cluster together, and later nodes join it. Once any
-/// node was removed, all nodes only join, because founders with empty folders could otherwise create a second cluster.
-fn network_options(args: &PlayArgs, place: usize) -> String {
+/// The first `args.founders()` nodes are *founders*: they create the cluster together, and later nodes join it. Once
+/// any node was removed, all nodes only join, because founders with empty folders could otherwise create a second
+/// cluster.
+fn network_options(args: &PlayArgs, index: usize) -> String {
     let folder = args.folder();
-    let listen = format!("--listen {}:{}", args.host(), args.port_of(place));
-    if place < args.count() && !folder.has_removed() {
+    let listen = format!("--listen {}:{}", args.host(), args.port_of(index));
+    if index < args.founders() && !folder.has_removed() {
         let founders: Vec<String> =
-            (0..args.count()).map(|founder| args.address(founder)).collect();
+            (0..args.founders()).map(|founder| args.address(founder)).collect();
         return format!("{listen} --cluster {}", cluster_list(&founders));
     }
 
-    let others = folder.places(args.count()).into_iter().filter(|other| *other != place);
+    let others = folder.indexes(args.founders()).into_iter().filter(|other| *other != index);
     let others: Vec<String> = others.map(|other| args.address(other)).collect();
-    format!("{listen} --advertise {} --join {}", args.address(place), others.join(","))
+    format!("{listen} --advertise {} --join {}", args.address(index), others.join(","))
 }
 
 impl Ended {
@@ -143,7 +144,7 @@ impl Ended {
             "{} has exited ({status}).{}\nStart it again in the console, or with:\n\n  {}\n",
             self.name,
             last_lines(&self.log),
-            self.restart
+            self.restart_command
         )
     }
 }

@@ -5,7 +5,7 @@
 //! process, which applies the faults of links. The playground also forms the cluster at the start, adds nodes to it,
 //! and paces the generated clients that put load on it.
 //!
-//! A node is identified by its *place*, which determines its name, port and folder: n1 has place 0. The *founders* are
+//! A node is identified by its *index*, which determines its name, port and folder: n1 has index 0. The *founders* are
 //! the nodes with which the cluster begins.
 
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ const IDLE_PAUSE: Duration = Duration::from_millis(100);
 /// How far the clients may fall behind their plan before they skip the missed requests.
 const LAG_MAX: Duration = Duration::from_millis(100);
 /// How often the generated clients ask which nodes are members.
-const MEMBERS_PAUSE: Duration = Duration::from_millis(500);
+const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause between two questions to nodes that are starting.
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
@@ -45,9 +45,9 @@ pub(super) struct Playground {
     pub(super) args: PlayArgs,
     /// The HTTP client for requests to the nodes.
     pub(super) agent: ureq::Agent,
-    /// The nodes by their places: n1 has place 0. Empty once they are stopping.
+    /// The nodes by their indexes: n1 has index 0. Empty once they are stopping.
     nodes: Mutex<BTreeMap<usize, PlayNode>>,
-    /// For each place, the relay through which its node dials the others.
+    /// For each index, the relay through which its node dials the others.
     relays: Vec<SocketAddr>,
     network: Mutex<Network>,
     load: Arc<Load>,
@@ -102,14 +102,14 @@ enum IfRemoved {
 impl Playground {
     /// Starts the nodes.
     pub(super) fn start(args: &PlayArgs) -> Result<Arc<Self>, Exit> {
-        let network = Network::new((0..NODES_MAX).map(|place| args.address(place)).collect());
+        let network = Network::new((0..NODES_MAX).map(|index| args.address(index)).collect());
         let relays = network
             .start_relays()
             .map_err(|error| Exit::failed(format!("cannot open a port: {error}")))?;
 
         let mut nodes = BTreeMap::new();
-        for place in args.folder().places(args.count()) {
-            nodes.insert(place, PlayNode::start(args, place, relays[place])?);
+        for index in args.folder().indexes(args.founders()) {
+            nodes.insert(index, PlayNode::start(args, index, relays[index])?);
         }
 
         let agent = direct(Duration::from_secs(30));
@@ -145,7 +145,7 @@ impl Playground {
         let network = self.network.lock().await;
         Description {
             page_port: self.args.port,
-            nodes: nodes.iter().map(|(place, node)| (name_at(*place), node.state())).collect(),
+            nodes: nodes.iter().map(|(index, node)| (name_at(*index), node.state())).collect(),
             links: network.faulty_links(),
             latency_ms: network.latency_ms(),
             load: self.load.plan(),
@@ -154,27 +154,27 @@ impl Playground {
     }
 
     /// Carries out what the console asks for.
-    pub(super) async fn make(&self, next: Move) -> Result<(), String> {
+    pub(super) async fn apply_move(&self, next: Move) -> Result<(), String> {
         let mut nodes = self.nodes.lock().await;
-        let places: Vec<usize> = nodes.keys().copied().collect();
-        let place = |name: &String| {
-            let found = places.iter().copied().find(|place| name_at(*place) == *name);
+        let indexes: Vec<usize> = nodes.keys().copied().collect();
+        let index_of = |name: &String| {
+            let found = indexes.iter().copied().find(|index| name_at(*index) == *name);
             found.ok_or("there is no such node; nothing was changed")
         };
 
         match &next {
             Move::Kill(name) => {
-                nodes.entry(place(name)?).and_modify(PlayNode::kill);
+                nodes.entry(index_of(name)?).and_modify(PlayNode::kill);
             }
             Move::Pause(name) => {
-                nodes.entry(place(name)?).and_modify(|node| node.set_paused(true));
+                nodes.entry(index_of(name)?).and_modify(|node| node.set_paused(true));
             }
             Move::Resume(name) => {
-                nodes.entry(place(name)?).and_modify(|node| node.set_paused(false));
+                nodes.entry(index_of(name)?).and_modify(|node| node.set_paused(false));
             }
-            Move::Restart(name) => self.restart(&mut nodes, place(name)?)?,
+            Move::Restart(name) => self.restart(&mut nodes, index_of(name)?)?,
             Move::Link { between: [one, other], fault } => {
-                self.network.lock().await.set_fault(place(one)?, place(other)?, *fault);
+                self.network.lock().await.set_fault(index_of(one)?, index_of(other)?, *fault);
             }
             Move::Latency(latency_ms) => self.network.lock().await.set_latency(*latency_ms),
             Move::Load(plan) => self.load.set_plan(*plan)?,
@@ -197,23 +197,23 @@ impl Playground {
             return Err(refuse("kv play is stopping"));
         }
 
-        // A place is usable if one of this playground's nodes has it already, or if no other program has its port.
+        // An index is usable if one of this playground's nodes has it already, or if no other program has its port.
         let is_free =
-            |place| TcpListener::bind((self.args.host(), self.args.port_of(place))).is_ok();
-        let place = (0..NODES_MAX)
-            .filter(|place| !members.contains(&name_at(*place)))
-            .find(|place| nodes.contains_key(place) || is_free(*place))
+            |index| TcpListener::bind((self.args.host(), self.args.port_of(index))).is_ok();
+        let index = (0..NODES_MAX)
+            .filter(|index| !members.contains(&name_at(*index)))
+            .find(|index| nodes.contains_key(index) || is_free(*index))
             .ok_or_else(|| refuse("kv play has no port for another node"))?;
 
-        // An earlier node at this place may have left faults on its links.
-        self.network.lock().await.repair(place);
-        if nodes.get(&place).is_none_or(|node| node.state() != State::Running) {
-            self.restart(&mut nodes, place).map_err(|why| refuse(&why))?;
+        // An earlier node at this index may have left faults on its links.
+        self.network.lock().await.repair(index);
+        if nodes.get(&index).is_none_or(|node| node.state() != State::Running) {
+            self.restart(&mut nodes, index).map_err(|why| refuse(&why))?;
         }
         drop(nodes);
 
-        let name = name_at(place);
-        match timeout(START_WAIT, self.await_member(place, IfRemoved::Rejoin)).await {
+        let name = name_at(index);
+        match timeout(START_WAIT, self.await_member(index, IfRemoved::Rejoin)).await {
             Ok(Ok(())) => Ok(name),
             Ok(Err(why)) => Err(Failure::new(Code::Interrupted, why)),
             Err(_) => {
@@ -225,28 +225,28 @@ impl Playground {
 
     /// Waits until all nodes are members. Removed founders join again, and other removed nodes stay away.
     pub(super) async fn form_cluster(&self) -> Result<(), String> {
-        let places: Vec<usize> = self.nodes.lock().await.keys().copied().collect();
+        let indexes: Vec<usize> = self.nodes.lock().await.keys().copied().collect();
         // Only the others can tell a node that it was removed while it was down, so all must answer first.
-        for &place in &places {
+        for &index in &indexes {
             let answers = |address: &str| {
                 probe::member_at(address).is_some() || probe::is_without_cluster(address)
             };
-            while !self.ask(place, answers).await? {
+            while !self.probe_node(index, answers).await? {
                 sleep(PROBE_PAUSE).await;
             }
         }
 
-        for place in places {
-            let is_founder = place < self.args.count();
+        for index in indexes {
+            let is_founder = index < self.args.founders();
             let if_removed = if is_founder { IfRemoved::Rejoin } else { IfRemoved::StayOff };
-            self.await_member(place, if_removed).await?;
+            self.await_member(index, if_removed).await?;
         }
         Ok(())
     }
 
     /// Waits until a node is a member, and knows the latest layout (the list of members) that any running node knows.
     /// If the node was removed, its data is moved aside, and `if_removed` decides how it goes on.
-    async fn await_member(&self, place: usize, if_removed: IfRemoved) -> Result<(), String> {
+    async fn await_member(&self, index: usize, if_removed: IfRemoved) -> Result<(), String> {
         loop {
             let all = self.running().await;
             let is_member = move |address: &str| {
@@ -256,21 +256,21 @@ impl Playground {
                 let latest = all.iter().filter_map(|node| epoch(&node.address)).max();
                 latest.is_some() && latest <= epoch(address)
             };
-            if self.ask(place, is_member).await? {
+            if self.probe_node(index, is_member).await? {
                 return Ok(());
             }
 
-            if self.ask(place, probe::was_removed).await? {
+            if self.probe_node(index, probe::was_removed).await? {
                 let mut nodes = self.nodes.lock().await;
                 // Dropping a node kills its process.
-                drop(nodes.remove(&place).ok_or("kv play is stopping")?);
+                drop(nodes.remove(&index).ok_or("kv play is stopping")?);
                 let kept = self
                     .args
                     .folder()
-                    .set_aside(place)
+                    .set_aside(index)
                     .map_err(|exit| exit.message().to_owned())?;
 
-                let name = name_at(place);
+                let name = name_at(index);
                 let kept = kept.display();
                 let rejoins = if_removed == IfRemoved::Rejoin;
                 let next = if rejoins { "joins again as a new node" } else { "stays off" };
@@ -278,31 +278,31 @@ impl Playground {
                 if !rejoins {
                     return Ok(());
                 }
-                self.restart(&mut nodes, place)?;
+                self.restart(&mut nodes, index)?;
             }
             sleep(PROBE_PAUSE).await;
         }
     }
 
     /// Calls `question` with the address of a node. Fails if the node has stopped.
-    async fn ask(
+    async fn probe_node(
         &self,
-        place: usize,
+        index: usize,
         question: impl FnOnce(&str) -> bool + Send + 'static,
     ) -> Result<bool, String> {
-        if self.nodes.lock().await.get(&place).is_none_or(|node| node.state() == State::Stopped) {
-            let lines = play_node::last_lines(&self.args.folder().log(place));
-            return Err(format!("{} did not start.{lines}", name_at(place)));
+        if self.nodes.lock().await.get(&index).is_none_or(|node| node.state() == State::Stopped) {
+            let lines = play_node::last_lines(&self.args.folder().log(index));
+            return Err(format!("{} did not start.{lines}", name_at(index)));
         }
-        let address = self.args.address(place);
+        let address = self.args.address(index);
         spawn_blocking(move || question(&address)).await.map_err(|error| error.to_string())
     }
 
-    /// Starts the node at a place, and first kills its process if it has one.
-    fn restart(&self, nodes: &mut BTreeMap<usize, PlayNode>, place: usize) -> Result<(), String> {
-        nodes.entry(place).and_modify(PlayNode::kill);
-        let started = PlayNode::start(&self.args, place, self.relays[place]);
-        nodes.insert(place, started.map_err(|exit| exit.message().to_owned())?);
+    /// Starts the node at an index, and first kills its process if it has one.
+    fn restart(&self, nodes: &mut BTreeMap<usize, PlayNode>, index: usize) -> Result<(), String> {
+        nodes.entry(index).and_modify(PlayNode::kill);
+        let started = PlayNode::start(&self.args, index, self.relays[index]);
+        nodes.insert(index, started.map_err(|exit| exit.message().to_owned())?);
         Ok(())
     }
 
@@ -311,9 +311,9 @@ impl Playground {
         nodes
             .iter()
             .filter(|(_, node)| node.state() == State::Running)
-            .map(|(&place, _)| RunningNode {
-                name: name_at(place),
-                address: self.args.address(place),
+            .map(|(&index, _)| RunningNode {
+                name: name_at(index),
+                address: self.args.address(index),
             })
             .collect()
     }
@@ -336,11 +336,10 @@ impl Playground {
         let mut due = Instant::now();
         let mut probed: Option<Instant> = None;
         // The addresses of running nodes that are not members. A background task renews the list.
-        let outsiders: Arc<ArcSwap<Vec<String>>> = Arc::default();
+        let non_members: Arc<ArcSwap<Vec<String>>> = Arc::default();
 
         loop {
-            // `pause` is the time between two requests. It is `None` while the clients are stopped.
-            let Some(pause) = self.load.pause() else {
+            let Some(interval) = self.load.request_interval() else {
                 sleep(IDLE_PAUSE).await;
                 due = Instant::now();
                 continue;
@@ -350,20 +349,20 @@ impl Playground {
             let mut addresses: Vec<String> = running.into_iter().map(|node| node.address).collect();
 
             // A removed node keeps running, but real clients would not use it. So the generated ones avoid it too.
-            if probed.is_none_or(|at| at.elapsed() > MEMBERS_PAUSE) {
+            if probed.is_none_or(|at| at.elapsed() > MEMBERSHIP_CHECK_INTERVAL) {
                 probed = Some(Instant::now());
                 let mut asked = addresses.clone();
-                let outsiders = Arc::clone(&outsiders);
+                let non_members = Arc::clone(&non_members);
                 spawn_blocking(move || {
                     asked.retain(|address| probe::is_without_cluster(address));
-                    outsiders.store(Arc::new(asked));
+                    non_members.store(Arc::new(asked));
                 });
             }
-            addresses.retain(|address| !outsiders.load().contains(address));
+            addresses.retain(|address| !non_members.load().contains(address));
             self.load.start_request(&addresses);
 
             // After this process has stood still, the missed requests must not come all at once.
-            due = if due.elapsed() > LAG_MAX { Instant::now() + pause } else { due + pause };
+            due = if due.elapsed() > LAG_MAX { Instant::now() + interval } else { due + interval };
             sleep_until(due).await;
         }
     }

@@ -101,10 +101,10 @@ fn receive(
     receiver: &Receiver<Progress>,
     mut handle: impl FnMut(Progress) -> Result<(), Exit>,
 ) -> Result<Option<i32>, Exit> {
-    let mut working = threads;
-    while working > 0 {
+    let mut running_threads = threads;
+    while running_threads > 0 {
         match receiver.recv() {
-            Ok(Progress::ThreadEnded) => working -= 1,
+            Ok(Progress::ThreadEnded) => running_threads -= 1,
             Ok(Progress::Signal(number)) => return Ok(Some(number)),
             Ok(progress) => handle(progress)?,
             Err(RecvError) => break,
@@ -152,12 +152,12 @@ impl Search {
     /// Runs seeds on this thread, until none are left or the receiver has been closed.
     fn work(&self, sender: &SyncSender<Progress>) {
         while let Some(seed) = self.next_seed() {
-            // `is_open` says whether the receiver still listens.
-            let is_open = catch_panic(|| self.run_seed(seed, sender)).unwrap_or_else(|message| {
-                self.stop_if_first();
-                sender.send(Progress::Panicked { seed, message }).is_ok()
-            });
-            if !is_open {
+            let is_receiver_listening =
+                catch_panic(|| self.run_seed(seed, sender)).unwrap_or_else(|message| {
+                    self.stop_if_first();
+                    sender.send(Progress::Panicked { seed, message }).is_ok()
+                });
+            if !is_receiver_listening {
                 return;
             }
         }

@@ -17,6 +17,8 @@ use serde_json::{Map, Value, json};
 
 use super::Seeds;
 
+const MICROS_PER_HOUR: u64 = 3_600_000_000;
+
 /// The totals so far.
 #[derive(Default)]
 pub(super) struct Totals {
@@ -118,7 +120,7 @@ impl Totals {
             count(HumanCount(self.runs), "run"),
             HumanCount(self.operations),
             HumanCount(self.events),
-            count(self.simulated.0 / 3_600_000_000, "hour"),
+            count(self.simulated.0 / MICROS_PER_HOUR, "hour"),
         );
 
         text.push_str("| fault | times | in runs |\n| --- | ---: | ---: |\n");

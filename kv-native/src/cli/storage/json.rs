@@ -78,7 +78,7 @@ pub(super) fn file(report: &FileReport) -> Value {
         "bytes": report.bytes,
         "state": state,
         "offset": offset,
-        "description": super::describe(report),
+        "description": super::describe_file_check(report),
     })
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct StoreError {
 
 /// Gives a failure the form and the words of this API.
 pub(crate) fn response(failure: &Failure, method: &Method) -> Response {
-    let in_method = format!("Error in {method}");
+    let failed_method_text = format!("Error in {method}");
     let (error, message) = match failure.code() {
         Code::DependenciesMissing => {
             (Some("Causal dependencies not satisfied; try again later"), None)
@@ -33,8 +33,8 @@ pub(crate) fn response(failure: &Failure, method: &Method) -> Response {
         Code::TooFewNodes => {
             (None, Some("Not enough nodes to provide fault-tolerance with the given shard count!"))
         }
-        Code::NoQuorum => (Some("Main instance is down"), Some(&*in_method)),
-        _ => (Some(failure.message()), Some(&*in_method)),
+        Code::NoQuorum => (Some("Main instance is down"), Some(&*failed_method_text)),
+        _ => (Some(failure.message()), Some(&*failed_method_text)),
     };
     let status = match failure.code() {
         // This API answers 404 to a request that adds an address which is already in the view.

@@ -18,7 +18,7 @@ use super::bodies::{
     ChangeMessage, Identifiers, KeyCount, NodeShard, ShardCount, ShardIds, ShardMembers,
     SocketAddress, View,
 };
-use super::store::{WAIT, bad_request};
+use super::store::{WAIT_MAX, bad_request};
 use crate::api::http::openapi::{Endpoint, endpoints};
 use crate::api::http::{App, Failure, body, json};
 use crate::server::config::Address;
@@ -41,7 +41,7 @@ struct ShardsCall {
 type Answer = Result<Response, Failure>;
 
 /// The operations of this module.
-pub(super) fn all() -> Vec<Endpoint> {
+pub(super) fn operations() -> Vec<Endpoint> {
     let shards = endpoints![shard_ids, own_shard, members, key_count, add_member, reshard];
     [shards, endpoints![view, add_to_view, delete_from_view]].concat()
 }
@@ -88,8 +88,8 @@ async fn own_shard(call: ShardsCall) -> Result<Json<NodeShard>, Failure> {
     ),
 )]
 async fn members(call: ShardsCall) -> Result<Json<ShardMembers>, Failure> {
-    let shard = Some(call.shard()?);
-    let members = call.addresses(|node| call.shards.shard_of(node) == shard);
+    let shard = call.shard()?;
+    let members = call.addresses_where(|node| call.shards.shard_of(node) == Some(shard));
     Ok(Json(ShardMembers {
         message: "Members of shard ID retrieved successfully",
         shard_id_members: members,
@@ -128,12 +128,12 @@ async fn add_member(call: ShardsCall) -> Answer {
     let shard = call.shard()? as u32;
     let Some(node) = call.shards.node_at(&call.address()?) else {
         let problem = "Node does not exist in our view, can't add to shard";
-        return Ok(message(StatusCode::BAD_REQUEST, problem));
+        return Ok(message_response(StatusCode::BAD_REQUEST, problem));
     };
 
     let change = ShardingChange::AddReplica { shard, node };
-    require_done(call.app.service.causal().change(change, WAIT).await?)?;
-    Ok(message(StatusCode::OK, "Node added successfully to the shard"))
+    require_done(call.app.service.causal().change(change, WAIT_MAX).await?)?;
+    Ok(message_response(StatusCode::OK, "Node added successfully to the shard"))
 }
 
 /// Divides the view into shards.
@@ -148,13 +148,14 @@ async fn add_member(call: ShardsCall) -> Answer {
 async fn reshard(call: ShardsCall) -> Answer {
     let count = match json::object::<ShardCount>(&call.body) {
         Some(ShardCount { shard_count }) if shard_count > 0 => {
+            // No cluster has the nodes for such a count, so `reshard` refuses the capped one too.
             u32::try_from(shard_count).unwrap_or(u32::MAX)
         }
         _ => return Err(bad_request("Shard count must be a positive integer")),
     };
 
-    require_done(call.app.service.causal().reshard(count, WAIT).await?)?;
-    Ok(message(StatusCode::OK, "Resharding done successfully"))
+    require_done(call.app.service.causal().reshard(count, WAIT_MAX).await?)?;
+    Ok(message_response(StatusCode::OK, "Resharding done successfully"))
 }
 
 /// Lists the nodes that are up.
@@ -163,7 +164,7 @@ async fn reshard(call: ShardsCall) -> Answer {
     responses((status = 200, body = View, description = "Their addresses")),
 )]
 async fn view(call: ShardsCall) -> Result<Json<View>, Failure> {
-    Ok(Json(View { message: "View retrieved successfully", view: call.addresses(|_| true) }))
+    Ok(Json(View { message: "View retrieved successfully", view: call.addresses_where(|_| true) }))
 }
 
 /// Adds an address to the view.
@@ -183,8 +184,8 @@ async fn add_to_view(call: ShardsCall) -> Answer {
     }
 
     let change = ShardingChange::View { address, listed: true };
-    require_done(call.app.service.causal().change(change, WAIT).await?)?;
-    Ok(message(StatusCode::CREATED, "Replica added successfully to the view"))
+    require_done(call.app.service.causal().change(change, WAIT_MAX).await?)?;
+    Ok(message_response(StatusCode::CREATED, "Replica added successfully to the view"))
 }
 
 /// Hides a node from the view.
@@ -207,8 +208,8 @@ async fn delete_from_view(call: ShardsCall) -> Answer {
     }
 
     let change = ShardingChange::View { address, listed: false };
-    require_done(call.app.service.causal().change(change, WAIT).await?)?;
-    Ok(message(StatusCode::OK, "Replica deleted successfully from the view"))
+    require_done(call.app.service.causal().change(change, WAIT_MAX).await?)?;
+    Ok(message_response(StatusCode::OK, "Replica deleted successfully from the view"))
 }
 
 impl FromRequest<Arc<App>> for ShardsCall {
@@ -248,7 +249,7 @@ impl ShardsCall {
     }
 
     /// The addresses of the wanted nodes in the view.
-    fn addresses(&self, is_wanted: impl Fn(NodeId) -> bool) -> Identifiers {
+    fn addresses_where(&self, is_wanted: impl Fn(NodeId) -> bool) -> Identifiers {
         let wanted = self.shards.view.iter().filter(|(node, _)| is_wanted(*node));
         let addresses = wanted.map(|(_, address)| address.clone());
         Identifiers::new(self.app.shard_format, addresses)
@@ -264,6 +265,6 @@ fn require_done(progress: Progress) -> Result<(), Failure> {
     Ok(())
 }
 
-fn message(status: StatusCode, message: &'static str) -> Response {
+fn message_response(status: StatusCode, message: &'static str) -> Response {
     (status, Json(ChangeMessage { message })).into_response()
 }

@@ -24,11 +24,11 @@ use crate::service::causal::CONTEXT_BYTES_MAX;
 const KEY_CHARACTERS_MAX: usize = 50;
 
 /// How long a request waits for the writes that it depends on, or for a change of the shards.
-pub(crate) const WAIT: Micros = Micros::from_millis(20_000);
+pub(crate) const WAIT_MAX: Micros = Micros::from_millis(20_000);
 
 const NOT_A_STRING: &str = "the causal context is not a string; nothing was changed. Send it exactly as this cluster returned it, or start over without one";
 
-pub(super) fn all() -> Vec<Endpoint> {
+pub(super) fn operations() -> Vec<Endpoint> {
     endpoints![get, put, delete]
 }
 
@@ -47,10 +47,10 @@ pub(super) fn all() -> Vec<Endpoint> {
 async fn get(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
     let found =
-        app.service.causal().access_waiting(key_of(&uri), Access::Get, context, WAIT).await?;
+        app.service.causal().access_waiting(key_of(&uri), Access::Get, context, WAIT_MAX).await?;
 
-    let value = Some(StoredValue::new(found.value().ok_or_else(absent)?));
-    let result = success(&app, &found, "Retrieved successfully");
+    let value = Some(StoredValue::new(found.value().ok_or_else(key_not_found)?));
+    let result = key_result(&app, &found, "Retrieved successfully");
     Ok(Json(KeyResult { does_exist: Some(true), value, ..result }).into_response())
 }
 
@@ -77,17 +77,17 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
     };
 
     let causal = app.service.causal();
-    let context = causal.decode_context(causal_metadata.unwrap_or_default().as_bytes())?;
+    let context = decode_metadata(&app, causal_metadata)?;
     if String::from_utf8_lossy(&key).chars().count() > KEY_CHARACTERS_MAX {
         return Err(bad_request("Key is too long"));
     }
 
     let put = Access::Put(value.get().to_owned().into());
-    let reply = causal.access_waiting(key, put, context, WAIT).await?;
+    let reply = causal.access_waiting(key, put, context, WAIT_MAX).await?;
 
     let status = if reply.existed { StatusCode::OK } else { StatusCode::CREATED };
     let message = if reply.existed { "Updated successfully" } else { "Added successfully" };
-    let result = KeyResult { replaced: Some(reply.existed), ..success(&app, &reply, message) };
+    let result = KeyResult { replaced: Some(reply.existed), ..key_result(&app, &reply, message) };
     Ok((status, Json(result)).into_response())
 }
 
@@ -105,8 +105,8 @@ async fn put(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Respo
 )]
 async fn delete(app: App, uri: Uri, headers: HeaderMap, body: Body) -> Result<Response, Failure> {
     let context = context_of(&app, &read_body(&app, &headers, body).await?)?;
-    let reply = app.service.causal().delete_existing(key_of(&uri), context, WAIT).await?;
-    let result = success(&app, &reply.ok_or_else(absent)?, "Deleted successfully");
+    let reply = app.service.causal().delete_existing(key_of(&uri), context, WAIT_MAX).await?;
+    let result = key_result(&app, &reply.ok_or_else(key_not_found)?, "Deleted successfully");
     Ok(Json(KeyResult { does_exist: Some(true), ..result }).into_response())
 }
 
@@ -116,7 +116,7 @@ fn key_of(uri: &Uri) -> Bytes {
 
 /// Reads a body that may hold the largest value, the largest context, and the JSON around them.
 async fn read_body(app: &App, headers: &HeaderMap, body: Body) -> Result<Bytes, Failure> {
-    body::around_value(app, body::WRAPPING + CONTEXT_BYTES_MAX as u64, headers, body).await
+    body::around_value(app, body::WRAPPING_BYTES + CONTEXT_BYTES_MAX as u64, headers, body).await
 }
 
 /// The fields of a body. An empty body counts as an empty object.
@@ -130,15 +130,20 @@ fn fields_of(body: &[u8]) -> Result<Fields<'_>, Failure> {
 fn context_of(app: &App, body: &[u8]) -> Result<CausalContext, Failure> {
     let Dependencies { causal_metadata } =
         fields_of(body)?.to().map_err(|_| bad_request(NOT_A_STRING))?;
-    Ok(app.service.causal().decode_context(causal_metadata.unwrap_or_default().as_bytes())?)
+    decode_metadata(app, causal_metadata)
 }
 
-fn absent() -> Failure {
+/// Decodes `causal-metadata`, which is this API's name for a context. Without one, a request depends on nothing.
+fn decode_metadata(app: &App, metadata: Option<String>) -> Result<CausalContext, Failure> {
+    Ok(app.service.causal().decode_context(metadata.unwrap_or_default().as_bytes())?)
+}
+
+fn key_not_found() -> Failure {
     Failure::new(Code::KeyNotFound, "Key does not exist")
 }
 
 /// The fields that every successful answer has.
-fn success(app: &App, reply: &KeyReply, message: &'static str) -> KeyResult<'static> {
+fn key_result(app: &App, reply: &KeyReply, message: &'static str) -> KeyResult<'static> {
     // The context of a write includes the write itself, so it also serves as its version.
     let context =
         reply.version.as_ref().map(|version| app.service.causal().encode_context(&version.context));

@@ -8,20 +8,20 @@ use bytes::Bytes;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serializer};
 
-const LENIENT: GeneralPurpose = GeneralPurpose::new(
+const PADDING_OPTIONAL: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
 /// Decodes base64. The error says what is wrong with the text.
 pub(super) fn decode(text: &[u8]) -> Result<Bytes, String> {
-    let standard = |byte: &u8| match byte {
+    let to_standard_alphabet = |byte: &u8| match byte {
         b'-' => b'+',
         b'_' => b'/',
         byte => *byte,
     };
-    let text: Vec<u8> = text.iter().map(standard).collect();
-    let decoded = LENIENT.decode(text);
+    let text: Vec<u8> = text.iter().map(to_standard_alphabet).collect();
+    let decoded = PADDING_OPTIONAL.decode(text);
     decoded.map(Bytes::from).map_err(|error| format!("invalid base64: {error}"))
 }
 

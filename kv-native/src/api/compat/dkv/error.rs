@@ -26,7 +26,7 @@ pub(crate) struct DkvError {
 }
 
 /// The error of a failed call. Its code tells the caller what to do next.
-pub(super) fn failure(error: impl Into<Error>) -> Status {
+pub(super) fn grpc_status(error: impl Into<Error>) -> Status {
     let error = error.into();
     let code = match &error {
         Error::Request(error) => match error {
@@ -45,9 +45,9 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
 }
 
 /// The error for a body that was not read. `limit` is the largest value, in bytes.
-pub(super) fn unread(error: ReadError, limit: u64) -> Status {
+pub(super) fn unreadable_body(error: ReadError, limit: u64) -> Status {
     match error {
-        ReadError::TooLarge => failure(Error::ValueTooLarge { limit }),
+        ReadError::TooLarge => grpc_status(Error::ValueTooLarge { limit }),
         ReadError::Broken(message) => Status::invalid_argument(message),
         ReadError::Stalled(message) => Status::deadline_exceeded(message),
         ReadError::Busy(message) => Status::unavailable(message),
@@ -71,14 +71,14 @@ pub(crate) fn refusal(failure: &Failure) -> Status {
 const UNAVAILABLE: &str = "14";
 
 /// Tells gRPC clients when to retry a call that is unavailable, as `Retry-After` does for HTTP.
-pub(crate) fn add_pushback(headers: &mut HeaderMap) {
+pub(crate) fn add_retry_delay(headers: &mut HeaderMap) {
     if headers.get("grpc-status").is_some_and(|code| code == UNAVAILABLE) {
         headers.insert("grpc-retry-pushback-ms", HeaderValue::from_static("1000"));
     }
 }
 
 /// Like [`refusal`], but for REST. The response keeps the HTTP status of the failure.
-pub(crate) fn refused_request(failure: &Failure) -> Response {
+pub(crate) fn rest_refusal(failure: &Failure) -> Response {
     (failure.status(), DkvError::from(refusal(failure))).into_response()
 }
 
@@ -106,14 +106,14 @@ mod tests {
 
     #[test]
     fn an_unknown_outcome_is_never_reported_as_unchanged() {
-        let unknown = failure(RequestError::Unknown(Unknown::ShardTimeout));
+        let unknown = grpc_status(RequestError::Unknown(Unknown::ShardTimeout));
         assert_eq!(unknown.code(), Code::DeadlineExceeded);
         assert!(unknown.message().contains("may have taken effect"));
-        assert_eq!(failure(Error::UnexpectedReply).code(), Code::Unknown);
+        assert_eq!(grpc_status(Error::UnexpectedReply).code(), Code::Unknown);
         for unchanged in [RequestError::Busy, Unavailable::NotMember.into()] {
             assert!(unchanged.is_retryable());
             assert!(matches!(
-                failure(unchanged).code(),
+                grpc_status(unchanged).code(),
                 Code::ResourceExhausted | Code::Unavailable
             ));
         }

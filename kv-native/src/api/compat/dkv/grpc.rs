@@ -27,17 +27,17 @@ use crate::api::http::{App, Failure, body};
 use crate::server::truncate;
 
 /// The limit for messages that hold no value, in bytes.
-const SMALL: usize = 1 << 10;
+const SMALL_MESSAGE_BYTES_MAX: usize = 1 << 10;
 
 /// The services whose health a client may ask for.
-pub(super) const NAMES: [&str; 2] = ["dkv.v0.KVStore", "dkv.v0.ClusterService"];
+pub(super) const SERVICE_NAMES: [&str; 2] = ["dkv.v0.KVStore", "dkv.v0.ClusterService"];
 
 /// The routes of the dkv services, and of the health and reflection services.
 pub(crate) fn services() -> Router<Arc<App>> {
-    let mut router =
-        Router::new().route(&path(HealthServer::<health::NodeHealth>::NAME), post(serve_health));
-    for name in NAMES {
-        router = router.route(&path(name), post(dispatch));
+    let mut router = Router::new()
+        .route(&methods_path(HealthServer::<health::NodeHealth>::NAME), post(serve_health));
+    for name in SERVICE_NAMES {
+        router = router.route(&methods_path(name), post(dispatch));
     }
 
     match reflection() {
@@ -61,7 +61,7 @@ pub(crate) fn unknown_method(uri: &Uri) -> Response {
 }
 
 /// The route of all methods of a service.
-fn path(service: &str) -> String {
+fn methods_path(service: &str) -> String {
     format!("/{service}/{{*method}}")
 }
 
@@ -70,36 +70,45 @@ async fn dispatch(app: App, request: Request) -> Result<Response, Failure> {
     check_content_type(request.headers())?;
 
     // The limit is the largest value allowed at the moment, with room for any stored key.
-    let limit = app.service.value_bytes_max().saturating_add(STRONG_KEY_BYTES_MAX + body::WRAPPING);
-    let limit = usize::try_from(limit).unwrap_or(usize::MAX);
+    let bytes_max =
+        app.service.value_bytes_max().saturating_add(STRONG_KEY_BYTES_MAX + body::WRAPPING_BYTES);
+    let bytes_max = usize::try_from(bytes_max).unwrap_or(usize::MAX);
 
     Ok(match request.uri().path() {
-        "/dkv.v0.KVStore/Put" => unary(request, limit, |message| service::put(&app, message)).await,
-        "/dkv.v0.KVStore/Get" => unary(request, limit, |message| service::get(&app, message)).await,
+        "/dkv.v0.KVStore/Put" => {
+            unary(request, bytes_max, |message| service::put(&app, message)).await
+        }
+        "/dkv.v0.KVStore/Get" => {
+            unary(request, bytes_max, |message| service::get(&app, message)).await
+        }
         "/dkv.v0.ClusterService/Status" => {
-            unary(request, SMALL, |message| service::status(&app, message)).await
+            unary(request, SMALL_MESSAGE_BYTES_MAX, |message| service::status(&app, message)).await
         }
         _ => Status::unimplemented("").into_http(),
     })
 }
 
-/// Serves a method with one request message of at most `limit` bytes, and one response message.
-async fn unary<In, Out, F>(request: Request, limit: usize, call: impl Fn(In) -> F) -> Response
+/// Serves a method with one request message of at most `bytes_max` bytes, and one response message.
+async fn unary<In, Out, Pending>(
+    request: Request,
+    bytes_max: usize,
+    handler: impl Fn(In) -> Pending,
+) -> Response
 where
     In: Message + Default + 'static,
     Out: Message + 'static,
-    F: Future<Output = Result<Out, Status>>,
+    Pending: Future<Output = Result<Out, Status>>,
 {
-    grpc::unary(ProstCodec::<Out, In>::default(), request, limit, call).await
+    grpc::unary(ProstCodec::<Out, In>::default(), request, bytes_max, handler).await
 }
 
 async fn serve_health(app: App, request: Request) -> Response {
     let server = HealthServer::new(health::NodeHealth(app.service));
-    call(server.max_decoding_message_size(SMALL), request).await
+    call_tonic(server.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX), request).await
 }
 
 /// Passes a request to a service that tonic provides.
-async fn call<S>(mut service: S, request: Request) -> Response
+async fn call_tonic<S>(mut service: S, request: Request) -> Response
 where
     S: Service<Request, Response = axum::http::Response<tonic::body::Body>, Error = Infallible>,
 {
@@ -117,13 +126,13 @@ fn reflection() -> Result<Router<Arc<App>>, Error> {
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let v1 = descriptors().build_v1()?.max_decoding_message_size(SMALL);
-    let v1alpha = descriptors().build_v1alpha()?.max_decoding_message_size(SMALL);
-    Ok(mounted(v1).merge(mounted(v1alpha)))
+    let v1 = descriptors().build_v1()?.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
+    let v1alpha = descriptors().build_v1alpha()?.max_decoding_message_size(SMALL_MESSAGE_BYTES_MAX);
+    Ok(router_for(v1).merge(router_for(v1alpha)))
 }
 
 /// A router with all methods of a service that tonic provides.
-fn mounted<S>(service: S) -> Router<Arc<App>>
+fn router_for<S>(service: S) -> Router<Arc<App>>
 where
     S: Service<Request, Response = axum::http::Response<tonic::body::Body>, Error = Infallible>
         + NamedService
@@ -133,8 +142,10 @@ where
         + 'static,
     S::Future: Send + 'static,
 {
-    Router::new()
-        .route(&path(S::NAME), post(move |request: Request| call(service.clone(), request)))
+    Router::new().route(
+        &methods_path(S::NAME),
+        post(move |request: Request| call_tonic(service.clone(), request)),
+    )
 }
 
 #[cfg(test)]

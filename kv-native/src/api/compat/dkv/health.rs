@@ -35,7 +35,7 @@ impl Health for NodeHealth {
                 format!("unknown service {service:?}; the reflection service lists all services");
             return Err(Status::not_found(message));
         }
-        Ok(Response::new(answer(serving(&self.0.status()))))
+        Ok(Response::new(response_with(health_of(&self.0.status()))))
     }
 
     /// Sends the status now and whenever it changes. An unknown service is not an error, because it may
@@ -51,7 +51,7 @@ impl Health for NodeHealth {
         };
         let statuses = stream::unfold(watch, |mut watch| async move {
             let status = watch.next().await?;
-            Some((Ok(answer(status)), watch))
+            Some((Ok(response_with(status)), watch))
         });
         Ok(Response::new(statuses.boxed()))
     }
@@ -70,7 +70,7 @@ impl HealthWatch {
     async fn next(&mut self) -> Option<ServingStatus> {
         loop {
             let status = if self.is_known {
-                serving(&self.published.borrow_and_update())
+                health_of(&self.published.borrow_and_update())
             } else {
                 ServingStatus::ServiceUnknown
             };
@@ -84,13 +84,13 @@ impl HealthWatch {
 }
 
 fn is_known(service: &str) -> bool {
-    service.is_empty() || grpc::NAMES.contains(&service)
+    service.is_empty() || grpc::SERVICE_NAMES.contains(&service)
 }
 
-fn serving(status: &PublishedState) -> ServingStatus {
-    if status.is_member() { ServingStatus::Serving } else { ServingStatus::NotServing }
+fn health_of(published: &PublishedState) -> ServingStatus {
+    if published.is_member() { ServingStatus::Serving } else { ServingStatus::NotServing }
 }
 
-fn answer(status: ServingStatus) -> HealthCheckResponse {
+fn response_with(status: ServingStatus) -> HealthCheckResponse {
     HealthCheckResponse { status: status.into() }
 }

@@ -8,36 +8,36 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use tonic::Status;
 
-use super::error::{DkvError, unread};
+use super::error::{DkvError, unreadable_body};
 use super::proto::{GetReply, GetRequest, PutReply, PutRequest, StatusReply, StatusRequest};
 use super::{base64, service};
-use crate::api::http::openapi::{Routes, complete, endpoints};
+use crate::api::http::openapi::{Routes, documented_routes, endpoints};
 use crate::api::http::{App, body, query};
 
-const PUT: &str = "/v0/kv";
-const GET: &str = "/v0/kv/key/{*key}";
-const STATUS: &str = "/v0/cluster/status";
+const PUT_PATH: &str = "/v0/kv";
+const GET_PATH: &str = "/v0/kv/key/{*key}";
+const STATUS_PATH: &str = "/v0/cluster/status";
 
 /// The operations of this module.
 pub(crate) fn routes() -> Routes {
-    let mut routes = complete::<DkvError>(endpoints![put, get, status]);
+    let mut routes = documented_routes::<DkvError>(endpoints![put, get, status]);
 
     // All other requests below `/v0` get an error in the format of `dkv`, too. `any` takes the methods that have no
     // handler of their own.
-    for path in [PUT, GET, STATUS] {
+    for path in [PUT_PATH, GET_PATH, STATUS_PATH] {
         routes = routes.route(path, any(wrong_method));
     }
     for path in ["/v0", "/v0/", "/v0/{*rest}"] {
         routes = routes.route(path, any(unknown_path));
     }
 
-    // The wildcard in `GET` does not match an empty key.
+    // The wildcard in `GET_PATH` does not match an empty key.
     routes.route("/v0/kv/key/", any(empty_key))
 }
 
 /// Stores a value, like `dkv.v0.KVStore/Put` over gRPC. The key and the value are in base64.
 #[utoipa::path(
-    post, path = PUT, operation_id = "dkv_put", tag = "dkv",
+    post, path = PUT_PATH, operation_id = "dkv_put", tag = "dkv",
     request_body(content = PutRequest, example = json!({"key": "Zm9v", "value": "YmFy"})),
     responses(
         (status = 200, body = PutReply, description = "A majority has it on disk"),
@@ -48,18 +48,21 @@ pub(crate) fn routes() -> Routes {
     ),
 )]
 async fn put(app: App, headers: HeaderMap, body: Body) -> Result<Json<PutReply>, DkvError> {
-    let limit = app.service.value_bytes_max();
+    let value_bytes_max = app.service.value_bytes_max();
     // The body may hold the largest value in base64, which has four characters for three bytes, and the JSON around it.
-    let room = limit.saturating_mul(4).div_ceil(3).saturating_add(body::WRAPPING);
-    let body = body::up_to(room, &headers, body).await.map_err(|error| unread(error, limit))?;
+    let body_bytes_max =
+        value_bytes_max.saturating_mul(4).div_ceil(3).saturating_add(body::WRAPPING_BYTES);
+    let body = body::up_to(body_bytes_max, &headers, body)
+        .await
+        .map_err(|error| unreadable_body(error, value_bytes_max))?;
 
-    let request = parsed(&body)?;
+    let request = parse_put(&body)?;
     Ok(Json(service::put(&app, request).await?))
 }
 
 /// Reads the value of a key as of the last acknowledged write.
 #[utoipa::path(
-    get, path = GET, operation_id = "dkv_get", tag = "dkv",
+    get, path = GET_PATH, operation_id = "dkv_get", tag = "dkv",
     params(("key" = String, Path, description = "In base64, standard or URL-safe.")),
     responses(
         (status = 200, body = GetReply, description = "The key and its value, in base64"),
@@ -80,7 +83,7 @@ async fn get(app: App, uri: Uri) -> Result<Json<GetReply>, DkvError> {
 
 /// Reports the leader and the followers.
 #[utoipa::path(
-    get, path = STATUS, operation_id = "dkv_get_status", tag = "dkv",
+    get, path = STATUS_PATH, operation_id = "dkv_get_status", tag = "dkv",
     responses((status = 200, body = StatusReply, description = "The cluster as this node knows it")),
 )]
 async fn status(app: App) -> Result<Json<StatusReply>, DkvError> {
@@ -88,14 +91,14 @@ async fn status(app: App) -> Result<Json<StatusReply>, DkvError> {
 }
 
 /// Parses the message in a body.
-fn parsed(body: &[u8]) -> Result<PutRequest, Status> {
+fn parse_put(body: &[u8]) -> Result<PutRequest, Status> {
     // Serde would also read the fields from a list, such as `["Zm9v","YmFy"]`, but a message must be an object.
     let first = body.iter().find(|byte| !byte.is_ascii_whitespace());
-    let parsed = match first {
+    let request = match first {
         Some(b'{') => serde_json::from_slice(body).map_err(|error| error.to_string()),
         _ => Err("it is not an object".into()),
     };
-    parsed.map_err(|message| {
+    request.map_err(|message| {
         Status::invalid_argument(format!(
             "the body must be JSON like {{\"key\":\"Zm9v\",\"value\":\"YmFy\"}}, with keys and values in base64: {message}; nothing was changed"
         ))
@@ -113,7 +116,7 @@ async fn empty_key(app: App, method: Method, uri: Uri) -> Response {
 /// Answers a known path that has no handler for the method. `OPTIONS` lists the allowed methods, and all others fail.
 async fn wrong_method(method: Method, uri: Uri) -> Response {
     if method == Method::OPTIONS {
-        let allowed = if uri.path() == PUT { "POST" } else { "GET,HEAD" };
+        let allowed = if uri.path() == PUT_PATH { "POST" } else { "GET,HEAD" };
         return (StatusCode::NO_CONTENT, [(header::ALLOW, allowed)]).into_response();
     }
     let message =
@@ -160,9 +163,9 @@ mod tests {
     #[test]
     fn a_body_must_be_an_object_with_base64_values() {
         let body = br#" {"value":null, "more":[1], "key":"-_8"}"#;
-        let request = parsed(body).unwrap();
+        let request = parse_put(body).unwrap();
         assert_eq!((&request.key[..], &request.value[..]), (&b"\xfb\xff"[..], &b""[..]));
-        assert_eq!(parsed(b"{}").unwrap(), PutRequest::default());
+        assert_eq!(parse_put(b"{}").unwrap(), PutRequest::default());
         let wrong = [
             "",
             "null",
@@ -176,7 +179,7 @@ mod tests {
             "key=Zm9v",
         ];
         for body in wrong {
-            let refused = parsed(body.as_bytes()).unwrap_err();
+            let refused = parse_put(body.as_bytes()).unwrap_err();
             assert_eq!(refused.code(), Code::InvalidArgument, "{body}");
         }
     }

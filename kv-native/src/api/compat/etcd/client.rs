@@ -15,23 +15,26 @@ use kv_core::model::request::strong::{Freshness, Record};
 use kv_core::model::time::Micros;
 use tonic::Status;
 
-use super::error::{self, failure};
+use super::error::{self, grpc_status};
 use super::proto::{KeyValue, ResponseHeader};
 use crate::api::http::App;
 use crate::api::http::authentication::needs_token;
 use crate::server::connections::Peer;
 use crate::server::secure::Channel;
 use crate::service::strong::Strong;
-use crate::service::{Error, Service};
+use crate::service::{DEFAULT_TIMEOUT, Error, Service};
 
 /// The only shard of a cluster that serves this API.
 pub(super) const SHARD: ShardId = ShardId(0);
 
+/// The lease id that stands for no lease in etcd's messages.
+pub(super) const NO_LEASE: i64 = 0;
+
 /// How long a serializable read waits for the leader.
 const LEADER_WAIT: Micros = Micros::from_millis(500);
 
-/// The memory that one step of a long call may use before it draws on the node's budget, in bytes.
-const STEP_INCLUDED_BYTES: u64 = 32 << 10;
+/// The memory that a client from `with_separate_memory` may use before it draws on the node's budget, in bytes.
+const SEPARATE_MEMORY_INCLUDED_BYTES: u64 = 32 << 10;
 
 /// The sender of a call, and the node on its behalf.
 #[derive(Clone)]
@@ -57,10 +60,10 @@ impl Client {
         }
     }
 
-    /// The same client for one step of a long call. The memory for the step's results is reserved separately, and
-    /// returns to the node's budget when the returned client is dropped.
-    pub(super) fn for_step(&self) -> Self {
-        Self { service: self.service.for_step(STEP_INCLUDED_BYTES), ..*self }
+    /// The same client, for one of the many reads or writes of a long call. The memory for the results is reserved
+    /// separately, and returns to the node's budget when the returned client is dropped.
+    pub(super) fn with_separate_memory(&self) -> Self {
+        Self { service: self.service.for_step(SEPARATE_MEMORY_INCLUDED_BYTES), ..*self }
     }
 
     /// The calls of the keyspace `strong`. Fails unless the cluster has exactly one shard, and a leader if the client
@@ -81,11 +84,11 @@ impl Client {
 
     /// The current revision, or the latest one that this node knows if no leader answers.
     pub(super) async fn revision(&self) -> Result<Revision, Status> {
-        let step = self.for_step();
-        let strong = step.strong()?;
+        let reader = self.with_separate_memory();
+        let strong = reader.strong()?;
         self.read_serializable(|freshness, timeout| strong.revision(SHARD, freshness, timeout))
             .await
-            .map_err(failure)
+            .map_err(grpc_status)
     }
 
     /// Makes a read that etcd calls *serializable*: one that may be stale, and works without a leader.
@@ -93,17 +96,17 @@ impl Client {
     /// A member of etcd has applied every write that it has answered, so a client sees its own writes even in such a
     /// read. A node of kv may answer a write before it has applied it. So this tries a linearizable read first, and
     /// falls back to a stale one only if that does not succeed within `LEADER_WAIT`.
-    pub(super) async fn read_serializable<T, F: Future<Output = Result<T, Error>>>(
+    pub(super) async fn read_serializable<T, Pending: Future<Output = Result<T, Error>>>(
         &self,
-        read: impl Fn(Freshness, Option<Micros>) -> F,
+        read: impl Fn(Freshness, Option<Micros>) -> Pending,
     ) -> Result<T, Error> {
         if !self.lacks_leader() {
             match read(Freshness::Linearizable, Some(LEADER_WAIT)).await {
                 Err(Error::Request(RequestError::Unavailable(_) | RequestError::Unknown(_))) => {}
-                done => return done,
+                result => return result,
             }
         }
-        read(Freshness::Stale, None).await
+        read(Freshness::Stale, DEFAULT_TIMEOUT).await
     }
 
     /// The header of a response, as its field takes it.
@@ -113,7 +116,7 @@ impl Client {
         Some(ResponseHeader {
             cluster_id: status.layout.as_ref().map_or(0, |layout| layout.cluster.0),
             member_id: status.hello.node.0,
-            revision: number(revision),
+            revision: revision_number(revision),
             raft_term: status.first_shard.map_or(0, |shard| shard.term.0),
         })
     }
@@ -125,7 +128,7 @@ impl Client {
 
 /// The keys that a key and a `range_end` stand for. In etcd, an empty end means only this key, and a single zero byte
 /// means all keys from this one on.
-pub(super) fn keys(from: Bytes, end: Bytes) -> KeyRange {
+pub(super) fn key_range(from: Bytes, end: Bytes) -> KeyRange {
     match &*end {
         [] => KeyRange::of_key(&from),
         [0] => KeyRange { from, to: None },
@@ -134,16 +137,16 @@ pub(super) fn keys(from: Bytes, end: Bytes) -> KeyRange {
 }
 
 /// A revision in a request. Zero and negative numbers name none.
-pub(super) fn revision(number: i64) -> Option<Revision> {
+pub(super) fn requested_revision(number: i64) -> Option<Revision> {
     (number > 0).then(|| Revision(number.cast_unsigned()))
 }
 
 /// A revision as etcd's messages have it.
-pub(super) fn number(revision: Revision) -> i64 {
+pub(super) fn revision_number(revision: Revision) -> i64 {
     revision.0.cast_signed()
 }
 
-pub(super) fn lease(id: i64) -> LeaseId {
+pub(super) fn lease_id_of(id: i64) -> LeaseId {
     LeaseId(id.cast_unsigned())
 }
 
@@ -152,10 +155,10 @@ pub(super) fn key_value(entry: (Bytes, Record)) -> KeyValue {
     let (key, record) = entry;
     KeyValue {
         key,
-        create_revision: number(record.created),
-        mod_revision: number(record.revision),
+        create_revision: revision_number(record.created),
+        mod_revision: revision_number(record.revision),
         version: record.version.cast_signed(),
         value: record.value,
-        lease: record.lease.unwrap_or_default().0.cast_signed(),
+        lease: record.lease.map_or(NO_LEASE, |id| id.0.cast_signed()),
     }
 }

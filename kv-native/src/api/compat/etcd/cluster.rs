@@ -15,19 +15,25 @@ use kv_core::node::NodeView;
 use prost::Message;
 use tonic::Status;
 
-use super::client::{Client, SHARD, key_value, number, revision};
-use super::error::{self, failure};
+use super::client::{Client, SHARD, key_value, requested_revision, revision_number};
+use super::error::{self, grpc_status};
 use super::proto::alarm_request::AlarmAction;
 use super::proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, AuthStatusResponse, AuthenticateRequest,
     AuthenticateResponse, Done, Empty, HashKvRequest, HashKvResponse, Member, MemberListResponse,
     MoveLeaderRequest, StatusResponse,
 };
-use crate::service::Error;
 use crate::service::strong::Parts;
+use crate::service::{DEFAULT_TIMEOUT, Error};
 
 /// The release of etcd whose answers kv was compared with. Clients decide by it what they may use.
 const VERSION: &str = "3.5.16";
+
+/// The revision in the header of a response that does not depend on the keys.
+const NO_REVISION: Revision = Revision(0);
+
+/// What etcd reports as the compacted revision before the first compaction.
+const NEVER_COMPACTED: i64 = -1;
 
 pub(super) async fn version() -> impl IntoResponse {
     (
@@ -47,11 +53,11 @@ pub(super) async fn members(client: Client, _: Empty) -> Result<MemberListRespon
         let urls = vec![format!("{scheme}://{}", member.address)];
         Member { id: id.0, name: member.name.clone(), peer_ur_ls: urls.clone(), client_ur_ls: urls }
     });
-    Ok(MemberListResponse { header: client.header(Revision(0)), members: members.collect() })
+    Ok(MemberListResponse { header: client.header(NO_REVISION), members: members.collect() })
 }
 
 pub(super) async fn status(client: Client, _: Empty) -> Result<StatusResponse, Status> {
-    let view = view(&client).await?;
+    let view = node_view(&client).await?;
     let node = client.service.as_node();
     let group = view.groups.iter().find(|group| group.group == SHARD.group());
     let leader = node.strong().leader(&view, SHARD).await;
@@ -60,24 +66,26 @@ pub(super) async fn status(client: Client, _: Empty) -> Result<StatusResponse, S
         .read_serializable(|freshness, timeout| node.strong().revision(SHARD, freshness, timeout))
         .await
         .unwrap_or_default();
-    let bytes = (view.storage.table_bytes() + view.storage.log_bytes()).cast_signed();
+    let disk_bytes = (view.storage.table_bytes() + view.storage.log_bytes()).cast_signed();
 
     let mut errors = Vec::new();
     if leader.is_none() {
         errors.push("etcdserver: no leader".into());
     }
-    errors.extend(full_members(&view).map(|id| format!("memberID:{} alarm:NOSPACE ", id.0)));
+    errors.extend(
+        members_with_full_disk(&view).map(|id| format!("memberID:{} alarm:NOSPACE ", id.0)),
+    );
 
     Ok(StatusResponse {
         header: client.header(revision),
         version: VERSION.into(),
-        db_size: bytes,
+        db_size: disk_bytes,
         leader: leader.unwrap_or_default().0,
         raft_index: group.map_or(0, |group| group.commit.0),
         raft_term: group.map_or(0, |group| group.term.0),
         raft_applied_index: group.map_or(0, |group| group.applied.0),
         errors,
-        db_size_in_use: bytes,
+        db_size_in_use: disk_bytes,
     })
 }
 
@@ -86,7 +94,7 @@ pub(super) async fn status(client: Client, _: Empty) -> Result<StatusResponse, S
 pub(super) async fn alarm(client: Client, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     let alarm = |id: NodeId| AlarmMember { member_id: id.0, alarm: AlarmType::Nospace.into() };
     let alarms = match request.action() {
-        AlarmAction::Get => full_members(&view(&client).await?).map(alarm).collect(),
+        AlarmAction::Get => members_with_full_disk(&node_view(&client).await?).map(alarm).collect(),
         AlarmAction::Deactivate => Vec::new(),
         AlarmAction::Activate => {
             return Err(Status::unimplemented(
@@ -99,20 +107,20 @@ pub(super) async fn alarm(client: Client, request: AlarmRequest) -> Result<Alarm
 
 /// Hashes the records of one revision.
 pub(super) async fn hash(client: Client, request: HashKvRequest) -> Result<HashKvResponse, Status> {
-    client.service.check_administrator().map_err(failure)?;
+    client.service.check_administrator().map_err(grpc_status)?;
     let current = client.revision().await?;
-    let wanted = revision(request.revision).unwrap_or(current);
+    let wanted = requested_revision(request.revision).unwrap_or(current);
 
     let all = Range { revision: Some(wanted), counts: false, ..Range::of(KeyRange::ALL) };
     let hash_all =
         |freshness, timeout| checksum(&client, Parts::new(SHARD, all.clone(), freshness, timeout));
-    let hash = client.read_serializable(hash_all).await.map_err(failure)?;
+    let hash = client.read_serializable(hash_all).await.map_err(grpc_status)?;
 
     let compact_revision = compacted_revision(&client).await?;
     Ok(HashKvResponse { header: client.header(current), hash, compact_revision })
 }
 
-/// The oldest revision that a compaction has left, or -1 if there has been none.
+/// The oldest revision that a compaction has left, or `NEVER_COMPACTED`.
 async fn compacted_revision(client: &Client) -> Result<i64, Status> {
     // After a compaction, a read at revision 0 fails with an error that names the oldest revision.
     let probe = Range {
@@ -120,12 +128,12 @@ async fn compacted_revision(client: &Client) -> Result<i64, Status> {
         detail: Detail::Count,
         ..Range::of(KeyRange::of_key(&[]))
     };
-    match client.strong()?.range(SHARD, &probe, Freshness::Stale, None).await {
-        Ok(_) => Ok(-1),
+    match client.strong()?.range(SHARD, &probe, Freshness::Stale, DEFAULT_TIMEOUT).await {
+        Ok(_) => Ok(NEVER_COMPACTED),
         Err(Error::Request(RequestError::Conflict(Conflict::Compacted { oldest }))) => {
-            Ok(number(oldest))
+            Ok(revision_number(oldest))
         }
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(grpc_status(error)),
     }
 }
 
@@ -133,9 +141,9 @@ async fn compacted_revision(client: &Client) -> Result<i64, Status> {
 async fn checksum(client: &Client, mut parts: Parts) -> Result<u32, Error> {
     let mut hasher = crc32fast::Hasher::new();
     loop {
-        // Dropping `step` gives back the memory that was reserved for this part.
-        let step = client.for_step();
-        let Some((listing, _)) = parts.next(step.service.strong()).await? else {
+        // Dropping `reader` gives back the memory that was reserved for this part.
+        let reader = client.with_separate_memory();
+        let Some((listing, _)) = parts.next(reader.service.strong()).await? else {
             return Ok(hasher.finalize());
         };
         for record in listing.records {
@@ -147,7 +155,7 @@ async fn checksum(client: &Client, mut parts: Parts) -> Result<u32, Error> {
 /// Frees the space of deleted data now, which the node would otherwise do later by itself. It serves its clients
 /// meanwhile.
 pub(super) async fn defragment(client: Client, _: Empty) -> Result<Done, Status> {
-    client.service.cluster().compact().await.map_err(failure)?;
+    client.service.cluster().compact().await.map_err(grpc_status)?;
     Ok(Done::default())
 }
 
@@ -155,7 +163,7 @@ pub(super) async fn move_leader(
     client: Client,
     request: MoveLeaderRequest,
 ) -> Result<Done, Status> {
-    client.strong()?.move_leader(SHARD, NodeId(request.target_id)).await.map_err(failure)?;
+    client.strong()?.move_leader(SHARD, NodeId(request.target_id)).await.map_err(grpc_status)?;
     Ok(Done::default())
 }
 
@@ -167,13 +175,13 @@ pub(super) async fn authenticate(
         return Err(error::AUTH_OFF.into());
     }
     let token =
-        client.service.users().login(&request.name, request.password).await.map_err(failure)?;
-    Ok(AuthenticateResponse { header: client.header(Revision(0)), token })
+        client.service.users().login(&request.name, request.password).await.map_err(grpc_status)?;
+    Ok(AuthenticateResponse { header: client.header(NO_REVISION), token })
 }
 
 pub(super) async fn auth_status(client: Client, _: Empty) -> Result<AuthStatusResponse, Status> {
     Ok(AuthStatusResponse {
-        header: client.header(Revision(0)),
+        header: client.header(NO_REVISION),
         enabled: requires_tokens(&client)?,
     })
 }
@@ -181,17 +189,17 @@ pub(super) async fn auth_status(client: Client, _: Empty) -> Result<AuthStatusRe
 /// Whether this client needs a token. Even while the cluster requires none, a remote client needs one if the node
 /// expects client certificates and the client has no valid one.
 fn requires_tokens(client: &Client) -> Result<bool, Status> {
-    Ok(client.service.users().are_required().map_err(failure)? || client.needs_token)
+    Ok(client.service.users().are_required().map_err(grpc_status)? || client.needs_token)
 }
 
 /// The node's view of itself, read with the node's rights instead of the caller's. Every user may see a few facts from
 /// it, because clients of etcd need them to start.
-async fn view(client: &Client) -> Result<NodeView, Status> {
-    client.service.as_node().view().await.map_err(failure)
+async fn node_view(client: &Client) -> Result<NodeView, Status> {
+    client.service.as_node().view().await.map_err(grpc_status)
 }
 
 /// The members whose disks are full.
-fn full_members(view: &NodeView) -> impl Iterator<Item = NodeId> {
+fn members_with_full_disk(view: &NodeView) -> impl Iterator<Item = NodeId> {
     let peers =
         view.peers.iter().filter(|peer| peer.condition == Condition::Full).map(|peer| peer.node);
     view.storage.full.then_some(view.node).into_iter().chain(peers)

@@ -24,7 +24,7 @@ use super::transport::{Proto, descriptor};
 use crate::server::truncate;
 
 /// The most objects, fields and items in a JSON body. No operation needs more than 16.
-const JSON_PARTS_MAX: usize = 16 * STEPS_MAX;
+const JSON_ITEMS_MAX: usize = 16 * STEPS_MAX;
 
 /// The most messages in a JSON body.
 const JSON_MESSAGES_MAX: usize = 128;
@@ -35,7 +35,7 @@ const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 
 /// The number of the field `request_txn` in an operation.
-const NESTED: u32 = 4;
+const NESTED_TRANSACTION: u32 = 4;
 
 /// What a gRPC call sends or receives.
 pub(super) trait Payload: Default + Send + 'static {
@@ -83,7 +83,7 @@ impl<T: Proto> Payload for T {
 /// A nested transaction stays encoded when its outer one is decoded, and comes here later. Its operations were counted
 /// with the outer one. Any other caller must have counted them too.
 pub(super) fn decode<T: Proto>(bytes: Bytes) -> Result<T, Status> {
-    T::decode(bytes).map_err(|error| refusal(Code::Internal, error.to_string()))
+    T::decode(bytes).map_err(|error| decoding_error(Code::Internal, error.to_string()))
 }
 
 /// The codec of a gRPC call.
@@ -124,13 +124,13 @@ impl<In: Payload, Out> Decoder for Protobuf<In, Out> {
     }
 }
 
-/// Converts the messages of a JSON body to protobuf. `name` is the name of their type. A body may have several, one
-/// after the other.
-pub(super) fn json(name: &str, body: &[u8]) -> Result<Vec<Encoded>, Status> {
+/// Converts the messages of a JSON body to protobuf. `type_name` is the name of their type. A body may have several,
+/// one after the other.
+pub(super) fn json(type_name: &str, body: &[u8]) -> Result<Vec<Encoded>, Status> {
     // Each object begins with a brace, and each further field or item with a comma. Keys and values do not disturb the
     // count, because they are in base64, which has neither character.
-    let parts = body.iter().filter(|byte| matches!(byte, b'{' | b',')).count();
-    if parts > JSON_PARTS_MAX {
+    let items = body.iter().filter(|byte| matches!(byte, b'{' | b',')).count();
+    if items > JSON_ITEMS_MAX {
         return Err(error::TOO_MANY_OPERATIONS.into());
     }
 
@@ -138,25 +138,28 @@ pub(super) fn json(name: &str, body: &[u8]) -> Result<Vec<Encoded>, Status> {
     for value in serde_json::Deserializer::from_slice(body).into_iter::<&RawValue>() {
         if messages.len() >= JSON_MESSAGES_MAX {
             let problem = format!("a body may have at most {JSON_MESSAGES_MAX} messages");
-            return Err(refusal(Code::InvalidArgument, problem));
+            return Err(decoding_error(Code::InvalidArgument, problem));
         }
-        let message = value.and_then(|value| json_message(name, value));
-        messages.push(message.map_err(|error| refusal(Code::InvalidArgument, error.to_string()))?);
+        let message = value.and_then(|value| json_message(type_name, value));
+        messages.push(
+            message.map_err(|error| decoding_error(Code::InvalidArgument, error.to_string()))?,
+        );
     }
     Ok(messages)
 }
 
 /// Converts one message from JSON to protobuf.
-fn json_message(name: &str, json: &RawValue) -> serde_json::Result<Encoded> {
+fn json_message(type_name: &str, json: &RawValue) -> serde_json::Result<Encoded> {
     let options = DeserializeOptions::new().deny_unknown_fields(false);
     let mut text = serde_json::Deserializer::from_str(json.get());
-    let message = DynamicMessage::deserialize_with_options(descriptor(name), &mut text, &options)?;
+    let message =
+        DynamicMessage::deserialize_with_options(descriptor(type_name), &mut text, &options)?;
     Ok(Encoded::of(&message))
 }
 
 /// The error for a message that its decoder has refused with this text. Only transactions can be nested deeply enough
 /// to reach the decoder's recursion limit, so that case is reported as too many operations.
-fn refusal(code: Code, text: String) -> Status {
+fn decoding_error(code: Code, text: String) -> Status {
     if text.contains("recursion limit") {
         error::TOO_MANY_OPERATIONS.into()
     } else {
@@ -167,19 +170,19 @@ fn refusal(code: Code, text: String) -> Status {
 /// Whether an encoded transaction has more compares and operations than any may have.
 fn has_too_many_steps(transaction: &[u8]) -> bool {
     // The transactions that have been found, but whose own steps are not counted yet.
-    let mut unread = vec![transaction];
+    let mut uncounted = vec![transaction];
     let mut steps = 0;
-    while let Some(transaction) = unread.pop() {
+    while let Some(transaction) = uncounted.pop() {
         for Field { number, contents } in fields(transaction) {
             if matches!(number, COMPARE | SUCCESS | FAILURE) {
                 steps += 1;
             }
             if matches!(number, SUCCESS | FAILURE) {
-                let nested = fields(contents).filter(|field| field.number == NESTED);
-                // One more than the limit is enough to fail the check below, and keeps `unread` small.
-                unread.extend(nested.map(|field| field.contents).take(STEPS_MAX + 1));
+                let nested = fields(contents).filter(|field| field.number == NESTED_TRANSACTION);
+                // One more than the limit is enough to fail the check below, and keeps `uncounted` small.
+                uncounted.extend(nested.map(|field| field.contents).take(STEPS_MAX + 1));
             }
-            if steps > STEPS_MAX || unread.len() > STEPS_MAX {
+            if steps > STEPS_MAX || uncounted.len() > STEPS_MAX {
                 return true;
             }
         }
@@ -217,7 +220,7 @@ mod tests {
 
     #[test]
     fn the_operations_of_nested_transactions_are_counted() {
-        let around = |operations| {
+        let encoded_with_nested = |operations| {
             let inner = TxnRequest {
                 failure: vec![RequestOp::default(); operations],
                 ..TxnRequest::default()
@@ -226,10 +229,10 @@ mod tests {
                 vec![RequestOp { request: Some(Request::RequestTxn(Encoded::of(&inner).0)) }];
             TxnRequest { success, ..TxnRequest::default() }.encode_to_vec()
         };
-        assert!(!has_too_many_steps(&around(STEPS_MAX - 1)));
-        assert!(has_too_many_steps(&around(STEPS_MAX)));
+        assert!(!has_too_many_steps(&encoded_with_nested(STEPS_MAX - 1)));
+        assert!(has_too_many_steps(&encoded_with_nested(STEPS_MAX)));
         // A message that is cut short passes this check. The decoder refuses it afterwards.
-        assert!(!has_too_many_steps(&around(STEPS_MAX)[..100]));
+        assert!(!has_too_many_steps(&encoded_with_nested(STEPS_MAX)[..100]));
     }
 
     #[test]

@@ -15,25 +15,26 @@ use crate::service::Error;
 
 /// An error that etcd's clients know: its code, and its text after `etcdserver: `.
 #[derive(Clone, Copy)]
-pub(super) struct Known(Code, &'static str);
+pub(super) struct EtcdError(Code, &'static str);
 
-pub(super) const COMPACTED: Known =
-    Known(Code::OutOfRange, "mvcc: required revision has been compacted");
-pub(super) const EMPTY_KEY: Known = Known(Code::InvalidArgument, "key is not provided");
-pub(super) const VALUE_PROVIDED: Known = Known(Code::InvalidArgument, "value is provided");
-pub(super) const LEASE_PROVIDED: Known = Known(Code::InvalidArgument, "lease is provided");
-pub(super) const TOO_MANY_OPERATIONS: Known =
-    Known(Code::InvalidArgument, "too many operations in txn request");
-pub(super) const INVALID_SORT: Known = Known(Code::InvalidArgument, "invalid sort option");
-pub(super) const KEY_NOT_FOUND: Known = Known(Code::InvalidArgument, "key not found");
-pub(super) const TTL_TOO_LARGE: Known = Known(Code::OutOfRange, "too large lease TTL");
-pub(super) const AUTH_OFF: Known = Known(Code::FailedPrecondition, "authentication is not enabled");
-pub(super) const NO_LEADER: Known = Known(Code::Unavailable, "no leader");
-pub(super) const STOPPED: Known = Known(Code::Unavailable, "server stopped");
-const TOO_LARGE: Known = Known(Code::InvalidArgument, "request is too large");
-pub(super) const BUSY: Known = Known(Code::ResourceExhausted, "too many requests");
-const NO_USER: Known = Known(Code::InvalidArgument, "user name is empty");
-const INVALID_TOKEN: Known = Known(Code::Unauthenticated, "invalid auth token");
+pub(super) const COMPACTED: EtcdError =
+    EtcdError(Code::OutOfRange, "mvcc: required revision has been compacted");
+pub(super) const EMPTY_KEY: EtcdError = EtcdError(Code::InvalidArgument, "key is not provided");
+pub(super) const VALUE_PROVIDED: EtcdError = EtcdError(Code::InvalidArgument, "value is provided");
+pub(super) const LEASE_PROVIDED: EtcdError = EtcdError(Code::InvalidArgument, "lease is provided");
+pub(super) const TOO_MANY_OPERATIONS: EtcdError =
+    EtcdError(Code::InvalidArgument, "too many operations in txn request");
+pub(super) const INVALID_SORT: EtcdError = EtcdError(Code::InvalidArgument, "invalid sort option");
+pub(super) const KEY_NOT_FOUND: EtcdError = EtcdError(Code::InvalidArgument, "key not found");
+pub(super) const TTL_TOO_LARGE: EtcdError = EtcdError(Code::OutOfRange, "too large lease TTL");
+pub(super) const AUTH_OFF: EtcdError =
+    EtcdError(Code::FailedPrecondition, "authentication is not enabled");
+pub(super) const NO_LEADER: EtcdError = EtcdError(Code::Unavailable, "no leader");
+pub(super) const STOPPED: EtcdError = EtcdError(Code::Unavailable, "server stopped");
+const TOO_LARGE: EtcdError = EtcdError(Code::InvalidArgument, "request is too large");
+pub(super) const BUSY: EtcdError = EtcdError(Code::ResourceExhausted, "too many requests");
+const NO_USER: EtcdError = EtcdError(Code::InvalidArgument, "user name is empty");
+const INVALID_TOKEN: EtcdError = EtcdError(Code::Unauthenticated, "invalid auth token");
 
 /// The properties of a request that decide how it is refused before it reaches its handler.
 pub(crate) struct Caller {
@@ -68,19 +69,19 @@ impl Caller {
     }
 }
 
-impl From<Known> for Status {
-    fn from(Known(code, text): Known) -> Self {
+impl From<EtcdError> for Status {
+    fn from(EtcdError(code, text): EtcdError) -> Self {
         Self::new(code, format!("etcdserver: {text}"))
     }
 }
 
 /// The error of a failed call. Where etcd has a text for the case, the client gets that text, and otherwise kv's own.
-pub(super) fn failure(error: impl Into<Error>) -> Status {
+pub(super) fn grpc_status(error: impl Into<Error>) -> Status {
     let error = error.into();
     tracing::debug!("a call of the etcd API fails: {error}");
-    let known = match &error {
+    let etcd_error = match &error {
         Error::Request(RequestError::Invalid(Invalid::WrittenTwice)) => {
-            Known(Code::InvalidArgument, "duplicate key given in txn request")
+            EtcdError(Code::InvalidArgument, "duplicate key given in txn request")
         }
         Error::Request(RequestError::Invalid(
             Invalid::TransactionLength { .. } | Invalid::Nesting,
@@ -92,7 +93,7 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
             | Invalid::EntrySize,
         )) => TOO_LARGE,
         Error::Request(RequestError::Conflict(Conflict::NotVoter)) => {
-            Known(Code::FailedPrecondition, "bad leader transferee")
+            EtcdError(Code::FailedPrecondition, "bad leader transferee")
         }
         Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge { .. })) => {
             return Status::resource_exhausted(error.to_string());
@@ -100,21 +101,21 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
         // These must not be reported as "no leader": there may well be a leader, whose disk or link is slow.
         Error::Request(
             RequestError::Unknown(_) | RequestError::Unavailable(Unavailable::NoMajority { .. }),
-        ) => Known(Code::Unavailable, "request timed out"),
+        ) => EtcdError(Code::Unavailable, "request timed out"),
         Error::LoginFailed => {
-            Known(Code::InvalidArgument, "authentication failed, invalid user ID or password")
+            EtcdError(Code::InvalidArgument, "authentication failed, invalid user ID or password")
         }
         _ => match error.code() {
             KvCode::Compacted => COMPACTED,
             KvCode::FutureRevision => {
-                Known(Code::OutOfRange, "mvcc: required revision is a future revision")
+                EtcdError(Code::OutOfRange, "mvcc: required revision is a future revision")
             }
             KvCode::KeyNotFound => KEY_NOT_FOUND,
-            KvCode::LeaseNotFound => Known(Code::NotFound, "requested lease not found"),
-            KvCode::LeaseExists => Known(Code::FailedPrecondition, "lease already exists"),
-            KvCode::PermissionDenied => Known(Code::PermissionDenied, "permission denied"),
+            KvCode::LeaseNotFound => EtcdError(Code::NotFound, "requested lease not found"),
+            KvCode::LeaseExists => EtcdError(Code::FailedPrecondition, "lease already exists"),
+            KvCode::PermissionDenied => EtcdError(Code::PermissionDenied, "permission denied"),
             KvCode::TokenEnded => INVALID_TOKEN,
-            KvCode::DiskFull => Known(Code::ResourceExhausted, "mvcc: database space exceeded"),
+            KvCode::DiskFull => EtcdError(Code::ResourceExhausted, "mvcc: database space exceeded"),
             KvCode::Busy | KvCode::TooManyLogins | KvCode::TooManyWatches => BUSY,
             KvCode::NodeStopped => STOPPED,
             KvCode::DataUnreadable => return Status::unavailable(error.to_string()),
@@ -123,11 +124,11 @@ pub(super) fn failure(error: impl Into<Error>) -> Status {
             _ => return Status::invalid_argument(error.to_string()),
         },
     };
-    known.into()
+    etcd_error.into()
 }
 
 /// The error for a body that was not read.
-pub(super) fn unread(error: ReadError) -> Status {
+pub(super) fn unreadable_body(error: ReadError) -> Status {
     match error {
         ReadError::TooLarge | ReadError::OverBudget(_) => TOO_LARGE.into(),
         ReadError::Busy(_) => BUSY.into(),

@@ -19,9 +19,11 @@ use kv_core::model::request::strong::{
 use kv_core::model::settings::Setting;
 use tonic::Status;
 
-use super::client::{Client, SHARD, key_value, keys, lease, number, revision};
+use super::client::{
+    Client, NO_LEASE, SHARD, key_range, key_value, lease_id_of, requested_revision, revision_number,
+};
 use super::decoding::decode;
-use super::error::{self, failure};
+use super::error::{self, grpc_status};
 use super::proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use super::proto::range_request::{SortOrder, SortTarget};
 use super::proto::request_op::Request;
@@ -31,6 +33,7 @@ use super::proto::{
     PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest,
     TxnResponse,
 };
+use crate::service::{DEFAULT_TIMEOUT, NO_SESSION};
 
 /// The most compares or operations in a list, as in etcd by default. The lists of a nested transaction count together
 /// with those around it. The limit grows with the setting `transaction_keys_max`.
@@ -42,7 +45,7 @@ const STEP_BYTES: u64 = 1_024;
 type Header = Option<ResponseHeader>;
 
 pub(super) async fn put(client: Client, request: PutRequest) -> Result<PutResponse, Status> {
-    let (header, replaced) = change(&client, put_of(request)?).await?;
+    let (header, replaced) = write_one_step(&client, put_of(request)?).await?;
     Ok(put_response(header, replaced))
 }
 
@@ -64,7 +67,8 @@ pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnRespon
     // A transaction that changes anything creates exactly one revision. The responses of the steps before the first
     // change still name the revision before it.
     let before = if effects.iter().any(is_change) { revision.previous() } else { revision };
-    let mut builder = ResponseBuilder { effects: effects.into_iter(), seen: before, revision };
+    let mut builder =
+        ResponseBuilder { effects: effects.into_iter(), visible_revision: before, revision };
 
     // The whole transaction is one condition with its branches, so there is one response.
     let outermost = builder.responses_to(&transaction.0).pop();
@@ -72,32 +76,35 @@ pub(super) async fn txn(client: Client, request: TxnRequest) -> Result<TxnRespon
         Some(Response::ResponseTxn(response)) => {
             Ok(TxnResponse { header: client.header(revision), ..response })
         }
-        _ => Err(failure(crate::service::Error::UnexpectedReply)),
+        _ => Err(grpc_status(crate::service::Error::UnexpectedReply)),
     }
 }
 
 pub(super) async fn compact(client: Client, request: CompactionRequest) -> Result<Done, Status> {
-    let oldest = revision(request.revision).ok_or(error::COMPACTED)?;
-    let current = client.strong()?.compact(SHARD, oldest).await.map_err(failure)?;
+    let oldest = requested_revision(request.revision).ok_or(error::COMPACTED)?;
+    let current = client.strong()?.compact(SHARD, oldest).await.map_err(grpc_status)?;
     Ok(Done { header: client.header(current) })
 }
 
 pub(super) async fn transact(client: &Client, transaction: Transaction) -> Result<Outcome, Status> {
     client
         .strong()?
-        .transact(transaction, None, Freshness::Linearizable, None)
+        .transact(transaction, NO_SESSION, Freshness::Linearizable, DEFAULT_TIMEOUT)
         .await
-        .map_err(failure)
+        .map_err(grpc_status)
 }
 
 /// Carries out one step, and returns what it has replaced.
-pub(super) async fn change(client: &Client, step: Step) -> Result<(Header, Listing), Status> {
+pub(super) async fn write_one_step(
+    client: &Client,
+    step: Step,
+) -> Result<(Header, Listing), Status> {
     let Outcome { revision, mut effects } = transact(client, Transaction(vec![step])).await?;
     match effects.pop() {
         Some(Effect::Put(listing) | Effect::Delete(listing)) => {
             Ok((client.header(revision), listing))
         }
-        _ => Err(failure(crate::service::Error::UnexpectedReply)),
+        _ => Err(grpc_status(crate::service::Error::UnexpectedReply)),
     }
 }
 
@@ -113,25 +120,33 @@ fn transaction_of(
     let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
     let operations_left = operations_max.checked_sub(longest).ok_or(error::TOO_MANY_OPERATIONS)?;
 
-    let steps = |operations: Vec<RequestOp>| {
-        let mut steps = Vec::with_capacity(operations.len());
-        for operation in operations {
-            match operation.request.ok_or(error::KEY_NOT_FOUND)? {
-                Request::RequestRange(request) => steps.push(Step::Read(range_of(request)?)),
-                Request::RequestPut(request) => steps.push(put_of(request)?),
-                Request::RequestDeleteRange(request) => steps.push(delete_of(request)?),
-                Request::RequestTxn(encoded) => {
-                    let Transaction(nested) =
-                        transaction_of(decode(encoded)?, operations_left, depth_left)?;
-                    steps.extend(nested);
-                }
+    let compares = request.compare.into_iter().map(compare_of).collect::<Result<_, _>>()?;
+    let success = branch_of(request.success, operations_left, depth_left)?;
+    let failure = branch_of(request.failure, operations_left, depth_left)?;
+    Ok(Transaction::branch(compares, success, failure))
+}
+
+/// Converts the operations of one branch. The limits apply to the transactions that are nested in it.
+fn branch_of(
+    operations: Vec<RequestOp>,
+    operations_max: usize,
+    depth_max: usize,
+) -> Result<Transaction, Status> {
+    let mut steps = Vec::with_capacity(operations.len());
+    for operation in operations {
+        // etcd, too, answers an empty operation with "key not found".
+        match operation.request.ok_or(error::KEY_NOT_FOUND)? {
+            Request::RequestRange(request) => steps.push(Step::Read(range_of(request)?)),
+            Request::RequestPut(request) => steps.push(put_of(request)?),
+            Request::RequestDeleteRange(request) => steps.push(delete_of(request)?),
+            Request::RequestTxn(encoded) => {
+                let Transaction(nested) =
+                    transaction_of(decode(encoded)?, operations_max, depth_max)?;
+                steps.extend(nested);
             }
         }
-        Ok::<_, Status>(Transaction(steps))
-    };
-
-    let compares = request.compare.into_iter().map(compare_of).collect::<Result<_, _>>()?;
-    Ok(Transaction::branch(compares, steps(request.success)?, steps(request.failure)?))
+    }
+    Ok(Transaction(steps))
 }
 
 fn compare_of(compare: proto::Compare) -> Result<Compare, Status> {
@@ -158,11 +173,11 @@ fn compare_of(compare: proto::Compare) -> Result<Compare, Status> {
         (CompareTarget::Value, Some(TargetUnion::Value(given))) => Operand::Value(given),
         (CompareTarget::Value, _) => Operand::Value(Bytes::new()),
     };
-    Ok(Compare { keys: given_keys(compare.key, compare.range_end)?, relation, operand })
+    Ok(Compare { keys: required_key_range(compare.key, compare.range_end)?, relation, operand })
 }
 
 pub(super) fn range_of(request: RangeRequest) -> Result<Range, Status> {
-    let keys = given_keys(request.key, request.range_end)?;
+    let keys = required_key_range(request.key, request.range_end)?;
     let order = match SortTarget::try_from(request.sort_target).map_err(|_| error::INVALID_SORT)? {
         SortTarget::Key => Order::Key,
         SortTarget::Version => Order::Version,
@@ -182,14 +197,14 @@ pub(super) fn range_of(request: RangeRequest) -> Result<Range, Status> {
     // The first and the last revision that a filter accepts. A maximum of zero means that there is none.
     let bounds = |min, max| {
         let (_, unbounded) = Range::ALWAYS;
-        let first = revision(min).unwrap_or_default();
-        let last = if max == 0 { unbounded } else { revision(max).unwrap_or_default() };
+        let first = requested_revision(min).unwrap_or_default();
+        let last = if max == 0 { unbounded } else { requested_revision(max).unwrap_or_default() };
         (first, last)
     };
 
     Ok(Range {
         keys,
-        revision: revision(request.revision),
+        revision: requested_revision(request.revision),
         limit: u64::try_from(request.limit).ok().filter(|limit| *limit > 0),
         detail,
         order,
@@ -207,39 +222,39 @@ fn put_of(request: PutRequest) -> Result<Step, Status> {
     if request.ignore_value && !request.value.is_empty() {
         return Err(error::VALUE_PROVIDED.into());
     }
-    if request.ignore_lease && request.lease != 0 {
+    if request.ignore_lease && request.lease != NO_LEASE {
         return Err(error::LEASE_PROVIDED.into());
     }
 
     let lifetime = if request.ignore_lease {
         Lifetime::Unchanged
-    } else if request.lease == 0 {
+    } else if request.lease == NO_LEASE {
         Lifetime::Unlimited
     } else {
-        Lifetime::Lease(lease(request.lease))
+        Lifetime::Lease(lease_id_of(request.lease))
     };
     Ok(Step::Put {
         key: request.key,
         value: if request.ignore_value { None } else { Some(request.value) },
         lifetime,
-        previous: previous(request.prev_kv),
+        previous: detail_of_replaced(request.prev_kv),
     })
 }
 
 pub(super) fn delete_of(request: DeleteRangeRequest) -> Result<Step, Status> {
     Ok(Step::Delete {
-        keys: given_keys(request.key, request.range_end)?,
-        previous: previous(request.prev_kv),
+        keys: required_key_range(request.key, request.range_end)?,
+        previous: detail_of_replaced(request.prev_kv),
     })
 }
 
 /// The keys that a request names by `key` and `range_end`. Refuses an empty `key`.
-fn given_keys(key: Bytes, end: Bytes) -> Result<KeyRange, Status> {
-    if key.is_empty() { Err(error::EMPTY_KEY.into()) } else { Ok(keys(key, end)) }
+fn required_key_range(key: Bytes, end: Bytes) -> Result<KeyRange, Status> {
+    if key.is_empty() { Err(error::EMPTY_KEY.into()) } else { Ok(key_range(key, end)) }
 }
 
 /// How much a write returns about the records that it replaces.
-fn previous(is_wanted: bool) -> Detail {
+fn detail_of_replaced(is_wanted: bool) -> Detail {
     if is_wanted { Detail::Values } else { Detail::Count }
 }
 
@@ -247,7 +262,7 @@ fn previous(is_wanted: bool) -> Detail {
 struct ResponseBuilder {
     effects: IntoIter<Effect>,
     /// The revision that the next step sees. It becomes `revision` with the first change.
-    seen: Revision,
+    visible_revision: Revision,
     /// The revision of the whole transaction.
     revision: Revision,
 }
@@ -262,11 +277,13 @@ impl ResponseBuilder {
             && let Some(effect) = self.effects.next()
         {
             if is_change(&effect) {
-                self.seen = self.revision;
+                self.visible_revision = self.revision;
             }
 
-            let header =
-                Some(ResponseHeader { revision: number(self.seen), ..ResponseHeader::default() });
+            let header = Some(ResponseHeader {
+                revision: revision_number(self.visible_revision),
+                ..ResponseHeader::default()
+            });
             let mut branch = |succeeded, steps| TxnResponse {
                 header: Some(ResponseHeader::default()),
                 succeeded,

@@ -1,4 +1,5 @@
-//! etcd's service Lease. Times are whole seconds.
+//! etcd's service Lease. A *lease* is a lifetime that several keys share: when it expires or is revoked, they are all
+//! deleted. A client keeps it alive by renewing it. Its *time to live* (TTL) is in whole seconds.
 
 use futures_util::{StreamExt, TryStreamExt};
 use kv_core::model::error::Code;
@@ -6,13 +7,13 @@ use kv_core::model::request::strong::{LEASE_TTL_MAX, LeaseAction};
 use kv_core::model::time::Micros;
 use tonic::Status;
 
-use super::client::{Client, SHARD, lease};
-use super::error::{self, failure};
+use super::client::{Client, SHARD, lease_id_of};
+use super::error::{self, grpc_status};
 use super::proto::{Done, Empty, LeaseGrantRequest, LeaseLeasesResponse, LeaseName, LeaseResponse};
 use super::transport::Messages;
 
 /// The shortest time to live, which is that of etcd with its usual timers.
-const TTL_MIN: i64 = 2;
+const TTL_SECONDS_MIN: i64 = 2;
 
 /// How many leases of one stream are renewed at once.
 const RENEWALS_AT_ONCE: usize = 16;
@@ -22,19 +23,19 @@ pub(super) async fn grant(
     request: LeaseGrantRequest,
 ) -> Result<LeaseResponse, Status> {
     let strong = client.strong()?;
-    let ttl = request.ttl.max(TTL_MIN);
+    let ttl = request.ttl.max(TTL_SECONDS_MIN);
     if seconds(LEASE_TTL_MAX) < ttl {
         return Err(error::TTL_TOO_LARGE.into());
     }
 
     // With the id 0, the client leaves the choice to the server.
     let id = if request.id == 0 {
-        strong.new_lease_id(SHARD).map_err(failure)?
+        strong.new_lease_id(SHARD).map_err(grpc_status)?
     } else {
-        lease(request.id)
+        lease_id_of(request.id)
     };
     let action = LeaseAction::Grant(Micros::from_millis(1_000 * ttl.cast_unsigned()));
-    let (_, revision) = strong.lease(id, action).await.map_err(failure)?;
+    let (_, revision) = strong.lease(id, action).await.map_err(grpc_status)?;
     Ok(LeaseResponse {
         header: client.header(revision),
         id: id.0.cast_signed(),
@@ -44,17 +45,21 @@ pub(super) async fn grant(
 }
 
 pub(super) async fn revoke(client: Client, request: LeaseName) -> Result<Done, Status> {
-    let (_, revision) =
-        client.strong()?.lease(lease(request.id), LeaseAction::Revoke).await.map_err(failure)?;
+    let (_, revision) = client
+        .strong()?
+        .lease(lease_id_of(request.id), LeaseAction::Revoke)
+        .await
+        .map_err(grpc_status)?;
     Ok(Done { header: client.header(revision) })
 }
 
 /// Renews the lease that each request names.
 pub(super) fn keep_alive(client: Client, requests: Messages<LeaseName>) -> Messages<LeaseResponse> {
     let renew = move |LeaseName { id, .. }| {
-        let client = client.for_step();
+        let client = client.with_separate_memory();
         async move {
-            let renewed = describe(&client, id, LeaseAction::Renew, 0).await?;
+            let ttl_if_gone = 0;
+            let renewed = act_and_describe(&client, id, LeaseAction::Renew, ttl_if_gone).await?;
             Ok(LeaseResponse { granted_ttl: 0, ..renewed })
         }
     };
@@ -65,11 +70,12 @@ pub(super) async fn time_to_live(
     client: Client,
     LeaseName { id, keys }: LeaseName,
 ) -> Result<LeaseResponse, Status> {
-    describe(&client, id, LeaseAction::Inspect { keys }, -1).await
+    let ttl_if_gone = -1;
+    act_and_describe(&client, id, LeaseAction::Inspect { keys }, ttl_if_gone).await
 }
 
 pub(super) async fn list(client: Client, _: Empty) -> Result<LeaseLeasesResponse, Status> {
-    let (ids, revision) = client.strong()?.leases(SHARD).await.map_err(failure)?;
+    let (ids, revision) = client.strong()?.leases(SHARD).await.map_err(grpc_status)?;
     let leases =
         ids.into_iter().map(|id| LeaseName { id: id.0.cast_signed(), keys: false }).collect();
     Ok(LeaseLeasesResponse { header: client.header(revision), leases })
@@ -77,13 +83,13 @@ pub(super) async fn list(client: Client, _: Empty) -> Result<LeaseLeasesResponse
 
 /// Carries out an action, and describes the lease afterwards. etcd reports a lease that is gone by a special time to
 /// live, not by an error.
-async fn describe(
+async fn act_and_describe(
     client: &Client,
     id: i64,
     action: LeaseAction,
     ttl_if_gone: i64,
 ) -> Result<LeaseResponse, Status> {
-    match client.strong()?.lease(lease(id), action).await {
+    match client.strong()?.lease(lease_id_of(id), action).await {
         Ok((lease, revision)) => Ok(LeaseResponse {
             header: client.header(revision),
             id,
@@ -97,7 +103,7 @@ async fn describe(
             ttl: ttl_if_gone,
             ..LeaseResponse::default()
         }),
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(grpc_status(error)),
     }
 }
 

@@ -21,19 +21,19 @@ use crate::api::http::{App, Failure};
 use crate::server::mutex::lock;
 
 /// A response with one list of records.
-pub(super) trait Lists: Proto {
+pub(super) trait ListResponse: Proto {
     /// A response with these records, and all other fields empty.
-    fn of(records: Vec<KeyValue>) -> Self;
+    fn with_only(records: Vec<KeyValue>) -> Self;
 }
 
-impl Lists for RangeResponse {
-    fn of(kvs: Vec<KeyValue>) -> Self {
+impl ListResponse for RangeResponse {
+    fn with_only(kvs: Vec<KeyValue>) -> Self {
         Self { kvs, ..Self::default() }
     }
 }
 
-impl Lists for DeleteRangeResponse {
-    fn of(prev_kvs: Vec<KeyValue>) -> Self {
+impl ListResponse for DeleteRangeResponse {
+    fn with_only(prev_kvs: Vec<KeyValue>) -> Self {
         Self { prev_kvs, ..Self::default() }
     }
 }
@@ -51,40 +51,43 @@ pub(super) struct Rest {
 }
 
 /// Makes the handlers that serve a listing `call` over gRPC and as JSON.
-pub(super) fn handlers<In: Proto, Out: Lists, F>(call: fn(Client, In) -> F) -> Handlers
+pub(super) fn handlers<In: Proto, Out: ListResponse, Pending>(
+    call: fn(Client, In) -> Pending,
+) -> Handlers
 where
-    F: Future<Output = Answer<Out>> + Send + 'static,
+    Pending: Future<Output = Answer<Out>> + Send + 'static,
 {
     let json = move |app, request| as_json(app, request, call).unwrap_or_else(error::json);
     Handlers { grpc: post(move |app, request| over_grpc(app, request, call)), json: post(json) }
 }
 
-async fn over_grpc<In: Proto, Out: Lists, F: Future<Output = Answer<Out>>>(
+async fn over_grpc<In: Proto, Out: ListResponse, Pending: Future<Output = Answer<Out>>>(
     app: App,
     request: Request,
-    call: fn(Client, In) -> F,
+    call: fn(Client, In) -> Pending,
 ) -> Result<Response, Failure> {
-    // tonic sends only whole messages. So for a large response, the closure puts the streamed body into `large`, and
-    // gives tonic an empty message. The streamed body then replaces the body of tonic's response.
-    let large = &Mutex::new(None);
-    let call = |client, request| async move {
+    // tonic, the gRPC library, sends only whole messages. So for a large response, the closure fills `streamed_body`,
+    // and gives tonic an empty message. The streamed body then replaces the body of tonic's response.
+    let streamed_body = &Mutex::new(None);
+    let call_and_divert = |client, request| async move {
         let (first, rest) = call(client, request).await?;
         let Some(rest) = rest else { return Ok(first) };
-        *lock(large) = Some(pieces::grpc_body(in_pieces(first, rest)));
+        *lock(streamed_body) = Some(pieces::grpc_body(in_pieces(first, rest)));
         Ok(Out::default())
     };
 
-    let response = grpc_unary(app, request, call).await?;
-    let large = lock(large).take();
-    Ok(response.map(|body| large.unwrap_or(body)))
+    let response = grpc_unary(app, request, call_and_divert).await?;
+    let replacement = lock(streamed_body).take();
+    Ok(response.map(|tonic_body| replacement.unwrap_or(tonic_body)))
 }
 
-async fn as_json<In: Proto, Out: Lists, F: Future<Output = Answer<Out>>>(
+async fn as_json<In: Proto, Out: ListResponse, Pending: Future<Output = Answer<Out>>>(
     app: App,
     request: Request,
-    call: fn(Client, In) -> F,
+    call: fn(Client, In) -> Pending,
 ) -> Result<Response, Status> {
     let (client, mut requests) = read_json(In::NAME, app, request).await?;
+    // An empty body stands for a message whose fields all have their defaults.
     let Encoded(request) = requests.pop().unwrap_or_default();
 
     let (first, rest) = call(client, In::read(request)?).await?;
@@ -96,8 +99,8 @@ async fn as_json<In: Proto, Out: Lists, F: Future<Output = Answer<Out>>>(
     Ok(json_response(body))
 }
 
-fn in_pieces<Out: Lists>(first: Out, Rest { parts, bytes }: Rest) -> Messages<Piece<Out>> {
-    let more = parts.map_ok(|records| Piece::More(Out::of(records)));
+fn in_pieces<Out: ListResponse>(first: Out, Rest { parts, bytes }: Rest) -> Messages<Piece<Out>> {
+    let more = parts.map_ok(|records| Piece::More(Out::with_only(records)));
     stream::iter([Ok(Piece::First(first, bytes))])
         .chain(more)
         .chain(stream::iter([Ok(Piece::End)]))

@@ -21,15 +21,16 @@ use kv_core::model::time::Micros;
 use kv_core::shell::watch::Subject;
 use tonic::Status;
 
-use super::client::{Client, SHARD, key_value, lease, number};
-use super::error::{self, failure};
-use super::keys::{change, transact};
+use super::client::{Client, NO_LEASE, SHARD, key_value, lease_id_of, revision_number};
+use super::error::{self, grpc_status};
+use super::keys::{transact, write_one_step};
 use super::leases;
 use super::proto::{
     CampaignResponse, Done, LeaderKey, LeaderResponse, LeaseGrantRequest, LockRequest,
     LockResponse, ProclaimRequest, UnlockRequest,
 };
 use super::transport::Messages;
+use crate::service::DEFAULT_TIMEOUT;
 
 /// The time to live of the lease that a contender without one gets, in seconds.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -46,7 +47,7 @@ pub(super) async fn unlock(client: Client, request: UnlockRequest) -> Result<Don
     if request.key.is_empty() {
         return Err(error::EMPTY_KEY.into());
     }
-    let (header, _) = change(&client, delete(&request.key)).await?;
+    let (header, _) = write_one_step(&client, delete_step(&request.key)).await?;
     Ok(Done { header })
 }
 
@@ -70,7 +71,7 @@ pub(super) async fn proclaim(
         previous: Detail::Count,
     };
 
-    let outcome = as_leader(&client, &leader, step).await?;
+    let outcome = run_if_leader(&client, &leader, step).await?;
     let is_leader = outcome.effects.first() == Some(&Effect::Then);
     if !is_leader {
         return Err(Status::unknown("election: not leader"));
@@ -80,31 +81,32 @@ pub(super) async fn proclaim(
 
 pub(super) async fn resign(client: Client, request: ProclaimRequest) -> Result<Done, Status> {
     let leader = request.leader.ok_or_else(no_leader_key)?;
-    let outcome = as_leader(&client, &leader, delete(&leader.key)).await?;
+    let outcome = run_if_leader(&client, &leader, delete_step(&leader.key)).await?;
     Ok(Done { header: client.header(outcome.revision) })
 }
 
 pub(super) async fn leader(client: Client, request: LockRequest) -> Result<LeaderResponse, Status> {
-    let (oldest, revision) = first(&client, by_age(&request.name)).await?;
+    let (oldest, revision) = read_first(&client, oldest_contender(&request.name)).await?;
     let oldest = oldest.ok_or_else(|| Status::unknown("election: no leader"))?;
     Ok(LeaderResponse { header: client.header(revision), kv: Some(key_value(oldest)) })
 }
 
 /// Reports the leader, and again whenever it or its value changes.
 pub(super) fn observe(client: Client, requests: Messages<LockRequest>) -> Messages<LeaderResponse> {
-    let follow = move |request: LockRequest| {
-        let client = client.clone();
-        stream::try_unfold(None, move |reported| {
-            let client = client.clone();
-            let contenders = by_age(&request.name);
-            async move {
-                let (response, reported) = next_leader(&client, &contenders, reported).await?;
-                Ok(Some((response, Some(reported))))
-            }
-        })
-    };
     // The call has only one request.
-    requests.take(1).map_ok(follow).try_flatten().boxed()
+    let observations =
+        requests.take(1).map_ok(move |request| leaders(client.clone(), &request.name));
+    observations.try_flatten().boxed()
+}
+
+/// The endless stream of reports about the leader of the election `name`.
+fn leaders(client: Client, name: &[u8]) -> Messages<LeaderResponse> {
+    let start = (client, oldest_contender(name), None);
+    let reports = stream::try_unfold(start, |(client, contenders, last_reported)| async move {
+        let (response, reported) = next_leader(&client, &contenders, last_reported).await?;
+        Ok(Some((response, (client, contenders, Some(reported)))))
+    });
+    reports.boxed()
 }
 
 /// What an observer was last told.
@@ -132,7 +134,7 @@ async fn next_leader(
             None => None,
         };
         let (oldest, current) =
-            first(client, Range { revision: changed, ..contenders.clone() }).await?;
+            read_first(client, Range { revision: changed, ..contenders.clone() }).await?;
         let read = changed.unwrap_or(current);
         last_read = Some(read);
 
@@ -150,8 +152,8 @@ async fn next_leader(
 /// Puts the key of a contender, and waits until it is the oldest. Returns that key, and the current revision.
 async fn acquire(client: &Client, request: LockRequest) -> Result<(LeaderKey, Revision), Status> {
     let LockRequest { name, lease: mut lease_id, value } = request;
-    // Zero means "no lease" in a request for a lock, and "choose an id" in a request for a lease.
-    if lease_id == 0 {
+    // A contender without a lease gets one. The id 0 in that request lets the server choose.
+    if lease_id == NO_LEASE {
         let granted =
             leases::grant(client.clone(), LeaseGrantRequest { ttl: DEFAULT_TTL_SECONDS, id: 0 })
                 .await?;
@@ -162,7 +164,7 @@ async fn acquire(client: &Client, request: LockRequest) -> Result<(LeaderKey, Re
     let put = Step::Put {
         key: key.clone(),
         value: Some(value),
-        lifetime: Lifetime::Lease(lease(lease_id)),
+        lifetime: Lifetime::Lease(lease_id_of(lease_id)),
         // Return the record that the put replaces, without its value.
         previous: Detail::Keys,
     };
@@ -180,17 +182,20 @@ async fn acquire(client: &Client, request: LockRequest) -> Result<(LeaderKey, Re
     // earlier call with the same lease may hold the lock.
     let mut cleanup = DeleteOnDrop(None);
     if replaced.is_none() {
-        cleanup.0 =
-            Some(NewKey { client: client.for_step(), key: key.clone(), written: outcome.revision });
+        cleanup.0 = Some(NewKey {
+            client: client.with_separate_memory(),
+            key: key.clone(),
+            written: outcome.revision,
+        });
     }
 
     wait_for_older_keys(client, &name, created).await?;
 
     // The lease may have ended meanwhile, and the key with it.
-    match first(client, Range::of(KeyRange::of_key(&key))).await? {
+    match read_first(client, Range::of(KeyRange::of_key(&key))).await? {
         (Some((_, own)), revision) if own.created == created => {
             cleanup.cancel();
-            Ok((LeaderKey { name, key, rev: number(created), lease: lease_id }, revision))
+            Ok((LeaderKey { name, key, rev: revision_number(created), lease: lease_id }, revision))
         }
         _ => Err(Status::unknown("mutex: session is expired")),
     }
@@ -204,9 +209,12 @@ async fn wait_for_older_keys(
 ) -> Result<(), Status> {
     loop {
         // The youngest of the older keys is just before this contender in the queue.
-        let older =
-            Range { descending: true, created: (Revision(0), created.previous()), ..by_age(name) };
-        let (predecessor, revision) = first(client, older).await?;
+        let older = Range {
+            descending: true,
+            created: (Revision(0), created.previous()),
+            ..oldest_contender(name)
+        };
+        let (predecessor, revision) = read_first(client, older).await?;
         let Some((key, _)) = predecessor else { return Ok(()) };
         // Look again after any change: the predecessor may have given up while a still older key holds the lock.
         next_change(client, KeyRange::of_key(&key), revision).await?;
@@ -232,7 +240,8 @@ impl DeleteOnDrop {
 impl Drop for DeleteOnDrop {
     fn drop(&mut self) {
         if let Some(NewKey { client, key, written }) = self.0.take() {
-            let leave = if_equal(&key, Operand::Revision(number(written)), delete(&key));
+            let leave =
+                if_equal(&key, Operand::Revision(revision_number(written)), delete_step(&key));
             // If this fails, the key goes with its lease.
             tokio::spawn(async move { transact(&client, leave).await });
         }
@@ -242,7 +251,7 @@ impl Drop for DeleteOnDrop {
 /// Carries out a step if a leader still has its key. In that case, the first effect is [`Effect::Then`].
 ///
 /// `leader.rev` is the revision that created the key, so a key that was deleted and put again does not count.
-async fn as_leader(client: &Client, leader: &LeaderKey, step: Step) -> Result<Outcome, Status> {
+async fn run_if_leader(client: &Client, leader: &LeaderKey, step: Step) -> Result<Outcome, Status> {
     transact(client, if_equal(&leader.key, Operand::Created(leader.rev), step)).await
 }
 
@@ -253,7 +262,7 @@ fn if_equal(key: &[u8], operand: Operand, step: Step) -> Transaction {
 }
 
 /// The keys of the contenders for a name, ordered by age and limited to the first.
-fn by_age(name: &[u8]) -> Range {
+fn oldest_contender(name: &[u8]) -> Range {
     Range {
         order: Order::Created,
         limit: Some(1),
@@ -262,16 +271,16 @@ fn by_age(name: &[u8]) -> Range {
 }
 
 /// The first record of a range, and the current revision.
-async fn first(
+async fn read_first(
     client: &Client,
     range: Range,
 ) -> Result<(Option<(Bytes, Record)>, Revision), Status> {
-    let step = client.for_step();
-    let (listing, revision) = step
+    let reader = client.with_separate_memory();
+    let (listing, revision) = reader
         .strong()?
-        .range(SHARD, &range, Freshness::Linearizable, None)
+        .range(SHARD, &range, Freshness::Linearizable, DEFAULT_TIMEOUT)
         .await
-        .map_err(failure)?;
+        .map_err(grpc_status)?;
     Ok((listing.records.into_iter().next(), revision))
 }
 
@@ -291,11 +300,11 @@ async fn next_change(
     match answer {
         Ok(revision) => Ok(revision),
         Err(error) if error.code() == Code::Compacted => Ok(None),
-        Err(error) => Err(failure(error)),
+        Err(error) => Err(grpc_status(error)),
     }
 }
 
-fn delete(key: &[u8]) -> Step {
+fn delete_step(key: &[u8]) -> Step {
     Step::Delete { keys: KeyRange::of_key(key), previous: Detail::Count }
 }
 

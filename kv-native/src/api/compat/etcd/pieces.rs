@@ -14,6 +14,11 @@ use super::decoding::Encoded;
 use super::transport::{Messages, Proto, to_json};
 use crate::api::http::grpc;
 
+/// The size of the prefix of a gRPC message: one byte that says whether it is compressed, and four for its length.
+const PREFIX_BYTES: usize = 5;
+
+const NOT_COMPRESSED: u8 = 0;
+
 /// A message, or a piece of one that has a single list.
 pub(super) enum Piece<T> {
     /// A complete message.
@@ -33,8 +38,8 @@ pub(super) fn whole<T: 'static>(messages: Messages<T>) -> Messages<Piece<T>> {
 /// The messages as the body of a gRPC response.
 pub(super) fn grpc_body<T: Proto>(pieces: Messages<Piece<T>>) -> Body {
     let encode = |piece: Result<Piece<T>, Status>| match piece? {
-        Piece::Whole(message) => start(&message, 0),
-        Piece::First(first, following) => start(&first, following),
+        Piece::Whole(message) => frame_start(&message, 0),
+        Piece::First(first, following_bytes) => frame_start(&first, following_bytes),
         Piece::More(items) => Ok(Encoded::of(&items).0),
         Piece::End => Ok(Bytes::new()),
     };
@@ -42,19 +47,18 @@ pub(super) fn grpc_body<T: Proto>(pieces: Messages<Piece<T>>) -> Body {
     grpc::body(pieces.map(encode).try_filter(has_bytes).boxed())
 }
 
-/// The beginning of a gRPC message: its prefix and first piece. `following` is the size of the other pieces.
-fn start(first: &impl Proto, following: u64) -> Result<Bytes, Status> {
-    let own = first.encoded_len();
-    let bytes = own as u64 + following;
+/// The beginning of a gRPC message: its prefix and first piece. `following_bytes` is the size of the other pieces.
+fn frame_start(first: &impl Proto, following_bytes: u64) -> Result<Bytes, Status> {
+    let first_bytes = first.encoded_len();
+    let bytes = first_bytes as u64 + following_bytes;
     let length = u32::try_from(bytes).map_err(|_| {
         Status::resource_exhausted(format!(
             "the answer has {bytes} bytes, but a message of gRPC may have only 4 GiB; read it in pages or fragments"
         ))
     })?;
 
-    // The prefix has five bytes: a zero, which says that the message is not compressed, and the length.
-    let mut start = Vec::with_capacity(5 + own);
-    start.put_u8(0);
+    let mut start = Vec::with_capacity(PREFIX_BYTES + first_bytes);
+    start.put_u8(NOT_COMPRESSED);
     start.put_u32(length);
     first.encode(&mut start).expect("the buffer grows");
     Ok(start.into())
@@ -73,12 +77,12 @@ pub(super) fn json<T: Proto>(
     let text = |message: &T| to_json(T::NAME, Encoded::of(message));
 
     // The text of the first piece from the closing bracket on. It is held back until all items have been sent.
-    let mut end = String::new();
+    let mut held_back_end = String::new();
     let texts = pieces.map_ok(move |piece| match piece {
         Piece::Whole(message) => format!("{before}{}{after}", text(&message)),
         Piece::First(first, _) => {
             let mut start = format!("{before}{}{after}", text(&first));
-            end = start.split_off(start.rfind(']').expect("the first piece has items"));
+            held_back_end = start.split_off(start.rfind(']').expect("the first piece has items"));
             start
         }
         Piece::More(items) => {
@@ -87,7 +91,7 @@ pub(super) fn json<T: Proto>(
             let (items, _) = list.expect("each piece has items");
             format!(",{items}")
         }
-        Piece::End => std::mem::take(&mut end),
+        Piece::End => std::mem::take(&mut held_back_end),
     });
     texts.boxed()
 }

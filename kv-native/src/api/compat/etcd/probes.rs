@@ -1,4 +1,4 @@
-//! The probes of etcd's deployments. They need no token.
+//! `/livez` and `/readyz`: the health checks that tools such as Kubernetes send to etcd. They need no token.
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -8,7 +8,7 @@ use crate::api::http::{App, Failure};
 /// Whether the node still works. Restarting it would not bring back a majority, so that does not matter here.
 pub(super) async fn live(app: App) -> Response {
     let view = app.service.as_node().view().await;
-    text(view.map(drop).map_err(Failure::from))
+    probe_response(view.map(drop).map_err(Failure::from))
 }
 
 /// Whether the node is ready, and knows a leader.
@@ -19,10 +19,10 @@ pub(super) async fn ready(app: App) -> Response {
         }
         Ok(app.service.strong().check_leader().await?)
     };
-    text(check.await)
+    probe_response(check.await)
 }
 
-fn text(result: Result<(), Failure>) -> Response {
+fn probe_response(result: Result<(), Failure>) -> Response {
     match result {
         Ok(()) => "ok\n".into_response(),
         Err(failure) => {

@@ -22,15 +22,15 @@ use kv_core::model::request::strong::{
 use tonic::Status;
 
 use super::client::{Client, SHARD, key_value};
-use super::error::failure;
+use super::error::grpc_status;
 use super::keys::{delete_of, delete_response, range_of, range_response};
 use super::listing::{Answer, Rest};
 use super::proto::{
     DeleteRangeRequest, DeleteRangeResponse, KeyValue, RangeRequest, RangeResponse,
 };
 use super::transport::until_stop;
-use crate::service::Error;
 use crate::service::strong::{Begun, Later, Strong};
+use crate::service::{DEFAULT_TIMEOUT, Error, NO_SESSION};
 
 /// The number of the protobuf field that lists the records. The number matters only for the size of a record's tag,
 /// which is one byte for all numbers below 16. So this one serves for both kinds of response.
@@ -46,9 +46,9 @@ pub(super) async fn read(client: Client, request: RangeRequest) -> Answer<RangeR
     let begun = if is_serializable {
         client.read_serializable(begin).await
     } else {
-        begin(Freshness::Linearizable, None).await
+        begin(Freshness::Linearizable, DEFAULT_TIMEOUT).await
     };
-    let Begun { listing, current, later } = begun.map_err(failure)?;
+    let Begun { listing, current, later } = begun.map_err(grpc_status)?;
 
     let response = range_response(client.header(current), listing);
     let Some(later) = later else { return Ok((response, None)) };
@@ -63,13 +63,15 @@ pub(super) async fn delete(
     let step = delete_of(request)?;
     let strong = client.strong()?;
 
-    let result = carry_out(strong, step.clone()).await;
+    let result = run_delete(strong, step.clone()).await;
     let (revision, removed) = match (result, step) {
         // The old records are wanted, but are too many for one reply. The refused step has deleted nothing.
-        (Err(error), Step::Delete { keys, previous: Detail::Values }) if is_about_size(&error) => {
+        (Err(error), Step::Delete { keys, previous: Detail::Values })
+            if is_result_too_large(&error) =>
+        {
             return Box::pin(delete_and_list(&client, keys)).await;
         }
-        (result, _) => result.map_err(failure)?,
+        (result, _) => result.map_err(grpc_status)?,
     };
     Ok((delete_response(client.header(revision), removed), None))
 }
@@ -79,20 +81,22 @@ pub(super) async fn delete(
 async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeResponse> {
     let strong = client.strong()?;
     let counting = Step::Delete { keys: keys.clone(), previous: Detail::Count };
-    let (revision, removed) = carry_out(strong, counting).await.map_err(failure)?;
+    let (revision, removed) = run_delete(strong, counting).await.map_err(grpc_status)?;
     if removed.count == 0 {
         return Ok((delete_response(client.header(revision), removed), None));
     }
 
     let before = Range { revision: Some(revision.previous()), ..Range::of(keys) };
-    let begun = strong.begin_range(SHARD, &before, Freshness::Linearizable, None, Some(measure));
-    let unlisted = |cause: &dyn Debug| {
+    let begun =
+        strong.begin_range(SHARD, &before, Freshness::Linearizable, DEFAULT_TIMEOUT, Some(measure));
+    let listing_failed = |cause: &dyn Debug| {
         Status::unavailable(format!(
             "the keys were deleted at revision {}, but cannot be listed ({cause:?})",
             revision.0
         ))
     };
-    let Begun { listing, later, .. } = begun.await.map_err(|error| unlisted(&error.code()))?;
+    let Begun { listing, later, .. } =
+        begun.await.map_err(|error| listing_failed(&error.code()))?;
 
     let response =
         delete_response(client.header(revision), Listing { count: removed.count, ..listing });
@@ -100,14 +104,15 @@ async fn delete_and_list(client: &Client, keys: KeyRange) -> Answer<DeleteRangeR
     let is_serializable = false;
     let (prev_kvs, rest) = first_and_rest(client.clone(), later, is_serializable)
         .await
-        .map_err(|status| unlisted(&status.code()))?;
+        .map_err(|status| listing_failed(&status.code()))?;
     Ok((DeleteRangeResponse { prev_kvs, ..response }, Some(rest)))
 }
 
 /// Carries out a delete as a transaction of one step. Returns its revision, and what it has removed.
-async fn carry_out(strong: Strong<'_>, delete: Step) -> Result<(Revision, Listing), Error> {
-    let Outcome { revision, mut effects } =
-        strong.transact(Transaction(vec![delete]), None, Freshness::Linearizable, None).await?;
+async fn run_delete(strong: Strong<'_>, delete: Step) -> Result<(Revision, Listing), Error> {
+    let Outcome { revision, mut effects } = strong
+        .transact(Transaction(vec![delete]), NO_SESSION, Freshness::Linearizable, DEFAULT_TIMEOUT)
+        .await?;
     match effects.pop() {
         Some(Effect::Delete(removed)) => Ok((revision, removed)),
         _ => Err(Error::UnexpectedReply),
@@ -115,7 +120,7 @@ async fn carry_out(strong: Strong<'_>, delete: Step) -> Result<(Revision, Listin
 }
 
 /// Whether a request was refused because its result would be too large.
-fn is_about_size(error: &Error) -> bool {
+fn is_result_too_large(error: &Error) -> bool {
     matches!(
         error,
         Error::Request(
@@ -131,57 +136,58 @@ async fn first_and_rest(
     later: Box<Later>,
     is_serializable: bool,
 ) -> Result<(Vec<KeyValue>, Rest), Status> {
-    let mut reader = Reader { client, later, is_serializable };
-    let first = reader.next().await?.expect("at least one record was measured");
-    let client = reader.client.clone();
+    let mut second_read = SecondRead { client, later, is_serializable };
+    let first = second_read.next().await?.expect("at least one record was measured");
+    let client = second_read.client.clone();
     // `next` reserves memory only until it returns. These records stay in use until the response is sent, so charge
     // them to the whole call.
     client.service.reservation().force(first.iter().map(encoded_bytes).sum());
 
     // `next` has subtracted the first records, so this is the size of the rest.
-    let bytes = reader.later.bytes;
-    let parts = stream::try_unfold(reader, |mut reader| async move {
-        let part = reader.next().await?;
-        Ok(part.map(|records| (records, reader)))
+    let bytes = second_read.later.bytes;
+    let parts = stream::try_unfold(second_read, |mut second_read| async move {
+        let part = second_read.next().await?;
+        Ok(part.map(|records| (records, second_read)))
     });
     Ok((first, Rest { bytes, parts: until_stop(&client, parts.boxed()) }))
 }
 
 /// The second read of a range that was measured.
-struct Reader {
+struct SecondRead {
     client: Client,
     /// The records that have yet to be read, and their size.
     later: Box<Later>,
     is_serializable: bool,
 }
 
-impl Reader {
+impl SecondRead {
     /// Reads the next records, and checks that their size agrees with the measurement. `None` after the last ones.
     async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Status> {
-        let differs = || Status::internal("the range has changed while it was read; read it again");
+        let range_changed =
+            || Status::internal("the range has changed while it was read; read it again");
         while self.later.bytes > 0 {
-            // `step` reserves the memory for one part, and gives it back when it is dropped. Each attempt to read
+            // `reader` reserves the memory for one part, and gives it back when it is dropped. Each attempt to read
             // advances its own copy of the position, `parts`, so that a failed one can be repeated.
-            let step = self.client.for_step();
+            let reader = self.client.with_separate_memory();
             let read = |freshness, timeout| {
                 let mut parts = self.later.parts.with(freshness, timeout);
-                let strong = step.service.strong();
+                let strong = reader.service.strong();
                 async move { Ok((parts.next(strong).await?, parts)) }
             };
             let result = if self.is_serializable {
                 self.client.read_serializable(read).await
             } else {
-                read(Freshness::Linearizable, None).await
+                read(Freshness::Linearizable, DEFAULT_TIMEOUT).await
             };
-            let (part, remaining) = result.map_err(failure)?;
+            let (part, remaining) = result.map_err(grpc_status)?;
             self.later.parts = remaining;
 
             // The range must neither end before the measured bytes are used up, nor exceed them.
-            let (listing, _) = part.ok_or_else(differs)?;
+            let (listing, _) = part.ok_or_else(range_changed)?;
             let records: Vec<KeyValue> = listing.records.into_iter().map(key_value).collect();
             if !records.is_empty() {
                 let bytes = records.iter().map(encoded_bytes).sum();
-                self.later.bytes = self.later.bytes.checked_sub(bytes).ok_or_else(differs)?;
+                self.later.bytes = self.later.bytes.checked_sub(bytes).ok_or_else(range_changed)?;
                 return Ok(Some(records));
             }
         }

@@ -67,9 +67,9 @@ pub(super) struct Handlers {
 }
 
 /// Serves a call with one request and one response.
-pub(super) fn unary<In: Proto, Out: Proto, F>(call: fn(Client, In) -> F) -> Handlers
+pub(super) fn unary<In: Proto, Out: Proto, Pending>(call: fn(Client, In) -> Pending) -> Handlers
 where
-    F: Future<Output = Result<Out, Status>> + Send + 'static,
+    Pending: Future<Output = Result<Out, Status>> + Send + 'static,
 {
     let call: Unary = Arc::new(move |client, Encoded(request)| {
         Box::pin(async move {
@@ -81,27 +81,29 @@ where
 }
 
 /// Like [`unary`], for frequent calls: it avoids copying each gRPC response, but takes much longer to compile.
-pub(super) fn frequent<In: Proto, Out: Proto, F>(call: fn(Client, In) -> F) -> Handlers
+pub(super) fn unary_without_copy<In: Proto, Out: Proto, Pending>(
+    call: fn(Client, In) -> Pending,
+) -> Handlers
 where
-    F: Future<Output = Result<Out, Status>> + Send + 'static,
+    Pending: Future<Output = Result<Out, Status>> + Send + 'static,
 {
     Handlers { grpc: post(move |app, request| grpc_unary(app, request, call)), ..unary(call) }
 }
 
-/// The part of [`unary`] that is compiled only once. `input` and `output` are the names of the message types.
-fn encoded_unary(call: Unary, input: &'static str, output: &'static str) -> Handlers {
-    let shared = Arc::clone(&call);
+/// The part of [`unary`] that is compiled only once, and so knows the types of the messages only by name.
+fn encoded_unary(call: Unary, request_type: &'static str, response_type: &'static str) -> Handlers {
+    let grpc_call = Arc::clone(&call);
     let grpc = move |app, request| {
-        grpc_unary(app, request, move |client, message| shared(client, message))
+        grpc_unary(app, request, move |client, message| grpc_call(client, message))
     };
 
-    let json = move |app, request| async move {
-        let (client, mut requests) = read_json(input, app, request).await?;
+    let try_json = move |app, request| async move {
+        let (client, mut requests) = read_json(request_type, app, request).await?;
         // An empty body stands for a message whose fields all have their defaults.
         let response = call(client, requests.pop().unwrap_or_default()).await?;
-        Ok(json_response(Body::from(to_json(output, response))))
+        Ok(json_response(Body::from(to_json(response_type, response))))
     };
-    let json = move |app, request| json(app, request).unwrap_or_else(error::json);
+    let json = move |app, request| try_json(app, request).unwrap_or_else(error::json);
     Handlers { grpc: post(grpc), json: post(json) }
 }
 
@@ -109,19 +111,19 @@ fn encoded_unary(call: Unary, input: &'static str, output: &'static str) -> Hand
 pub(super) async fn grpc_unary<
     In: Payload,
     Out: Payload,
-    F: Future<Output = Result<Out, Status>>,
+    Pending: Future<Output = Result<Out, Status>>,
 >(
     app: App,
     request: Request,
-    call: impl Fn(Client, In) -> F,
+    call: impl Fn(Client, In) -> Pending,
 ) -> Result<Response, Failure> {
-    let limit =
+    let bytes_max =
         usize::try_from(app.service.value_bytes_max() + WRAPPING_BYTES).unwrap_or(usize::MAX);
     check_content_type(request.headers())?;
 
     let client = Client::of(app, &request);
     let call = |message| call(client.clone(), message);
-    Ok(grpc::unary(Protobuf::<In, Out>::default(), request, limit, call).await)
+    Ok(grpc::unary(Protobuf::<In, Out>::default(), request, bytes_max, call).await)
 }
 
 /// Serves a call with a stream in each direction. The responses may go on after the last request.
@@ -141,24 +143,25 @@ async fn grpc_stream<In: Proto, Out: Proto>(
     let client = Client::of(app, &request);
 
     // tonic, the gRPC library, can send only whole messages, not pieces. So it only decodes the requests and makes the
-    // headers. The closure gives it an empty stream of responses, and leaves the real body in `own_body`.
-    let mut own_body = None;
+    // headers. The closure gives it an empty stream of responses, and leaves the real body in `streamed_body`.
+    let mut streamed_body = None;
     let service = service_fn(|request: tonic::Request<Streaming<In>>| {
         let reservation = client.service.reservation().clone();
         // The client may pause between its requests. The memory of each is given back once it has been decoded.
         reservation.set_stream();
         let requests = request.into_inner().inspect(move |_| reservation.resize(0));
         let responses = until_stop(&client, call(client.clone(), requests.boxed()));
-        own_body = Some(pieces::grpc_body(responses));
+        streamed_body = Some(pieces::grpc_body(responses));
         std::future::ready(Ok(tonic::Response::new(stream::empty())))
     });
 
-    let limit = (STREAMED_BYTES_MAX + 2 * key_bytes) as usize;
-    let mut grpc = Grpc::new(Protobuf::<In, Encoded>::default()).max_decoding_message_size(limit);
+    let bytes_max = (STREAMED_BYTES_MAX + 2 * key_bytes) as usize;
+    let mut grpc =
+        Grpc::new(Protobuf::<In, Encoded>::default()).max_decoding_message_size(bytes_max);
     let response = grpc.streaming(service, request).await;
 
     // If tonic has refused the call, the closure has not run, and tonic's body stays.
-    Ok(response.map(|refusal| own_body.unwrap_or_else(|| Body::new(refusal))))
+    Ok(response.map(|refusal| streamed_body.unwrap_or_else(|| Body::new(refusal))))
 }
 
 /// Reads all requests from the body, and sends each response as a line of JSON.
@@ -205,37 +208,38 @@ pub(super) fn until_stop<T: Send + 'static>(
     stream::unfold(Some((client.service.clone(), responses)), next).boxed()
 }
 
-/// Reads a JSON body with any number of messages of the type `name`. Returns the sender, and the messages as protobuf.
+/// Reads a JSON body with any number of messages of one type. Returns the sender, and the messages as protobuf.
 pub(super) async fn read_json(
-    name: &str,
+    type_name: &str,
     app: App,
     request: Request,
 ) -> Result<(Client, Vec<Encoded>), Status> {
     // Base64 has four characters for three bytes.
-    let limit = (app.service.value_bytes_max() + WRAPPING_BYTES).div_ceil(3) * 4;
+    let bytes_max = (app.service.value_bytes_max() + WRAPPING_BYTES).div_ceil(3) * 4;
     let client = Client::of(app, &request);
     let (head, body) = request.into_parts();
-    let bytes = body::up_to(limit, &head.headers, body).await.map_err(error::unread)?;
-    Ok((client, decoding::json(name, &bytes)?))
+    let bytes =
+        body::up_to(bytes_max, &head.headers, body).await.map_err(error::unreadable_body)?;
+    Ok((client, decoding::json(type_name, &bytes)?))
 }
 
 /// Converts a message, whose type has this name, from protobuf to JSON.
-pub(super) fn to_json(name: &str, Encoded(bytes): Encoded) -> String {
-    let dynamic =
-        DynamicMessage::decode(descriptor(name), bytes).expect("a message fits its own definition");
+pub(super) fn to_json(type_name: &str, Encoded(bytes): Encoded) -> String {
+    let dynamic = DynamicMessage::decode(descriptor(type_name), bytes)
+        .expect("a message fits its own definition");
 
     let mut text = Vec::new();
-    let options = SerializeOptions::new().use_proto_field_name(true);
     // Keep the field names of `etcd.proto`, such as `mod_revision`. The default would be `modRevision`.
+    let options = SerializeOptions::new().use_proto_field_name(true);
     dynamic
         .serialize_with_options(&mut serde_json::Serializer::new(&mut text), &options)
         .expect("all its fields have a JSON form");
     String::from_utf8(text).expect("JSON is UTF-8")
 }
 
-pub(super) fn descriptor(name: &str) -> MessageDescriptor {
+pub(super) fn descriptor(type_name: &str) -> MessageDescriptor {
     DESCRIPTORS
-        .get_message_by_name(&format!("etcdserverpb.{name}"))
+        .get_message_by_name(&format!("etcdserverpb.{type_name}"))
         .expect("each message was generated from its descriptor")
 }
 

@@ -19,8 +19,8 @@ use kv_core::shell::watch::{Creation, Refusal, StreamEvent, WatchStream};
 use prost::Message;
 use tonic::Status;
 
-use super::client::{Client, key_value, keys, number, revision};
-use super::error::{NO_LEADER, failure};
+use super::client::{Client, key_range, key_value, requested_revision, revision_number};
+use super::error::{NO_LEADER, grpc_status};
 use super::pieces::Piece;
 use super::proto::event::EventType;
 use super::proto::watch_create_request::FilterType;
@@ -48,7 +48,7 @@ struct Watches {
     running: Running<WatchStream>,
     by_id: BTreeMap<u64, Watch>,
     /// The watch that is being created, and has no id yet.
-    pending: Option<Watch>,
+    being_created: Option<Watch>,
     /// The revision that is being sent in pieces. While there is one, each event of the core must continue it.
     large_revision: Option<LargeRevision>,
 }
@@ -86,7 +86,7 @@ pub(super) fn serve(
         client,
         requests: requests.fuse(),
         by_id: BTreeMap::new(),
-        pending: None,
+        being_created: None,
         large_revision: None,
     };
     let batches = stream::try_unfold(watches, |mut watches| async {
@@ -100,7 +100,7 @@ impl Watches {
     /// Takes one step: translates an event of the core, or else waits for the client or for the node. Returns the
     /// responses of that step, which may be none. `None` ends the stream: no watch is left, and no request can follow.
     async fn next(&mut self) -> Result<Option<Responses>, Status> {
-        let deadline = match self.running.step().map_err(|error| self.end(error))? {
+        let deadline = match self.running.step().map_err(|error| self.closing_status(error))? {
             Polled::Event(event) => {
                 let responses = match self.large_revision.take() {
                     Some(large) => self.continue_large_revision(large, event)?,
@@ -112,15 +112,15 @@ impl Watches {
         };
 
         // While the watcher is busy, for example with creating a watch, the client's next request stays unread. So at
-        // most one watch is `pending`.
-        let has_watches = self.pending.is_some() || !self.by_id.is_empty();
+        // most one watch is `being_created`.
+        let has_watches = self.being_created.is_some() || !self.by_id.is_empty();
         tokio::select! {
             Some(request) = self.requests.next(), if self.running.watcher.is_ready() => {
                 let response = self.handle(request?).await?;
                 Ok(Some(response.into_iter().map(Piece::Whole).collect()))
             }
             waited = self.running.wait(deadline), if has_watches => {
-                waited.map_err(|error| self.end(error))?;
+                waited.map_err(|error| self.closing_status(error))?;
                 Ok(Some(Vec::new()))
             }
             else => Ok(None),
@@ -138,13 +138,15 @@ impl Watches {
                 let extra_bytes = 0;
                 let memory = match reserve(&self.client.service, shards, extra_bytes).await {
                     Ok(memory) => memory,
-                    Err(error) => return Ok(Some(self.refusal(reason(error)).await)),
+                    Err(error) => {
+                        return Ok(Some(self.refuse_creation(cancel_reason_of(error)).await));
+                    }
                 };
                 let response_bytes_max = if request.fragment { FRAGMENT_BYTES } else { usize::MAX };
-                self.pending = Some(Watch { response_bytes_max, _memory: memory });
+                self.being_created = Some(Watch { response_bytes_max, _memory: memory });
 
                 let status = self.client.service.status();
-                self.running.watcher.create(creation(request), &status.settings);
+                self.running.watcher.create(creation_of(request), &status.settings);
             }
             Some(RequestUnion::CancelRequest(request)) => {
                 let id = request.watch_id.cast_unsigned();
@@ -167,7 +169,7 @@ impl Watches {
     /// The responses for an event of the core.
     async fn translate(&mut self, reported: StreamEvent) -> Vec<WatchResponse> {
         match reported {
-            StreamEvent::Changed { id, changes, upto } => self.events(id, changes, upto),
+            StreamEvent::Changed { id, changes, upto } => self.change_responses(id, changes, upto),
             // The core announces the size of a large revision. `continue_large_revision` handles the parts that follow.
             StreamEvent::Measured { bytes, .. } => {
                 self.large_revision = Some(LargeRevision { bytes_left: bytes, has_begun: false });
@@ -176,14 +178,14 @@ impl Watches {
             // A part gets here only if the client allows fragments.
             StreamEvent::Part { id, changes, upto } => {
                 // `upto` is the last complete revision, so these changes belong to the next one.
-                let mut responses = self.events(id, changes, upto.next());
+                let mut responses = self.change_responses(id, changes, upto.next());
                 for response in &mut responses {
                     response.fragment = true;
                 }
                 responses
             }
             StreamEvent::Created { id, head } => {
-                if let Some(watch) = self.pending.take() {
+                if let Some(watch) = self.being_created.take() {
                     self.by_id.insert(id, watch);
                 }
                 vec![WatchResponse { created: true, ..self.response(id, head) }]
@@ -191,18 +193,22 @@ impl Watches {
             StreamEvent::Refused(refusal) => {
                 // The texts that begin with "mvcc:" are those of etcd.
                 let reason = match refusal {
-                    Refusal::Denied(cause) => reason(RequestError::Denied(cause).into()),
+                    Refusal::Denied(cause) => cancel_reason_of(RequestError::Denied(cause).into()),
                     Refusal::EmptyRange => "mvcc: watcher range is empty".into(),
                     Refusal::DuplicateId => {
                         "mvcc: duplicate watch ID provided on the WatchStream".into()
                     }
                 };
-                vec![self.refusal(reason).await]
+                vec![self.refuse_creation(reason).await]
             }
             StreamEvent::Compacted { id, oldest } => {
                 self.by_id.remove(&id);
                 let response = self.response(id, Revision(0));
-                vec![WatchResponse { canceled: true, compact_revision: number(oldest), ..response }]
+                vec![WatchResponse {
+                    canceled: true,
+                    compact_revision: revision_number(oldest),
+                    ..response
+                }]
             }
             StreamEvent::Progress(upto) => vec![self.response(NO_WATCH, upto)],
         }
@@ -226,7 +232,7 @@ impl Watches {
         };
 
         // The events must add up to the size that was announced.
-        let events: Vec<Event> = changes.into_iter().map(event).collect();
+        let events: Vec<Event> = changes.into_iter().map(etcd_event).collect();
         let bytes = events.iter().map(encoded_bytes).sum();
         let bytes_left = large.bytes_left.checked_sub(bytes).ok_or_else(compacted)?;
         if is_last && bytes_left > 0 {
@@ -250,15 +256,20 @@ impl Watches {
     }
 
     /// The responses for some changes of a watch: one, or several fragments if the client allows them.
-    fn events(&self, id: u64, changes: Vec<KeyChange>, upto: Revision) -> Vec<WatchResponse> {
+    fn change_responses(
+        &self,
+        id: u64,
+        changes: Vec<KeyChange>,
+        upto: Revision,
+    ) -> Vec<WatchResponse> {
         let bytes_max = self.by_id.get(&id).map_or(usize::MAX, |watch| watch.response_bytes_max);
-        let events = changes.into_iter().map(event).collect();
-        fragments(&self.response(id, upto), events, bytes_max)
+        let events = changes.into_iter().map(etcd_event).collect();
+        split_into_fragments(&self.response(id, upto), events, bytes_max)
     }
 
     /// Gives up the watch that is being created. etcd reports that as a watch that is both created and canceled.
-    async fn refusal(&mut self, cancel_reason: String) -> WatchResponse {
-        self.pending = None;
+    async fn refuse_creation(&mut self, cancel_reason: String) -> WatchResponse {
+        self.being_created = None;
         let current = self.client.revision().await.unwrap_or_default();
         let response = self.response(NO_WATCH, current);
         WatchResponse { created: true, canceled: true, cancel_reason, ..response }
@@ -268,7 +279,7 @@ impl Watches {
     ///
     /// etcd's Go client resumes its watches only after the code `Unavailable`, and not if the text is "no leader". A
     /// client with `needs_leader` has asked to fail, instead of waiting, while the cluster has no leader.
-    fn end(&self, error: Error) -> Status {
+    fn closing_status(&self, error: Error) -> Status {
         if self.client.needs_leader && error.code() == KvCode::NoQuorum {
             return NO_LEADER.into();
         }
@@ -279,7 +290,7 @@ impl Watches {
             }
             _ => matches!(error, Error::TooManyWatches | Error::WatchBusy),
         };
-        if should_resume { Status::unavailable(error.to_string()) } else { failure(error) }
+        if should_resume { Status::unavailable(error.to_string()) } else { grpc_status(error) }
     }
 
     fn response(&self, id: u64, revision: Revision) -> WatchResponse {
@@ -292,7 +303,7 @@ impl Watches {
 }
 
 /// The watch that a request asks for, in the terms of the core.
-fn creation(request: WatchCreateRequest) -> Creation {
+fn creation_of(request: WatchCreateRequest) -> Creation {
     let skips_puts = request.filters().any(|filter| filter == FilterType::Noput);
     let skips_deletes = request.filters().any(|filter| filter == FilterType::Nodelete);
     // No key is empty, so the smallest possible key is a single zero byte.
@@ -302,7 +313,7 @@ fn creation(request: WatchCreateRequest) -> Creation {
         // With the id 0, the client lets the server choose one.
         id: if request.watch_id == 0 { None } else { Some(request.watch_id.cast_unsigned()) },
         // etcd names the first revision that is wanted, and the core the one before it.
-        after: revision(request.start_revision).map(Revision::previous),
+        after: requested_revision(request.start_revision).map(Revision::previous),
         previous: request.prev_kv,
         // A change without a record is a delete.
         wants: match (skips_puts, skips_deletes) {
@@ -313,24 +324,28 @@ fn creation(request: WatchCreateRequest) -> Creation {
         },
         notifies: request.progress_notify,
         // Without fragments, the core must announce the size of a large revision, and measures each change with this.
-        measure: if request.fragment { None } else { Some(|change| encoded_bytes(&event(change))) },
-        keys: keys(first_key, request.range_end),
+        measure: if request.fragment {
+            None
+        } else {
+            Some(|change| encoded_bytes(&etcd_event(change)))
+        },
+        keys: key_range(first_key, request.range_end),
     }
 }
 
 /// Why a watch was not created. The Go client compares this with the whole text of its own error.
-fn reason(error: Error) -> String {
-    let status = failure(error);
+fn cancel_reason_of(error: Error) -> String {
+    let status = grpc_status(error);
     format!("rpc error: code = {:?} desc = {}", status.code(), status.message())
 }
 
-fn event(KeyChange { revision, key, record, previous }: KeyChange) -> Event {
+fn etcd_event(KeyChange { revision, key, record, previous }: KeyChange) -> Event {
     let prev_kv = previous.map(|previous| key_value((key.clone(), *previous)));
     let (kind, kv) = match record {
         Some(record) => (EventType::Put, key_value((key, record))),
         None => (
             EventType::Delete,
-            KeyValue { key, mod_revision: number(revision), ..KeyValue::default() },
+            KeyValue { key, mod_revision: revision_number(revision), ..KeyValue::default() },
         ),
     };
     Event { r#type: kind.into(), kv: Some(kv), prev_kv }
@@ -343,7 +358,11 @@ fn encoded_bytes(event: &Event) -> u64 {
 
 /// Puts events into copies of the response `empty`, with at most about `bytes_max` in each. All but the last are marked
 /// as fragments.
-fn fragments(empty: &WatchResponse, events: Vec<Event>, bytes_max: usize) -> Vec<WatchResponse> {
+fn split_into_fragments(
+    empty: &WatchResponse,
+    events: Vec<Event>,
+    bytes_max: usize,
+) -> Vec<WatchResponse> {
     let mut all = Vec::new();
     let mut last = empty.clone();
     let mut bytes = 0;

@@ -16,6 +16,8 @@ use super::error::ItemsError;
 use crate::api::http::{App, WriteErrors, body};
 use crate::server::driver::PublishedState;
 
+const HTTP_DEFAULT_PORT: u16 = 80;
+
 /// Checks that this node responds.
 #[utoipa::path(
     get, path = "/healthcheck", operation_id = "check_alive", tag = "items",
@@ -32,7 +34,7 @@ pub(super) async fn alive() -> Json<Confirmation> {
 )]
 pub(super) async fn list(app: App) -> Result<Json<PeerUrls>, ItemsError> {
     app.service.check_view()?;
-    let urls: Vec<String> = others(&app.service.status()).into_keys().collect();
+    let urls: Vec<String> = other_members(&app.service.status()).into_keys().collect();
     Ok(Json(PeerUrls { peers: urls }))
 }
 
@@ -52,11 +54,11 @@ pub(super) async fn health(app: App) -> Result<Json<BTreeMap<String, PeerHealth>
         let is_up = view.peers.iter().any(|peer| peer.node == node && peer.is_reached());
         if is_up { PeerHealth::Success } else { PeerHealth::Failure }
     };
-    Ok(Json(others(&status).into_iter().map(|(url, node)| (url, health_of(node))).collect()))
+    Ok(Json(other_members(&status).into_iter().map(|(url, node)| (url, health_of(node))).collect()))
 }
 
 /// The other members by URL.
-fn others(status: &PublishedState) -> BTreeMap<String, NodeId> {
+fn other_members(status: &PublishedState) -> BTreeMap<String, NodeId> {
     let members = status.layout.iter().flat_map(|layout| &layout.members);
     members
         .filter(|(node, _)| **node != status.hello.node)
@@ -123,7 +125,7 @@ fn host_and_port(url: &str) -> Option<String> {
     // An authority may also contain a user name, or a port that is not a number. Both are refused here: with a user
     // name, as in `u@a:1`, the authority does not begin with the host and a port.
     let port = match authority.as_str().strip_prefix(authority.host())? {
-        "" => 80,
+        "" => HTTP_DEFAULT_PORT,
         port => port.strip_prefix(':')?.parse::<u16>().ok().filter(|port| *port > 0)?,
     };
     Some(format!("{}:{port}", authority.host()))

@@ -74,7 +74,7 @@ impl Element {
     }
 
     /// Why the element is not valid, if it is not.
-    pub(crate) fn fault(&self) -> Option<String> {
+    pub(crate) fn why_invalid(&self) -> Option<String> {
         match &self.encoding {
             Encoding::String => None,
             Encoding::Binary if self.data.bytes().all(|digit| matches!(digit, b'0' | b'1')) => None,
@@ -100,7 +100,7 @@ impl Element {
             _ => (Encoding::String, key),
         };
         let element = Self::new(encoding, std::str::from_utf8(data).ok()?.to_owned());
-        element.fault().is_none().then_some(element)
+        element.why_invalid().is_none().then_some(element)
     }
 
     /// The bytes that are stored for a value.
@@ -134,7 +134,7 @@ impl Element {
         if text.starts_with('{')
             && let Ok(element) = serde_json::from_str::<Self>(text)
             && element.encoding == Encoding::Binary
-            && element.fault().is_none()
+            && element.why_invalid().is_none()
         {
             return element;
         }
@@ -194,9 +194,9 @@ mod tests {
 
     #[test]
     fn unknown_encodings_and_wrong_digits_are_faults() {
-        assert_eq!(binary("0110").fault(), None);
-        assert!(binary("0120").fault().is_some_and(|fault| fault.contains("0 and 1")));
-        let fault = Element::new(Encoding::Unknown("base64".into()), "AA==".into()).fault();
-        assert!(fault.is_some_and(|fault| fault.contains("\"base64\"")));
+        assert_eq!(binary("0110").why_invalid(), None);
+        assert!(binary("0120").why_invalid().is_some_and(|reason| reason.contains("0 and 1")));
+        let reason = Element::new(Encoding::Unknown("base64".into()), "AA==".into()).why_invalid();
+        assert!(reason.is_some_and(|reason| reason.contains("\"base64\"")));
     }
 }

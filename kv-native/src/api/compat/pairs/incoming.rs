@@ -1,6 +1,6 @@
 //! Reads a JSON list from a body while it arrives, so that a long list takes little memory.
 //!
-//! The handlers of the pairs API get their keys and values from here. [`List`] finds the commas that separate the
+//! The handlers of the pairs API get their keys and values from here. [`ListParser`] finds the commas that separate the
 //! elements of the list, and parses each element on its own. [`Incoming`] feeds it with the body, and hands out the
 //! elements in *batches*.
 //!
@@ -31,8 +31,8 @@ const WORK_BYTES_PER_ELEMENT: u64 = 2 << 10;
 /// A list of `T` that arrives in a body.
 pub(super) struct Incoming<T> {
     body: BodyDataStream,
-    list: List<T>,
-    ended: bool,
+    parser: ListParser<T>,
+    has_body_ended: bool,
     reservation: Reservation,
     /// The size of the reservation without the batch that was returned last.
     reserved_without_batch: u64,
@@ -52,8 +52,8 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
     pub(super) fn new(body: Body, reservation: &Reservation) -> Self {
         Self {
             body: body.into_data_stream(),
-            list: List::default(),
-            ended: false,
+            parser: ListParser::default(),
+            has_body_ended: false,
             reservation: reservation.clone(),
             reserved_without_batch: 0,
         }
@@ -61,23 +61,26 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
 
     /// Waits for the next elements; `None` after the end of the list.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<T>>, Refusal> {
-        if self.ended {
+        if self.has_body_ended {
             return Ok(None);
         }
 
         // The beginning of an element may be left over from the previous batch.
-        let carried_bytes = self.list.text.len();
+        let carried_bytes = self.parser.unfinished.len();
         let mut new_bytes = 0;
-        while !self.ended && new_bytes < BATCH_BYTES && self.list.complete.len() < BATCH_ELEMENTS {
+        while !self.has_body_ended
+            && new_bytes < BATCH_BYTES
+            && self.parser.parsed_elements.len() < BATCH_ELEMENTS
+        {
             match self.body.next().await {
-                Some(Ok(part)) => {
-                    new_bytes += part.len();
-                    self.list.read(&part)?;
+                Some(Ok(chunk)) => {
+                    new_bytes += chunk.len();
+                    self.parser.read(&chunk)?;
                 }
                 Some(Err(error)) => return Err(interrupted(&error)),
                 None => {
-                    self.ended = true;
-                    self.list.end()?;
+                    self.has_body_ended = true;
+                    self.parser.end()?;
                 }
             }
         }
@@ -85,16 +88,18 @@ impl<T: DeserializeOwned + Send> Incoming<T> {
         // The bytes of the body were reserved as they arrived, each several times over for its copies in this process
         // (`with_copies`). An unfinished element at the end is no part of this batch, so its bytes must stay reserved
         // after `release`.
-        let batch_bytes = (carried_bytes + new_bytes - self.list.text.len()) as u64;
+        let batch_bytes = (carried_bytes + new_bytes - self.parser.unfinished.len()) as u64;
         self.reserved_without_batch =
             self.reservation.bytes().saturating_sub(with_copies(batch_bytes));
 
-        self.reservation.grow(WORK_BYTES_PER_ELEMENT * self.list.complete.len() as u64).await?;
-        Ok(Some(std::mem::take(&mut self.list.complete)))
+        self.reservation
+            .grow(WORK_BYTES_PER_ELEMENT * self.parser.parsed_elements.len() as u64)
+            .await?;
+        Ok(Some(std::mem::take(&mut self.parser.parsed_elements)))
     }
 
     /// The memory that the last batch and the work on it have reserved, in bytes.
-    pub(super) fn in_use(&self) -> u64 {
+    pub(super) fn batch_memory(&self) -> u64 {
         self.reservation.bytes().saturating_sub(self.reserved_without_batch)
     }
 
@@ -133,14 +138,14 @@ fn interrupted(error: &axum::Error) -> Refusal {
 }
 
 /// Splits the text of a JSON list into its elements, and parses each.
-struct List<T> {
+struct ListParser<T> {
     /// The elements that have arrived completely.
-    complete: Vec<T>,
+    parsed_elements: Vec<T>,
     /// The beginning of the next element.
-    text: Vec<u8>,
+    unfinished: Vec<u8>,
     position: Position,
     /// How many elements were parsed so far.
-    count: u64,
+    parsed_count: u64,
     /// How many objects around the current position are open.
     depth: u32,
     in_string: bool,
@@ -156,13 +161,13 @@ enum Position {
     After,
 }
 
-impl<T> Default for List<T> {
+impl<T> Default for ListParser<T> {
     fn default() -> Self {
         Self {
-            complete: Vec::new(),
-            text: Vec::new(),
+            parsed_elements: Vec::new(),
+            unfinished: Vec::new(),
             position: Position::Before,
-            count: 0,
+            parsed_count: 0,
             depth: 0,
             in_string: false,
             escaped: false,
@@ -170,22 +175,16 @@ impl<T> Default for List<T> {
     }
 }
 
-impl<T: DeserializeOwned> List<T> {
-    /// Reads the next part of the text.
-    fn read(&mut self, part: &[u8]) -> Result<(), Refusal> {
-        // `start` is where the current element begins in this part, and `next` is the first byte not examined yet.
+impl<T: DeserializeOwned> ListParser<T> {
+    /// Reads the next chunk of the text.
+    fn read(&mut self, chunk: &[u8]) -> Result<(), Refusal> {
+        // `start` is where the current element begins in this chunk, and `next` is the first byte not examined yet.
         let mut start = 0;
         let mut next = 0;
-        while let Some((at, byte)) = self.next_byte(part, next) {
+        while let Some((at, byte)) = self.next_byte(chunk, next) {
             next = at + 1;
             if self.in_string {
-                if self.escaped {
-                    self.escaped = false;
-                } else if byte == b'\\' {
-                    self.escaped = true;
-                } else if byte == b'"' {
-                    self.in_string = false;
-                }
+                self.read_in_string(byte);
                 continue;
             }
 
@@ -198,7 +197,7 @@ impl<T: DeserializeOwned> List<T> {
                 (Position::Before, _) => return Err(malformed("the body is not a JSON list")),
                 (Position::After, _) => return Err(malformed("there is text after the JSON list")),
                 (Position::Inside, b',' | b']') if self.depth == 0 => {
-                    self.text.extend_from_slice(&part[start..at]);
+                    self.unfinished.extend_from_slice(&chunk[start..at]);
                     start = at + 1;
                     if byte == b']' {
                         self.close()?;
@@ -208,7 +207,10 @@ impl<T: DeserializeOwned> List<T> {
                 }
                 // Keys, values and pairs are objects without lists, so a bracket within an element is an error.
                 (Position::Inside, b'[' | b']') => {
-                    return Err(malformed(format!("element {} contains a list", self.count + 1)));
+                    return Err(malformed(format!(
+                        "element {} contains a list",
+                        self.parsed_count + 1
+                    )));
                 }
                 (Position::Inside, b'"') => self.in_string = true,
                 (Position::Inside, b'{') => self.depth += 1,
@@ -217,39 +219,51 @@ impl<T: DeserializeOwned> List<T> {
             }
         }
 
-        // Keep the beginning of an unfinished element for the next part.
+        // Keep the beginning of an unfinished element for the next chunk.
         if self.position == Position::Inside {
-            self.text.extend_from_slice(&part[start..]);
+            self.unfinished.extend_from_slice(&chunk[start..]);
         }
-        if self.text.len() > ELEMENT_BYTES_MAX {
-            let message = format!("element {} exceeds the maximum value size", self.count + 1);
+        if self.unfinished.len() > ELEMENT_BYTES_MAX {
+            let message =
+                format!("element {} exceeds the maximum value size", self.parsed_count + 1);
             return Err(Refusal { code: Code::ValueTooLarge, message });
         }
         Ok(())
     }
 
-    /// The next byte that matters, with its position. In a string, only quotes and backslashes do.
-    fn next_byte(&self, part: &[u8], mut at: usize) -> Option<(usize, u8)> {
-        if self.in_string && !self.escaped {
-            at += memchr::memchr2(b'"', b'\\', part.get(at..)?)?;
+    /// Tracks escapes within a string, and notices its closing quote.
+    fn read_in_string(&mut self, byte: u8) {
+        if self.escaped {
+            self.escaped = false;
+        } else if byte == b'\\' {
+            self.escaped = true;
+        } else if byte == b'"' {
+            self.in_string = false;
         }
-        Some((at, *part.get(at)?))
+    }
+
+    /// The next byte that matters, with its position. In a string, only quotes and backslashes do.
+    fn next_byte(&self, chunk: &[u8], mut at: usize) -> Option<(usize, u8)> {
+        if self.in_string && !self.escaped {
+            at += memchr::memchr2(b'"', b'\\', chunk.get(at..)?)?;
+        }
+        Some((at, *chunk.get(at)?))
     }
 
     /// Handles the closing bracket, which ends the last element unless the list is empty.
     fn close(&mut self) -> Result<(), Refusal> {
         self.position = Position::After;
-        let is_empty_list = self.count == 0 && self.text.trim_ascii().is_empty();
+        let is_empty_list = self.parsed_count == 0 && self.unfinished.trim_ascii().is_empty();
         if is_empty_list { Ok(()) } else { self.parse_element() }
     }
 
     /// Parses the element whose text is complete.
     fn parse_element(&mut self) -> Result<(), Refusal> {
-        self.count += 1;
-        let element = serde_json::from_slice(&self.text)
-            .map_err(|error| malformed(format!("element {}: {error}", self.count)))?;
-        self.complete.push(element);
-        self.text.clear();
+        self.parsed_count += 1;
+        let element = serde_json::from_slice(&self.unfinished)
+            .map_err(|error| malformed(format!("element {}: {error}", self.parsed_count)))?;
+        self.parsed_elements.push(element);
+        self.unfinished.clear();
         Ok(())
     }
 
@@ -271,12 +285,12 @@ mod tests {
     use super::*;
     use crate::api::compat::pairs::element::{Element, Pair};
 
-    /// Parses a list that arrives in parts of this size.
-    fn parsed<T: DeserializeOwned>(text: &str, part: usize) -> Result<Vec<T>, String> {
-        let mut list = List::default();
-        let mut parts = text.as_bytes().chunks(part);
-        let read = parts.try_for_each(|part| list.read(part)).and_then(|()| list.end());
-        read.map(|()| list.complete).map_err(|refusal| refusal.message)
+    /// Parses a list that arrives in chunks of this size.
+    fn parsed<T: DeserializeOwned>(text: &str, chunk: usize) -> Result<Vec<T>, String> {
+        let mut parser = ListParser::default();
+        let mut chunks = text.as_bytes().chunks(chunk);
+        let read = chunks.try_for_each(|chunk| parser.read(chunk)).and_then(|()| parser.end());
+        read.map(|()| parser.parsed_elements).map_err(|refusal| refusal.message)
     }
 
     #[test]
@@ -286,8 +300,8 @@ mod tests {
         let elements =
             [Element::string("a,]}\\".into()), Element::new("x".to_owned().into(), "ü\"[".into())]
                 .to_vec();
-        for part in 1..=text.len() {
-            assert_eq!(parsed(text, part), Ok(elements.clone()), "{part}");
+        for chunk in 1..=text.len() {
+            assert_eq!(parsed(text, chunk), Ok(elements.clone()), "{chunk}");
         }
         assert_eq!(parsed::<Element>(" [ ] ", 1), Ok(Vec::new()));
         let pair =
@@ -318,8 +332,8 @@ mod tests {
             format!("[{}]", element.replace("\"a\"", "5")),
             format!("[{}]", element.replace("\"data\"", "\"more\":1,\"data\"")),
         ] {
-            for part in [1, 1_000] {
-                assert!(parsed::<Element>(&text, part).is_err(), "{text}");
+            for chunk in [1, 1_000] {
+                assert!(parsed::<Element>(&text, chunk).is_err(), "{text}");
             }
         }
     }

@@ -17,11 +17,11 @@ use kv_core::model::request::eventual::ScanRequest;
 
 use super::{
     ANSWER_BYTES_MAX, Element, Found, KeyOwners, Outcome, Page, Pair, PairStore, Position, Row,
-    Wanted, too_much, unreadable,
+    Wanted, read_failure, too_much,
 };
 use crate::api::http::App;
 use crate::api::http::error::{ErrorBody, Failure};
-use crate::api::http::openapi::{ReadErrors, Routes, complete, endpoints};
+use crate::api::http::openapi::{ReadErrors, Routes, documented_routes, endpoints};
 use crate::server::limits::{Reservation, Shortage};
 use crate::service::eventual::{Bulk, Read};
 use crate::service::{Error, Service};
@@ -31,7 +31,7 @@ const PAGE_PAIRS_MAX: u32 = 1_000;
 
 /// The operations of this module.
 pub(crate) fn routes() -> Routes {
-    complete::<ErrorBody>(endpoints![set, fetch, list, query, locate])
+    documented_routes::<ErrorBody>(endpoints![set, fetch, list, query, locate])
 }
 
 /// Stores many pairs.
@@ -153,7 +153,7 @@ impl Keyspace {
             }
             Err(Error::Request(RequestError::Unavailable(Unavailable::ReplyTooLarge {
                 ..
-            }))) => Err(unreadable(&Shortage::TooLarge.into())),
+            }))) => Err(read_failure(&Shortage::TooLarge.into())),
             Err(error) => Err(error.into()),
         };
         Some((key, value))

@@ -1,4 +1,7 @@
-//! `GET /fetch`: all pairs, page by page, in one answer that is sent while the next pages are read.
+//! `GET /fetch`: lists all keys with their values (*pairs*) as one JSON list, which is sent while it is being read.
+//!
+//! A store is listed in one or more independent *parts*: a node has one, and a proxy may have several. Each part is
+//! read page by page, so only one page is in memory at a time.
 
 use std::collections::VecDeque;
 use std::io;
@@ -33,11 +36,11 @@ pub(crate) struct Page {
 /// Answers with all pairs. The status is 206 if some parts cannot be read. If one fails later, the answer
 /// ends early, which clients notice because the JSON list has no end.
 pub(crate) async fn list(store: impl PairStore + 'static) -> Result<Response, Failure> {
-    let mut waiting = VecDeque::new();
+    let mut unread_positions = VecDeque::new();
     let mut failure = None;
     for part in store.parts().await {
         match part {
-            Ok(position) => waiting.push_back(position),
+            Ok(position) => unread_positions.push_back(position),
             Err(error) => {
                 failure.get_or_insert(error);
             }
@@ -45,15 +48,17 @@ pub(crate) async fn list(store: impl PairStore + 'static) -> Result<Response, Fa
     }
 
     // The first page is read before the status is sent, so that its failure can still be reported.
-    let first = match waiting.pop_front() {
-        Some(position) => Some(store.page(position).await?),
-        None => match failure {
-            Some(error) => return Err(error),
-            None => None,
-        },
+    let first = if let Some(position) = unread_positions.pop_front() {
+        Some(store.page(position).await?)
+    } else if let Some(error) = failure {
+        // No part can be read.
+        return Err(error);
+    } else {
+        None
     };
 
-    let listing = Listing { store, waiting, page: first, has_begun: false, has_ended: false };
+    let listing =
+        Listing { store, unread_positions, page: first, has_begun: false, has_ended: false };
     let text = stream::try_unfold(listing, Listing::next);
     let json_type = HeaderValue::from_static("application/json");
     let mut response =
@@ -65,10 +70,10 @@ pub(crate) async fn list(store: impl PairStore + 'static) -> Result<Response, Fa
 }
 
 /// An answer that is being sent.
-struct Listing<S> {
-    store: S,
+struct Listing<Store> {
+    store: Store,
     /// Where the following pages begin.
-    waiting: VecDeque<Position>,
+    unread_positions: VecDeque<Position>,
     /// The page to send next, if it has already been read.
     page: Option<Page>,
     /// Whether the opening `[` and the first pair have been sent.
@@ -77,7 +82,7 @@ struct Listing<S> {
     has_ended: bool,
 }
 
-impl<S: PairStore> Listing<S> {
+impl<Store: PairStore> Listing<Store> {
     /// The next piece of the JSON text: the pairs of one page, or the end of the list.
     async fn next(mut self) -> Result<Option<(Bytes, Self)>, io::Error> {
         if self.has_ended {
@@ -86,7 +91,7 @@ impl<S: PairStore> Listing<S> {
 
         let page = if let Some(page) = self.page.take() {
             page
-        } else if let Some(position) = self.waiting.pop_front() {
+        } else if let Some(position) = self.unread_positions.pop_front() {
             let page = self.store.page(position).await;
             page.map_err(|failure| io::Error::other(failure.message().to_owned()))?
         } else {
@@ -100,7 +105,7 @@ impl<S: PairStore> Listing<S> {
             self.has_begun = true;
             text.extend(json(pair));
         }
-        self.waiting.extend(page.next);
+        self.unread_positions.extend(page.next);
         Ok(Some((text.into(), self)))
     }
 }

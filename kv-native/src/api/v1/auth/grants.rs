@@ -43,7 +43,7 @@ impl From<&Grant> for KeyGrant {
             Keyspace::Strong => KeyspaceName::Strong,
             Keyspace::Causal => KeyspaceName::Causal,
         };
-        let rights = Self {
+        let without_keys = Self {
             keyspace,
             prefix: None,
             key: None,
@@ -55,13 +55,13 @@ impl From<&Grant> for KeyGrant {
 
         // The range is shown in the simplest form that describes it.
         let KeyRange { from, to } = &grant.keys;
-        let first = Some(query::encoded(from));
+        let first_key = Some(query::encoded(from));
         if grant.keys == KeyRange::of_prefix(from) {
-            Self { prefix: first, ..rights }
+            Self { prefix: first_key, ..without_keys }
         } else if grant.keys == KeyRange::of_key(from) {
-            Self { key: first, ..rights }
+            Self { key: first_key, ..without_keys }
         } else {
-            Self { from: first, to: Some(to.as_deref().map(query::encoded)), ..rights }
+            Self { from: first_key, to: Some(to.as_deref().map(query::encoded)), ..without_keys }
         }
     }
 }

@@ -137,18 +137,18 @@ pub(crate) struct EventualReceipt {
 }
 
 impl EventualRecord {
-    /// A record of a scan or a watch: with its values, or only its key. Unlike `of_get`, this also fills the deprecated
-    /// `values_base64`.
+    /// A record of a scan or a watch: with its values, or only its key. Unlike `of_single_read`, this also fills the
+    /// deprecated `values_base64`.
     pub(crate) fn new(mut record: Record, has_values: bool) -> Self {
         if !has_values {
             record.values.clear();
         }
         let values = || record.values.iter().map(|read| Base64(read.value.clone())).collect();
-        Self { values_base64: has_values.then(values), ..Self::of_get(record) }
+        Self { values_base64: has_values.then(values), ..Self::of_single_read(record) }
     }
 
     /// A record as a read of one key returns it.
-    pub(crate) fn of_get(record: Record) -> Self {
+    pub(crate) fn of_single_read(record: Record) -> Self {
         let Record { key, values, has_concurrent_delete } = record;
 
         // The key lives as long as its longest-lived value. If any value has no lifetime, the key has none either.
@@ -184,7 +184,8 @@ impl From<Record> for EventualEvent {
         if record.values.is_empty() {
             Self::Deleted(DeletedKey::new(record.key))
         } else {
-            Self::Stored(EventualRecord::new(record, true))
+            let has_values = true;
+            Self::Stored(EventualRecord::new(record, has_values))
         }
     }
 }

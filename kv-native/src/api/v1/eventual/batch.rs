@@ -8,7 +8,7 @@ use kv_core::model::time::Micros;
 use kv_core::model::version::Context;
 
 use super::options::Options;
-use super::{add_receipt, dot_text};
+use super::{Dots, add_receipt, dot_text};
 use crate::api::http::{Failure, HttpCall, WriteErrors, body};
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::eventual::{EventualBatch, EventualBatchWritten, EventualOperation};
@@ -46,8 +46,8 @@ pub(super) async fn batch(call: HttpCall, body: Body) -> Result<Response, Failur
     let Written { dot, receipt, .. } =
         call.service.eventual().batch(writes, options.quorum).await?;
     let mut response = Json(EventualBatchWritten { dot: dot_text(dot) }).into_response();
-    if options.receipt {
-        add_receipt(&mut response, &status, &key, &receipt, vec![dot], true);
+    if options.wants_receipt {
+        add_receipt(&mut response, &status, &key, &receipt, Dots::Written(dot));
     }
     Ok(response)
 }

@@ -9,8 +9,8 @@ use crate::api::http::{Failure, HttpCall, Query};
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Options {
     pub(super) quorum: QuorumOptions,
-    /// Whether the client wants a receipt.
-    pub(super) receipt: bool,
+    /// Whether to describe in the header `KV-Receipt` which nodes took part.
+    pub(super) wants_receipt: bool,
 }
 
 impl Options {
@@ -18,8 +18,8 @@ impl Options {
         Self::parse(&call.query, || call.service.status().settings.get(Setting::WriteQuorum))
     }
 
-    /// Parses the query. `default_w` looks up the cluster's write quorum, which only `dw` needs.
-    fn parse(query: &Query, default_w: impl Fn() -> u64) -> Result<Self, Failure> {
+    /// Parses the query. `default_write_quorum` looks up the cluster's write quorum, which only `dw` needs.
+    fn parse(query: &Query, default_write_quorum: impl Fn() -> u64) -> Result<Self, Failure> {
         let mut quorum = QuorumOptions {
             replicas: query.count("n")?,
             read_quorum: query.count("r")?,
@@ -39,10 +39,10 @@ impl Options {
         // `dw` is how many replicas must have the write on disk. A replica confirms a write only once it is on disk, so
         // `dw` counts the same confirmations as `w`, and the greater of the two applies.
         if let Some(durable) = query.count("dw")? {
-            let default = u32::try_from(default_w()).unwrap_or(u32::MAX);
+            let default = u32::try_from(default_write_quorum()).unwrap_or(u32::MAX);
             quorum.write_quorum = Some(quorum.write_quorum.unwrap_or(default).max(durable));
         }
-        Ok(Self { quorum, receipt: query.flag("receipt")?.unwrap_or(false) })
+        Ok(Self { quorum, wants_receipt: query.flag("receipt")?.unwrap_or(false) })
     }
 }
 

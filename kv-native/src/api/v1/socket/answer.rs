@@ -71,8 +71,8 @@ struct End<'a> {
 
 /// Sends a response. If it is a watch, `cancelled` ends it.
 pub(super) async fn send(outbox: &Outbox, id: &Id, mut response: Response, cancelled: impl Future) {
-    if !has_type(&response, "text/event-stream") {
-        let text = whole(id, &mut response).await;
+    if !has_content_type(&response, "text/event-stream") {
+        let text = encode_whole_answer(id, &mut response).await;
         return outbox.send_last(text, response).await;
     }
 
@@ -96,7 +96,7 @@ pub(super) fn refusal(id: Option<&Id>, failure: &Failure) -> Vec<u8> {
 }
 
 /// The answer with the whole body of a response.
-async fn whole(id: &Id, response: &mut Response) -> Vec<u8> {
+async fn encode_whole_answer(id: &Id, response: &mut Response) -> Vec<u8> {
     // Reading the body returns its memory to the budget, although the bytes live on in the answer. So count them a
     // second time before reading, or another request could take that memory in between. `part(0)` is a separate, empty
     // reservation of the same client, which ends with this function.
@@ -108,7 +108,7 @@ async fn whole(id: &Id, response: &mut Response) -> Vec<u8> {
 
     let mut bytes = Vec::with_capacity(length as usize);
     loop {
-        match read_more(response.body_mut(), &mut bytes).await {
+        match append_next_chunk(response.body_mut(), &mut bytes).await {
             Ok(true) => {}
             Ok(false) => break,
             Err(error) => {
@@ -118,7 +118,7 @@ async fn whole(id: &Id, response: &mut Response) -> Vec<u8> {
         }
     }
 
-    let content = Content::of(&bytes, has_type(response, "application/json"));
+    let content = Content::of(&bytes, has_content_type(response, "application/json"));
     encode(&Answer { content, ..Answer::of(id, response) })
 }
 
@@ -126,7 +126,7 @@ async fn whole(id: &Id, response: &mut Response) -> Vec<u8> {
 async fn send_events(outbox: &Outbox, id: &Id, response: &mut Response) {
     let reservation = response.extensions().get::<Reservation>().cloned();
     let mut bytes = Vec::new();
-    while let Ok(true) = read_more(response.body_mut(), &mut bytes).await {
+    while let Ok(true) = append_next_chunk(response.body_mut(), &mut bytes).await {
         // An empty line ends an event. A large event arrives in parts, but no part has more than one event, so it is
         // enough to look at the end of `bytes`.
         if bytes.ends_with(b"\n\n") {
@@ -138,7 +138,7 @@ async fn send_events(outbox: &Outbox, id: &Id, response: &mut Response) {
 }
 
 /// Appends the next part of a body. Returns whether there was one.
-async fn read_more(body: &mut Body, bytes: &mut Vec<u8>) -> Result<bool, axum::Error> {
+async fn append_next_chunk(body: &mut Body, bytes: &mut Vec<u8>) -> Result<bool, axum::Error> {
     let frame = poll_fn(|context| Pin::new(&mut *body).poll_frame(context)).await;
     let Some(frame) = frame.transpose()? else { return Ok(false) };
     if let Some(data) = frame.data_ref() {
@@ -147,8 +147,8 @@ async fn read_more(body: &mut Body, bytes: &mut Vec<u8>) -> Result<bool, axum::E
     Ok(true)
 }
 
-fn has_type(response: &Response, kind: &str) -> bool {
-    response.headers().get(CONTENT_TYPE).is_some_and(|value| value == kind)
+fn has_content_type(response: &Response, content_type: &str) -> bool {
+    response.headers().get(CONTENT_TYPE).is_some_and(|value| value == content_type)
 }
 
 fn encode(message: &impl Serialize) -> Vec<u8> {

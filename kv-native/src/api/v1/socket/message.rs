@@ -30,7 +30,7 @@ const HEAD_BYTES_MAX: usize = 40 << 10;
 const HEADERS_MAX: usize = 100;
 
 /// The headers that say who sends a request, or how it travels. Only the handshake may have them.
-const RESERVED: [&str; 10] = [
+const RESERVED_HEADERS: [&str; 10] = [
     "connection",
     "content-length",
     "cookie",
@@ -44,7 +44,7 @@ const RESERVED: [&str; 10] = [
 ];
 
 /// A header whose name begins with one of these is reserved too.
-const RESERVED_STARTS: [&str; 3] = ["access-control-", "sec-", "x-forwarded-"];
+const RESERVED_PREFIXES: [&str; 3] = ["access-control-", "sec-", "x-forwarded-"];
 
 /// The id that a client has given a request: a number or a string, exactly as it was written.
 #[derive(Clone, Debug, Serialize)]
@@ -142,8 +142,8 @@ impl Fields<'_> {
                 .decode(encoded)
                 .map_err(|error| format!("`body_base64` is not base64 ({error})"))?,
             (Some(json), None) if json.starts_with(['{', '[']) => {
-                let kind = HeaderValue::from_static("application/json");
-                request.headers_mut().entry(CONTENT_TYPE).or_insert(kind);
+                let content_type = HeaderValue::from_static("application/json");
+                request.headers_mut().entry(CONTENT_TYPE).or_insert(content_type);
                 json.into()
             }
             (Some(json), None) => serde_json::from_str::<String>(json)
@@ -188,7 +188,8 @@ fn parse_headers(json: &RawValue) -> Result<HeaderMap, String> {
 }
 
 fn is_reserved(name: &str) -> bool {
-    RESERVED.contains(&name) || RESERVED_STARTS.iter().any(|start| name.starts_with(start))
+    RESERVED_HEADERS.contains(&name)
+        || RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 impl Beginning {

@@ -10,7 +10,7 @@ use kv_core::model::request::strong::{Action, Condition, WriteOperation};
 use kv_core::model::time::Micros;
 
 use super::options::Options;
-use super::{receipt, session, write_failed};
+use super::{WriteKind, receipt, session, write_failed};
 use crate::api::http::{Failure, HttpCall, WriteErrors, body};
 use crate::api::v1::batch::{key_of, parse, value_of};
 use crate::api::v1::bodies::strong::{
@@ -49,14 +49,13 @@ pub(super) async fn batch(call: HttpCall, body: Body) -> Result<Response, Failur
     let Written { revision, replaced } =
         match call.service.strong().write(operations, session, options.timeout).await {
             Ok(written) => written,
-            // With `true`, for a batch, the error names the operation whose condition is not met.
-            Err(error) => return Ok(write_failed(error, true)),
+            Err(error) => return Ok(write_failed(error, WriteKind::Batch)),
         };
 
     // For each operation, the previous revision of its key, if any, as a plain number.
     let replaced: Vec<_> = replaced.into_iter().map(|old| old.map(|old| old.0)).collect();
     let mut response = Json(StrongBatchWritten { revision: revision.0, replaced }).into_response();
-    if options.receipt {
+    if options.wants_receipt {
         receipt::add(&mut response, &call, &first_key, receipt::of_write(revision));
     }
     Ok(response)

@@ -8,28 +8,28 @@ use axum::http::HeaderMap;
 use kv_core::model::id::Revision;
 use kv_core::model::request::strong::Condition;
 
-use super::{bad_request, header};
+use super::{header, invalid_header};
 use crate::api::http::Failure;
 use crate::api::http::headers::one;
 use crate::service::decimal;
 
 /// The condition that the headers of a write state.
 pub(super) fn of(headers: &HeaderMap) -> Result<Condition, Failure> {
-    let matches = one(headers, header::IF_MATCH)?;
-    let absent = one(headers, header::IF_NONE_MATCH)?;
-    match (matches, absent) {
+    let if_match = one(headers, header::IF_MATCH)?;
+    let if_none_match = one(headers, header::IF_NONE_MATCH)?;
+    match (if_match, if_none_match) {
         (None, None) => Ok(Condition::Any),
         (Some("*"), None) => Ok(Condition::Present),
         (Some(tag), None) => revision_of(tag).map(Condition::Revision).ok_or_else(|| {
-            bad_request(format!(
+            invalid_header(format!(
                 "If-Match must be one entity tag from a read or write, such as \"17\", or *, not {tag}; nothing was changed"
             ))
         }),
         (None, Some("*")) => Ok(Condition::Absent),
-        (None, Some(tag)) => Err(bad_request(format!(
+        (None, Some(tag)) => Err(invalid_header(format!(
             "If-None-Match must be *, not {tag}; nothing was changed"
         ))),
-        (Some(_), Some(_)) => Err(bad_request(
+        (Some(_), Some(_)) => Err(invalid_header(
             "If-Match and If-None-Match cannot be combined; nothing was changed. Send only one of them",
         )),
     }

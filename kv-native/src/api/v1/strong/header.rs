@@ -1,6 +1,6 @@
 //! The request headers of the `strong` keyspace.
 
-use super::bad_request;
+use super::invalid_header;
 use crate::api::http::{Failure, HttpCall};
 
 /// The entity tag that the value must have.
@@ -28,7 +28,7 @@ pub(crate) fn refuse_conditions(call: &HttpCall) -> Result<(), Failure> {
     let listed = &call.handler.parameters;
     let is_unsupported = |name: &&str| call.headers.contains_key(*name) && !listed.has_header(name);
     match [IF_MATCH, IF_NONE_MATCH].into_iter().find(is_unsupported) {
-        Some(name) => Err(bad_request(format!(
+        Some(name) => Err(invalid_header(format!(
             "the header {name} is not supported by this request; nothing was changed. Send the request without it"
         ))),
         None => Ok(()),

@@ -1,4 +1,7 @@
 //! `/v1/strong/history`: reads and raises the revision of a shard, and discards earlier revisions.
+//!
+//! Each shard of `strong` numbers its changes, and such a number is a *revision*. Clients can read the state at earlier
+//! revisions until those are discarded, which is called compacting the history.
 
 use axum::Json;
 use axum::body::Body;
@@ -9,6 +12,7 @@ use super::{header, parse_body, shard};
 use crate::api::http::{Answer, Failure, HttpCall, ReadErrors, WriteErrors, body};
 use crate::api::v1::bodies::strong::{HistoryChange, ShardRevision};
 use crate::api::v1::params;
+use crate::service::DEFAULT_TIMEOUT;
 
 /// Reads the current revision of a shard.
 #[utoipa::path(
@@ -19,8 +23,9 @@ use crate::api::v1::params;
 pub(super) async fn current(call: HttpCall) -> Answer<ShardRevision> {
     let options = Options::of(&call)?;
     let shard = shard::numbered(&call, options.shard)?;
-    let revision = call.service.strong().revision(shard, options.freshness, None).await?;
-    Ok(answer(shard, revision))
+    let revision =
+        call.service.strong().revision(shard, options.freshness, DEFAULT_TIMEOUT).await?;
+    Ok(revision_json(shard, revision))
 }
 
 /// Discards the history of a shard before a revision.
@@ -35,9 +40,9 @@ pub(super) async fn current(call: HttpCall) -> Answer<ShardRevision> {
     ),
 )]
 pub(super) async fn compact(call: HttpCall, body: Body) -> Answer<ShardRevision> {
-    let (shard, revision) = change_of(&call, body).await?;
+    let (shard, revision) = read_shard_and_revision(&call, body).await?;
     let current = call.service.strong().compact(shard, revision).await?;
-    Ok(answer(shard, current))
+    Ok(revision_json(shard, current))
 }
 
 /// Raises the revision of a shard, for clients that remember the revisions of another store.
@@ -50,19 +55,22 @@ pub(super) async fn compact(call: HttpCall, body: Body) -> Answer<ShardRevision>
     ),
 )]
 pub(super) async fn advance(call: HttpCall, body: Body) -> Answer<ShardRevision> {
-    let (shard, revision) = change_of(&call, body).await?;
+    let (shard, revision) = read_shard_and_revision(&call, body).await?;
     let current = call.service.strong().advance(shard, revision).await?;
-    Ok(answer(shard, current))
+    Ok(revision_json(shard, current))
 }
 
 /// The shard and the revision that a body names.
-async fn change_of(call: &HttpCall, body: Body) -> Result<(ShardId, Revision), Failure> {
+async fn read_shard_and_revision(
+    call: &HttpCall,
+    body: Body,
+) -> Result<(ShardId, Revision), Failure> {
     header::refuse_conditions(call)?;
     let change: HistoryChange =
         parse_body(&body::small(&call.headers, body).await?, r#"{"revision": 17}"#)?;
     Ok((shard::numbered(call, change.shard)?, Revision(change.revision)))
 }
 
-fn answer(shard: ShardId, revision: Revision) -> Json<ShardRevision> {
+fn revision_json(shard: ShardId, revision: Revision) -> Json<ShardRevision> {
     Json(ShardRevision { shard: shard.0, revision: revision.0 })
 }

@@ -10,7 +10,7 @@ use kv_core::model::id::Revision;
 use kv_core::model::request::strong::{Action, Condition, Record, SessionSeq, WriteOperation};
 
 use super::options::Options;
-use super::{add_tag, condition, receipt, session, write_failed};
+use super::{WriteKind, add_entity_tag, condition, receipt, session, write_failed};
 use crate::api::http::names::{CREATED, LEASE, TTL, VERSION};
 use crate::api::http::{Binary, Failure, HttpCall, ReadErrors, WriteErrors, body, query};
 use crate::api::v1::bodies::strong::{StrongDeleted, StrongWritten};
@@ -47,7 +47,7 @@ pub(super) async fn get(call: HttpCall) -> Result<Response, Failure> {
 
     let found = record.as_ref().map(|record| record.revision);
     let mut response = read_response(&key, record);
-    if options.receipt {
+    if options.wants_receipt {
         let receipt = receipt::of_read(options.freshness, found, applied);
         receipt::add(&mut response, &call, &key, receipt);
     }
@@ -82,12 +82,12 @@ pub(super) async fn put(call: HttpCall, body: Body) -> Result<Response, Failure>
 
     let write = SingleKeyWrite::of(&call, &options)?;
     let action = Action::Put { value: body::value(&call, body).await?, ttl: options.ttl };
-    let answer = |revision: Revision, replaced| {
+    let make_response = |revision: Revision, replaced| {
         let mut response = Json(StrongWritten { revision: revision.0, replaced }).into_response();
-        add_tag(&mut response, revision);
+        add_entity_tag(&mut response, revision);
         response
     };
-    Ok(write.carry_out(action, answer).await)
+    Ok(write.carry_out(action, make_response).await)
 }
 
 /// Deletes a key. An absent key is an error only with `If-Match`.
@@ -103,11 +103,11 @@ pub(super) async fn put(call: HttpCall, body: Body) -> Result<Response, Failure>
 )]
 pub(super) async fn delete(call: HttpCall) -> Result<Response, Failure> {
     let options = Options::of(&call)?;
-    let answer = |Revision(revision), replaced: Option<u64>| {
+    let make_response = |Revision(revision), replaced: Option<u64>| {
         Json(StrongDeleted { revision, existed: replaced.is_some() }).into_response()
     };
     let write = SingleKeyWrite::of(&call, &options)?;
-    Ok(write.carry_out(Action::Delete, answer).await)
+    Ok(write.carry_out(Action::Delete, make_response).await)
 }
 
 /// What a put and a delete of one key have in common.
@@ -125,11 +125,12 @@ impl<'a> SingleKeyWrite<'a> {
         Ok(Self { call, options, condition, session })
     }
 
-    /// Writes the key. `answer` makes the response from the revision of the write, and that of the replaced value.
+    /// Writes the key. `make_response` makes the response from the revision of the write, and that of the replaced
+    /// value.
     async fn carry_out(
         self,
         action: Action,
-        answer: fn(Revision, Option<u64>) -> Response,
+        make_response: fn(Revision, Option<u64>) -> Response,
     ) -> Response {
         let Self { call, options, condition, session } = self;
         let strong = call.service.strong();
@@ -142,14 +143,13 @@ impl<'a> SingleKeyWrite<'a> {
 
         let Written { revision, replaced } = match written {
             Ok(written) => written,
-            // `false`: this is no batch, so the error need not say which operation has failed.
-            Err(error) => return write_failed(error, false),
+            Err(error) => return write_failed(error, WriteKind::SingleKey),
         };
 
         // `replaced` has an entry for each operation, and this write has only one.
         let replaced = replaced.first().copied().flatten();
-        let mut response = answer(revision, replaced.map(|old| old.0));
-        if options.receipt {
+        let mut response = make_response(revision, replaced.map(|old| old.0));
+        if options.wants_receipt {
             receipt::add(&mut response, call, &key, receipt::of_write(revision));
         }
         response
@@ -166,7 +166,7 @@ fn read_response(key: &[u8], record: Option<Record>) -> Response {
         return no_value("strong", key);
     };
     let mut response = record.value.into_response();
-    add_tag(&mut response, record.revision);
+    add_entity_tag(&mut response, record.revision);
 
     let numbers = [
         (CREATED, Some(record.created.0)),

@@ -16,7 +16,7 @@ use crate::api::v1::params;
 use crate::service::{Error, decimal};
 
 /// The bytes of memory to reserve for each listed lease. Its id is held twice: as a string, and in the JSON answer.
-const LISTED_BYTES: u64 = 96;
+const BYTES_PER_LISTED_LEASE: u64 = 96;
 
 /// Lists the leases of one shard, or of all.
 #[utoipa::path(
@@ -33,7 +33,7 @@ pub(super) async fn list(call: HttpCall) -> Answer<LeaseList> {
     let mut leases = Vec::new();
     for shard in shards {
         let (ids, _) = call.service.strong().leases(shard).await?;
-        let bytes = LISTED_BYTES * ids.len() as u64;
+        let bytes = BYTES_PER_LISTED_LEASE * ids.len() as u64;
         call.service.reservation().grow(bytes).await.map_err(Error::from)?;
         leases.extend(ids.iter().map(|id| id.0.to_string()));
     }
@@ -48,16 +48,16 @@ pub(super) async fn list(call: HttpCall) -> Answer<LeaseList> {
 )]
 pub(super) async fn grant(call: HttpCall, body: Body) -> Answer<LeaseState> {
     header::refuse_conditions(&call)?;
-    let new: NewLease =
+    let wanted: NewLease =
         parse_body(&body::small(&call.headers, body).await?, r#"{"ttl_ms": 60000}"#)?;
-    let shard = match (new.shard, new.key) {
+    let shard = match (wanted.shard, wanted.key) {
         (number, None) => shard::numbered(&call, number)?,
         (None, Some(key)) => shard::of_key(&call, &key.0)?,
         _ => return Err(invalid_body("a lease may name a shard or a key, but not both")),
     };
 
     let id = call.service.strong().new_lease_id(shard)?;
-    carry_out(&call, id, LeaseAction::Grant(Micros::from_millis(new.ttl_ms))).await
+    carry_out(&call, id, LeaseAction::Grant(Micros::from_millis(wanted.ttl_ms))).await
 }
 
 /// Reads the remaining lifetime of a lease, and its keys.
@@ -72,7 +72,7 @@ pub(super) async fn grant(call: HttpCall, body: Body) -> Answer<LeaseState> {
 )]
 pub(super) async fn inspect(call: HttpCall) -> Answer<LeaseState> {
     let Options { keys, .. } = Options::of(&call)?;
-    carry_out(&call, id_in(&call.uri)?, LeaseAction::Inspect { keys }).await
+    carry_out(&call, id_in_path(&call.uri)?, LeaseAction::Inspect { keys }).await
 }
 
 /// Gives a lease its whole lifetime again.
@@ -87,7 +87,7 @@ pub(super) async fn inspect(call: HttpCall) -> Answer<LeaseState> {
 )]
 pub(super) async fn renew(call: HttpCall) -> Answer<LeaseState> {
     header::refuse_conditions(&call)?;
-    carry_out(&call, id_in(&call.uri)?, LeaseAction::Renew).await
+    carry_out(&call, id_in_path(&call.uri)?, LeaseAction::Renew).await
 }
 
 /// Ends a lease, and deletes its keys in one revision.
@@ -102,7 +102,7 @@ pub(super) async fn renew(call: HttpCall) -> Answer<LeaseState> {
 )]
 pub(super) async fn revoke(call: HttpCall) -> Answer<LeaseState> {
     header::refuse_conditions(&call)?;
-    carry_out(&call, id_in(&call.uri)?, LeaseAction::Revoke).await
+    carry_out(&call, id_in_path(&call.uri)?, LeaseAction::Revoke).await
 }
 
 /// Parses the id of a lease.
@@ -113,9 +113,9 @@ pub(super) fn id_of(text: &str) -> Result<LeaseId, String> {
 }
 
 /// The id in the path `/v1/strong/leases/{id}`.
-fn id_in(uri: &Uri) -> Result<LeaseId, Failure> {
+fn id_in_path(uri: &Uri) -> Result<LeaseId, Failure> {
+    // The leading slash makes segment 0 empty, so the id is segment 4.
     let text = uri.path().split('/').nth(4).unwrap_or_default();
-    // The leading slash makes part 0 empty, so the id is part 4.
     id_of(text)
         .map_err(|message| Failure::new(Code::InvalidRequest, message + "; nothing was changed"))
 }

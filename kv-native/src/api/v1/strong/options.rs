@@ -14,7 +14,7 @@ use crate::service::decimal;
 pub(super) struct Options {
     pub(super) freshness: Freshness,
     pub(super) timeout: Option<Micros>,
-    pub(super) receipt: bool,
+    pub(super) wants_receipt: bool,
     pub(super) ttl: Option<Micros>,
     pub(super) lease: Option<LeaseId>,
     pub(super) revision: Option<Revision>,
@@ -42,7 +42,7 @@ impl Options {
         Ok(Self {
             freshness: freshness?.unwrap_or_default(),
             timeout: query.timeout()?,
-            receipt: query.flag("receipt")?.unwrap_or(false),
+            wants_receipt: query.flag("receipt")?.unwrap_or(false),
             ttl: query.millis("ttl_ms")?,
             lease: query.parsed("lease", "the id of a lease", decimal::parse)?.map(LeaseId),
             revision: query.positive("revision")?.map(Revision),
@@ -74,11 +74,11 @@ mod tests {
         let all =
             options("read=stale&timeout_ms=5&receipt=1&ttl_ms=7&prefix=%FF&after=a+b&limit=3");
         let all = all.unwrap();
-        assert_eq!((all.freshness, all.receipt, all.limit), (Freshness::Stale, true, 3));
+        assert_eq!((all.freshness, all.wants_receipt, all.limit), (Freshness::Stale, true, 3));
         assert_eq!((all.timeout, all.ttl), (Some(Micros(5_000)), Some(Micros(7_000))));
         assert_eq!((all.prefix.as_ref(), all.after.as_deref()), (&b"\xff"[..], Some(&b"a b"[..])));
         let none = options("").unwrap();
-        assert_eq!((none.freshness, none.receipt), (Freshness::Linearizable, false));
+        assert_eq!((none.freshness, none.wants_receipt), (Freshness::Linearizable, false));
     }
 
     #[test]

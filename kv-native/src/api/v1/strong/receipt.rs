@@ -8,12 +8,12 @@ use crate::api::http::HttpCall;
 use crate::api::v1::attach_receipt;
 use crate::api::v1::bodies::strong::StrongReceipt;
 
-/// The receipt of a read. `found` is the revision of the key, if it exists. `upto` is the last revision that the
+/// The receipt of a read. `found` is the revision of the key, if it exists. `applied` is the last revision that the
 /// answering replica had applied.
 pub(super) fn of_read(
     freshness: Freshness,
     found: Option<Revision>,
-    upto: Revision,
+    applied: Revision,
 ) -> StrongReceipt {
     let read = match freshness {
         Freshness::Linearizable => "linearizable",
@@ -22,7 +22,7 @@ pub(super) fn of_read(
     StrongReceipt {
         read: Some(read.into()),
         revision: found.map(|found| found.0),
-        log_upto: Some(upto.0),
+        log_upto: Some(applied.0),
         ..StrongReceipt::default()
     }
 }

@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use kv_core::model::request::strong::{SESSION_TTL, SESSION_WINDOW, Session, SessionSeq};
 
 use super::options::Options;
-use super::{bad_request, header};
+use super::{header, invalid_header};
 use crate::api::http::headers::one;
 use crate::api::http::{Answer, Failure, HttpCall, WriteErrors};
 use crate::api::v1::bodies::strong::SessionOpened;
@@ -50,27 +50,27 @@ fn parse(
         (None, None, None) => return Ok(None),
         (Some(session), Some(seq), _) => (session, seq),
         _ => {
-            return Err(bad_request(
+            return Err(invalid_header(
                 "KV-Session and KV-Seq must be sent together, and KV-Ack only with both; nothing was changed",
             ));
         }
     };
     let session = session_of(session)?;
 
-    let number = |name: &str, text: &str, first: u64| {
-        decimal::parse(text).filter(|number| first <= *number).ok_or_else(|| {
-            bad_request(format!(
-                "{name} must be an integer of at least {first}, not {text:?}; nothing was changed"
+    let parse_at_least = |name: &str, text: &str, minimum: u64| {
+        decimal::parse(text).filter(|number| minimum <= *number).ok_or_else(|| {
+            invalid_header(format!(
+                "{name} must be an integer of at least {minimum}, not {text:?}; nothing was changed"
             ))
         })
     };
-    let seq = number("KV-Seq", seq, 1)?;
+    let seq = parse_at_least("KV-Seq", seq, 1)?;
     let acknowledged = match acknowledged {
-        Some(text) => number("KV-Ack", text, 0)?,
+        Some(text) => parse_at_least("KV-Ack", text, 0)?,
         None => 0,
     };
     if seq <= acknowledged {
-        return Err(bad_request(format!(
+        return Err(invalid_header(format!(
             "KV-Ack {acknowledged} says that the client already has the answer to write {seq}; nothing was changed. Use a higher KV-Seq"
         )));
     }

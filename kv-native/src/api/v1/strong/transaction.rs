@@ -31,11 +31,11 @@ use crate::api::v1::bodies::transaction::{
 use crate::api::v1::params;
 use crate::service::Error;
 
-/// The most objects and lists in a body. No step needs more than five.
-const PARTS_MAX: usize = 5 * STEPS_MAX;
+/// The most containers, that is, JSON objects and lists, in a body. No step needs more than five.
+const CONTAINERS_MAX: usize = 5 * STEPS_MAX;
 
 /// The memory that each object or list may take once it is parsed.
-const PART_BYTES: u64 = 1_024;
+const BYTES_PER_CONTAINER: u64 = 1_024;
 
 const EXAMPLE: &str = r#"{"if": [{"key": "a", "version": 0}], "then": [{"put": {"key": "a", "value": "b"}}], "else": []}"#;
 
@@ -75,30 +75,35 @@ pub(super) async fn transact(call: HttpCall, body: Body) -> Answer<StrongOutcome
     let outcome = call.service.strong().transact(transaction, session, freshness, timeout).await?;
 
     // The whole transaction is one condition with its branches, so there is a single result at the top.
-    let whole = results(&branches, &mut outcome.effects.into_iter()).pop().unwrap_or_default();
+    let outermost =
+        nest_results(&branches, &mut outcome.effects.into_iter()).pop().unwrap_or_default();
     Ok(Json(StrongOutcome {
         revision: outcome.revision.0,
-        succeeded: whole.succeeded.unwrap_or_default(),
-        results: whole.results.unwrap_or_default(),
+        succeeded: outermost.succeeded.unwrap_or_default(),
+        results: outermost.results.unwrap_or_default(),
     }))
 }
 
 /// Parses a body. Short steps take far more memory than their text, so that memory is reserved first.
 async fn parse(call: &HttpCall, body: &[u8]) -> Result<Transaction, Failure> {
-    let parts = count_parts(body);
-    if PARTS_MAX < parts {
+    let containers = count_containers(body);
+    if CONTAINERS_MAX < containers {
         let message = format!(
             "a transaction may have at most {STEPS_MAX} steps and compares; nothing was changed. Split it"
         );
         return Err(Failure::new(Code::InvalidBatch, message));
     }
 
-    call.service.reservation().grow(PART_BYTES * parts as u64).await.map_err(Error::from)?;
+    call.service
+        .reservation()
+        .grow(BYTES_PER_CONTAINER * containers as u64)
+        .await
+        .map_err(Error::from)?;
     transaction_of(parse_body(body, EXAMPLE)?).map_err(|message| invalid_body(&message))
 }
 
 /// The number of objects and lists in JSON.
-fn count_parts(json: &[u8]) -> usize {
+fn count_containers(json: &[u8]) -> usize {
     let mut bytes = json.iter();
     let mut is_in_string = false;
     let mut count = 0;
@@ -137,7 +142,7 @@ fn steps_of(steps: Vec<StrongStep>) -> Result<Transaction, String> {
             (None, None, None, Some(delete), None) => {
                 let StrongDeleteStep { key, prefix, start, end, previous } = delete;
                 let keys = keys_of(key, prefix, start, end)?;
-                all.push(Step::Delete { keys, previous: detail(previous) });
+                all.push(Step::Delete { keys, previous: detail_of_replaced(previous) });
             }
             (None, None, None, None, Some(nested)) => all.extend(transaction_of(nested)?.0),
             _ => {
@@ -194,7 +199,7 @@ fn put_of(put: StrongPutStep) -> Result<Step, String> {
         _ => return Err("a put may have ttl_ms or lease, but not both".into()),
     };
     let value = Some(value_of(put.value, put.value_base64)?);
-    Ok(Step::Put { key: put.key.0, value, lifetime, previous: detail(put.previous) })
+    Ok(Step::Put { key: put.key.0, value, lifetime, previous: detail_of_replaced(put.previous) })
 }
 
 fn keys_of(
@@ -215,7 +220,7 @@ fn keys_of(
 }
 
 /// What a put or delete returns about the records that it replaces: all of each, or only their number.
-fn detail(has_records: bool) -> Detail {
+fn detail_of_replaced(has_records: bool) -> Detail {
     if has_records { Detail::Values } else { Detail::Count }
 }
 
@@ -237,7 +242,7 @@ fn branches_of(step: &Step) -> Branches {
 
 /// Nests the effects as their steps were nested. `steps` has an entry for each step, but `effects` has none for the
 /// steps of a branch that was not taken.
-fn results(mut steps: &[Branches], effects: &mut IntoIter<Effect>) -> Vec<StrongResult> {
+fn nest_results(mut steps: &[Branches], effects: &mut IntoIter<Effect>) -> Vec<StrongResult> {
     let mut all = Vec::new();
     while let Some((branches, following)) = steps.split_first()
         && let Some(effect) = effects.next()
@@ -250,7 +255,7 @@ fn results(mut steps: &[Branches], effects: &mut IntoIter<Effect>) -> Vec<Strong
         all.push(match effect {
             Effect::Then | Effect::Otherwise { .. } => StrongResult {
                 succeeded: Some(succeeded),
-                results: Some(results(taken, effects)),
+                results: Some(nest_results(taken, effects)),
                 ..StrongResult::default()
             },
             Effect::Read(listing) | Effect::Put(listing) | Effect::Delete(listing) => {
@@ -272,6 +277,6 @@ mod tests {
 
     #[test]
     fn braces_in_strings_are_not_counted() {
-        assert_eq!(count_parts(br#"{"then": [{"get": {"key": "{a}\"[\\"}}, {}]}"#), 5);
+        assert_eq!(count_containers(br#"{"then": [{"get": {"key": "{a}\"[\\"}}, {}]}"#), 5);
     }
 }

@@ -22,7 +22,7 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
 
     let statuses = fetch_all(&registry.nodes);
     let mut groups = statuses.iter().flatten().flat_map(|status| &status.groups);
-    let sharded = groups.any(|group| group.shard.is_some());
+    let any_node_has_shard = groups.any(|group| group.shard.is_some());
 
     let mut nodes = Vec::new();
     let mut table = Table::new(&["NAME", "ADDRESS", "HEALTH", "ROLE"]);
@@ -33,7 +33,7 @@ pub(super) fn list(home: &Home) -> Result<(), Exit> {
             None if process::find(home, entry)?.is_some() => "unresponsive",
             None => "down",
         };
-        let role = status.as_ref().map(|status| role(status, sharded));
+        let role = status.as_ref().map(|status| role_of(status, any_node_has_shard));
 
         let name = &entry.name;
         let address = entry.address.to_string();
@@ -58,8 +58,9 @@ pub(super) fn fetch_all(entries: &[Entry]) -> Vec<Option<NodeStatus>> {
 
 /// The role of a node in the list: whether it leads a shard of the `strong` keyspace. If no node has a
 /// shard, the leader of the metadata group counts.
-fn role(status: &NodeStatus, sharded: bool) -> &'static str {
-    let mut groups = status.groups.iter().filter(|group| group.shard.is_some() == sharded);
+fn role_of(status: &NodeStatus, any_node_has_shard: bool) -> &'static str {
+    let mut groups =
+        status.groups.iter().filter(|group| group.shard.is_some() == any_node_has_shard);
     let leads = groups.any(|group| group.role == RaftRole::Leader);
     if leads { "leader" } else { "follower" }
 }

@@ -27,8 +27,8 @@ use crate::cli::{Exit, warn};
 use crate::local::processes_using;
 use crate::server::config::NodeArgs;
 
-/// The environment variables that a node inherits unchanged. Apart from these and `FILES`, its environment is empty.
-const VARIABLES: [&str; 8] = [
+/// The environment variables that a node inherits unchanged. It gets no others, except those in the next list.
+const INHERITED_VARIABLES: [&str; 8] = [
     "KV_ALLOW_HOST",
     "KV_ALLOW_ORIGIN",
     "KV_INSECURE",
@@ -40,7 +40,7 @@ const VARIABLES: [&str; 8] = [
 ];
 
 /// Inherited variables that name a file. They are made absolute, because the node runs in another folder.
-const FILES: [&str; 3] = ["KV_SECRET_FILE", "KV_TLS_CERT", "KV_TLS_KEY"];
+const INHERITED_PATH_VARIABLES: [&str; 3] = ["KV_SECRET_FILE", "KV_TLS_CERT", "KV_TLS_KEY"];
 
 /// A process held by its pidfd. It may have ended meanwhile.
 #[derive(Debug)]
@@ -70,12 +70,12 @@ pub(super) fn start(home: &Home, entry: &Entry) -> Result<Child, Exit> {
 
     let mut command = Command::new(std::env::current_exe().map_err(failed)?);
     command.arg0("kv").args(arguments(home, entry)).current_dir(home.path()).env_clear();
-    for name in VARIABLES {
+    for name in INHERITED_VARIABLES {
         if let Some(value) = std::env::var_os(name) {
             command.env(name, value);
         }
     }
-    for name in FILES {
+    for name in INHERITED_PATH_VARIABLES {
         if let Some(path) = std::env::var_os(name)
             && let Ok(absolute) = std::path::absolute(path)
         {
@@ -91,7 +91,10 @@ pub(super) fn start(home: &Home, entry: &Entry) -> Result<Child, Exit> {
 fn warn_about_other_variables() {
     let options = NodeArgs::augment_args(clap::Command::new("node"));
     for name in options.get_arguments().filter_map(Arg::get_env) {
-        let is_inherited = VARIABLES.iter().chain(&FILES).any(|inherited| name == *inherited);
+        let is_inherited = INHERITED_VARIABLES
+            .iter()
+            .chain(&INHERITED_PATH_VARIABLES)
+            .any(|inherited| name == *inherited);
         if !is_inherited && std::env::var_os(name).is_some() {
             warn(&format!(
                 "{} has no effect on nodes that kv mgmt starts; use kv node",
@@ -168,7 +171,7 @@ impl Process {
     }
 
     /// Waits until the process has ended and released its port and files; false on timeout.
-    pub(super) fn ended(&self, wait: Duration) -> Result<bool, Exit> {
+    pub(super) fn await_end(&self, wait: Duration) -> Result<bool, Exit> {
         let deadline = Instant::now() + wait;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -227,9 +230,9 @@ mod tests {
         let pid: i32 = child.id().try_into().unwrap();
         let fd = pidfd_open(Pid::from_raw(pid).unwrap(), PidfdFlags::empty()).unwrap();
         let process = Process { fd };
-        assert!(!process.ended(Duration::ZERO).unwrap());
+        assert!(!process.await_end(Duration::ZERO).unwrap());
         process.signal(Signal::KILL).unwrap();
-        assert!(process.ended(Duration::from_secs(60)).unwrap());
+        assert!(process.await_end(Duration::from_secs(60)).unwrap());
         assert!(
             command_line(pid).is_empty(),
             "a process that has ended has no command line, even before its parent waits for it"

@@ -66,7 +66,7 @@ impl Registry {
 
     /// Writes the registry to its file, durably. The caller must hold the lock.
     pub(super) fn save(&self, home: &Home, _: &Lock) -> Result<(), Exit> {
-        replace(&home.registry(), self.text().as_bytes(), home.path()).map_err(|error| {
+        replace_file(&home.registry(), self.text().as_bytes(), home.path()).map_err(|error| {
             Exit::failed(format!(
                 "the registry {} cannot be written: {error}; nothing was changed",
                 home.registry().display()
@@ -90,13 +90,13 @@ impl Registry {
         })
     }
 
-    /// A name that no node has yet: `like` itself, or `like` with a number.
-    pub(super) fn free_name(&self, like: &str) -> String {
-        let mut name = like.to_owned();
+    /// A name that no node has yet: `preferred` itself, or `preferred` with a number.
+    pub(super) fn free_name(&self, preferred: &str) -> String {
+        let mut name = preferred.to_owned();
         let mut number = 1;
         while self.nodes.iter().any(|entry| entry.name == name) {
             number += 1;
-            name = format!("{like}-{number}");
+            name = format!("{preferred}-{number}");
         }
         name
     }
@@ -150,7 +150,7 @@ fn normalized(address: &Address) -> String {
 }
 
 /// Replaces a file atomically and durably.
-fn replace(path: &Path, bytes: &[u8], folder: &Path) -> std::io::Result<()> {
+fn replace_file(path: &Path, bytes: &[u8], folder: &Path) -> std::io::Result<()> {
     let new = path.with_extension("new");
     let mut file = File::create(&new)?;
     file.write_all(bytes)?;
